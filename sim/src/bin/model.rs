@@ -173,7 +173,8 @@ fn main() -> ExitCode {
         whole &= show(name, &PartitionModel(scope), limit);
     }
     whole &= show("forced close, 2 bookies are declared lost and come back", &Forced::default(), limit);
-    whole &= show("boots: 3 crashes, 1 loss, an older copy twice, declared lost twice", &Boots::default(), limit);
+    whole &=
+        show("boots: 3 crashes, 1 loss, an older copy twice, declared lost twice", &Boots::default(), limit);
     for (name, scope) in scopes() {
         whole &= show(name, &Ledger(scope), limit);
     }

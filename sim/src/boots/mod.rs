@@ -110,6 +110,7 @@ impl Model for Boots {
             quorum: Part::new(Quorum::at(self.level, 1, StateRules::default())),
             disks,
             copy: None,
+            reported: self.writes,
             process: Some(Process { me: 1, found: disks, at: At::Serves { limbo: false } }),
             boots: 1,
             untouched: true,
@@ -130,7 +131,7 @@ impl Model for Boots {
             if w.left[LOSSES] > 0 {
                 out.push(Act::Lose);
             }
-            if w.left[RESTORES] > 0 && w.copy.is_some_and(|copy| w.shows_its_age(&copy)) {
+            if w.left[RESTORES] > 0 && w.copy.is_some_and(|copy| w.shows_its_age(copy)) {
                 out.push(Act::Restore);
             }
             return;
@@ -197,18 +198,19 @@ impl Model for Boots {
                 let lanes = positions(w.disks.groups);
                 let report = BookieReport { bookie: bookie(0), session, lanes, free_bytes: 0 };
                 w.lead(Command::ReportBookies(vec![report]));
+                w.reported = w.left[WRITES];
             }
             Act::Lose => {
                 w.left[LOSSES] -= 1;
                 w.untouched = false;
                 (w.disks.lacks, w.disks.shows) = (true, true);
             }
-            Act::Copy => w.copy = Some(w.disks),
+            Act::Copy => w.copy = Some((w.disks, w.left[WRITES])),
             Act::Restore => {
                 w.left[RESTORES] -= 1;
                 w.untouched = false;
-                if let Some(copy) = w.copy {
-                    w.disks = Disks { lacks: copy.lacks || copy.groups < w.disks.groups, ..copy };
+                if let Some((copy, then)) = w.copy {
+                    w.disks = Disks { lacks: copy.lacks || w.left[WRITES] < then, ..copy };
                 }
             }
             Act::Repair => w.disks.lacks = false,
@@ -228,7 +230,7 @@ impl Model for Boots {
             let lanes: Vec<u64> = m.lanes.iter().map(|l| l.group).collect();
             (m.state as u8, m.incarnation, m.pending_incarnation, m.session.is_some(), lanes)
         });
-        Print::of(&(m, w.disks, w.copy, w.process, w.boots, w.untouched, w.left))
+        Print::of(&(m, w.disks, w.copy, w.reported, w.process, w.boots, w.untouched, w.left))
     }
 
     /// L: who lacks something serves in limbo, and the quorum knows it. H: a healthy bookie is never in limbo. W: no boot waits for ever.

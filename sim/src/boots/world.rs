@@ -9,6 +9,7 @@ use tidemill_types::{
     meta::{BookieSpec, Command, MemberSpec, Reply},
 };
 
+use super::WRITES;
 use crate::{
     hash::Part,
     partition::quorum::{CLUSTER, Quorum, bookie, member},
@@ -73,7 +74,10 @@ pub struct Process {
 pub struct World {
     pub(super) quorum: Part<Quorum>,
     pub(super) disks: Disks,
-    pub(super) copy: Option<Disks>,
+    /// A copy of the disks, and how many groups were still to be written then.
+    pub(super) copy: Option<(Disks, u8)>,
+    /// How many were still to be written when the quorum last heard of some.
+    pub(super) reported: u8,
     pub(super) process: Option<Process>,
     pub(super) boots: u64,
     /// The disks never lacked anything, and the uuid was never declared lost.
@@ -157,13 +161,12 @@ impl World {
         self.member().is_some_and(|m| word::forgotten(std::slice::from_ref(m), m.id, Incarnation(me)))
     }
 
-    /// Whether a copy of the disks that takes their place now lacks nothing, or can be told from them.
-    pub(super) fn shows_its_age(&self, copy: &Disks) -> bool {
+    /// Whether a copy of the disks that takes their place now lacks nothing, or was once behind what the quorum knew.
+    pub(super) fn shows_its_age(&self, (copy, then): (Disks, u8)) -> bool {
         let Some(m) = self.member() else { return false };
-        let told = m.lanes.first().map_or(0, |l| l.group);
         let known =
             [Some(m.incarnation), m.pending_incarnation].contains(&Some(Incarnation(copy.incarnation)));
-        copy.groups == self.disks.groups || copy.groups < told || !known
+        then == self.left[WRITES] || self.reported < then || !known
     }
 }
 
