@@ -7,8 +7,10 @@ use clap::{Parser, ValueEnum};
 /// A system beside Tidemill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PeerName {
-    /// Kafka, three combined nodes; once as it comes and once with a flush before each acknowledgement.
+    /// Kafka, three combined nodes, as it comes: it acknowledges from page caches.
     Kafka,
+    /// The same with a flush before each acknowledgement.
+    KafkaFlush,
     /// NATS JetStream, three servers that sync before they acknowledge.
     Nats,
     /// Pulsar, one broker, three bookies with a synced journal, one ZooKeeper.
@@ -27,13 +29,22 @@ pub(crate) struct Args {
     /// Two rounds of short runs instead of three of long ones.
     #[arg(long)]
     pub(crate) quick: bool,
-    /// Full load on each system before anything is measured: servers on a Java virtual machine go on getting faster for minutes.
-    /// Otherwise 30 seconds, with --quick 15.
+    /// Rounds over all systems. Otherwise three, with --quick two.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=20))]
+    rounds: Option<u8>,
+    /// Measured time of each piece of work; a third as much comes first as a warm-up. Otherwise 12 seconds, with --quick 6.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
-    pub(crate) run_in: Option<u64>,
+    seconds: Option<u64>,
+    /// Load on servers on a Java virtual machine before anything is measured: they get faster while they run. Otherwise 60 seconds, with
+    /// --quick 30.
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
+    run_in: Option<u64>,
     /// Only work whose name contains this, such as `100 B` or `1000/s`; may be given several times.
     #[arg(long, value_name = "TEXT")]
     pub(crate) only: Vec<String>,
+    /// No work whose name contains this; may be given several times.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) skip: Vec<String>,
     /// Where data lies while a system runs; removed afterwards. Its disk is the one that is measured.
     #[arg(long, default_value = "target/bench/data", value_name = "DIR")]
     pub(crate) data: PathBuf,
@@ -49,9 +60,10 @@ pub(crate) struct Args {
     /// The folder with the peers' clients.
     #[arg(long, default_value = "bench/peers", value_name = "DIR")]
     pub(crate) clients: PathBuf,
-    /// Most GiB that a system may write into its directory; a run that comes there is stopped and said to be short.
-    #[arg(long, default_value_t = 24, value_name = "GIB", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) cap: u64,
+    /// Most GiB that a system may write into its directory. Near it the system is started anew; a run that comes there all the
+    /// same is stopped and said to be short.
+    #[arg(long, default_value_t = 40, value_name = "GIB", value_parser = clap::value_parser!(u64).range(1..=65_536))]
+    cap: u64,
     /// After so many minutes nothing new is begun; what was left out is said in the results.
     #[arg(long, default_value_t = 180, value_name = "MIN", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) within: u64,
@@ -65,12 +77,26 @@ pub(crate) struct Args {
 
 impl Args {
     /// Rounds over all systems.
-    pub(crate) fn rounds(&self) -> usize {
-        if self.quick { 2 } else { 3 }
+    pub(crate) fn rounds(&self) -> u8 {
+        self.rounds.unwrap_or(if self.quick { 2 } else { 3 })
     }
 
-    /// Length of the full load that comes first.
+    /// Measured time of a piece of work.
+    pub(crate) fn time(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(if self.quick { 6 } else { 12 }))
+    }
+
+    /// Length of the load that comes first.
     pub(crate) fn run_in(&self) -> Duration {
-        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 15 } else { 30 }))
+        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { 60 }))
+    }
+
+    pub(crate) fn cap_bytes(&self) -> u64 {
+        self.cap << 30
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of(flags: &[&str]) -> Self {
+        Self::parse_from([&["bench"], flags].concat())
     }
 }

@@ -32,3 +32,27 @@ pub(crate) fn used(dir: &Path) -> u64 {
         })
         .sum()
 }
+
+/// Bytes that may still be written into a folder: up to its cap, and never the last 4 GiB of its disk.
+pub(crate) fn room(dir: &Path, cap: u64) -> u64 {
+    let free = rustix::fs::statvfs(dir).map_or(u64::MAX, |s| s.f_bavail * s.f_frsize);
+    free.saturating_sub(4 << 30).min(cap.saturating_sub(used(dir)))
+}
+
+/// Nothing of the folder's file system waits to be written.
+pub(crate) fn synced(dir: &Path) -> anyhow::Result<()> {
+    rustix::fs::syncfs(fs::File::open(dir)?).with_context(|| format!("cannot sync {}", dir.display()))
+}
+
+/// The page cache forgets what it has of the files below `path`, as far as they are [`synced`] and not mapped.
+pub(crate) fn uncached(path: &Path) -> io::Result<()> {
+    let done = if path.is_dir() {
+        fs::read_dir(path).and_then(|mut all| all.try_for_each(|entry| uncached(&entry?.path())))
+    } else if path.is_file() {
+        fs::File::open(path).and_then(|f| Ok(rustix::fs::fadvise(f, 0, None, rustix::fs::Advice::DontNeed)?))
+    } else {
+        Ok(())
+    };
+    // The servers go on, and remove files.
+    done.or_else(|e| if e.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(e) })
+}

@@ -9,13 +9,16 @@
 
 mod args;
 mod files;
+mod job;
 mod limits;
 mod outcome;
+mod piece;
 mod process;
 mod profile;
 mod report;
 mod run;
 mod system;
+mod turn;
 mod work;
 
 use std::process::ExitCode;

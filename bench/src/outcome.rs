@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 /// Copies of each record, in every system.
-const COPIES: f64 = 3.0;
+pub(crate) const COPIES: f64 = 3.0;
+pub(crate) const MIB: f64 = 1_048_576.0;
 
 /// Percentiles in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -22,6 +23,9 @@ pub(crate) struct Latency {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Printed {
     pub(crate) records: u64,
+    /// Acknowledged before the measured time.
+    #[serde(default)]
+    pub(crate) warmup_records: u64,
     pub(crate) seconds: f64,
     #[serde(default)]
     pub(crate) latency_us: Option<Latency>,
@@ -38,19 +42,24 @@ pub(crate) struct Printed {
     pub(crate) settings: serde_json::Value,
 }
 
+impl Printed {
+    pub(crate) fn all_records(&self) -> u64 {
+        self.records + self.warmup_records
+    }
+}
+
 /// With what it cost.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Outcome {
     pub(crate) printed: Printed,
-    pub(crate) settings: String,
     /// Bytes of each record's value.
     pub(crate) record_bytes: f64,
     /// User and system time of all servers, seconds; of the whole run, warm-up included.
     pub(crate) server_cpu_seconds: f64,
     /// The same of the load client.
     pub(crate) client_cpu_seconds: f64,
-    /// Records of the whole run, as far as the servers' costs go: warm-up included, by estimate.
+    /// Records of the whole run, as far as the servers' costs go: warm-up included.
     pub(crate) all_records: f64,
     /// Bytes that the servers handed to the block layer.
     pub(crate) written_bytes: f64,
@@ -64,6 +73,19 @@ pub(crate) struct Outcome {
 impl Outcome {
     pub(crate) fn rate(&self) -> f64 {
         if self.printed.seconds > 0.0 { as_f64(self.printed.records) / self.printed.seconds } else { 0.0 }
+    }
+
+    pub(crate) fn p50_ms(&self) -> Option<f64> {
+        self.printed.latency_us.map(|l| l.p50 / 1e3)
+    }
+
+    pub(crate) fn p99_ms(&self) -> Option<f64> {
+        self.printed.latency_us.map(|l| l.p99 / 1e3)
+    }
+
+    /// The longest wait of a record.
+    pub(crate) fn longest_seconds(&self) -> Option<f64> {
+        self.printed.latency_us.map(|l| l.max / 1e6)
     }
 
     /// Bytes that the servers wrote for each byte of a value and each of its copies.

@@ -14,12 +14,10 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{outcome::as_f64, work::Blow};
 
-/// How long a server may take to end by itself.
-const GRACE: Duration = Duration::from_secs(30);
 /// Unit of the times in /proc, fixed in the system's interface.
 pub(crate) const USER_HZ: f64 = 100.0;
 /// Between two looks.
-const LOOK: Duration = Duration::from_millis(50);
+pub(crate) const LOOK: Duration = Duration::from_millis(50);
 
 /// A server that was started; it ends when this is dropped.
 #[derive(Debug)]
@@ -54,25 +52,23 @@ impl Server {
         }
     }
 
-    fn stop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(Some(_))) {
-            return;
-        }
-        signal(self.child.id(), Signal::TERM);
-        let end = Instant::now() + GRACE;
-        while matches!(self.child.try_wait(), Ok(None)) {
-            if Instant::now() > end {
-                // Its children first, so that none is left behind.
-                tree(self.child.id()).into_iter().for_each(|pid| signal(pid, Signal::KILL));
-            }
-            std::thread::sleep(LOOK);
-        }
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
     }
 }
 
 impl Drop for Server {
+    /// Killed: its data is removed anyway, and the last nodes of a cluster wait long for the first ones.
     fn drop(&mut self) {
-        self.stop();
+        if matches!(self.child.try_wait(), Ok(None)) {
+            let all = tree(self.pid());
+            all.iter().for_each(|pid| signal(*pid, Signal::KILL));
+            let _killed = self.child.wait();
+            // Its children cannot be waited for; they have no memory once they write no more.
+            while all.iter().any(|pid| field(&format!("/proc/{pid}/status"), "VmRSS:") > 0.0) {
+                std::thread::sleep(LOOK);
+            }
+        }
     }
 }
 
@@ -81,18 +77,15 @@ pub(crate) fn of(server: Option<&Server>) -> Vec<u32> {
     server.map(|s| tree(s.child.id())).unwrap_or_default()
 }
 
-/// A signal for these processes at a moment of a run. A frozen one is woken up when this is dropped.
+/// A signal for these processes.
 #[derive(Debug)]
 pub(crate) struct Strike {
     pub(crate) pids: Vec<u32>,
     pub(crate) blow: Blow,
-    /// After the beginning of the client.
-    pub(crate) after: Duration,
-    pub(crate) done: bool,
 }
 
 impl Strike {
-    fn now(&mut self, servers: &mut [Server]) {
+    pub(crate) fn now(self, servers: &mut [Server]) {
         let with = match self.blow {
             Blow::Kill => Signal::KILL,
             Blow::Freeze => Signal::STOP,
@@ -101,19 +94,10 @@ impl Strike {
             s.struck = true;
         }
         self.pids.iter().for_each(|pid| signal(*pid, with));
-        self.done = true;
     }
 }
 
-impl Drop for Strike {
-    fn drop(&mut self) {
-        if self.done && self.blow == Blow::Freeze {
-            self.pids.iter().for_each(|pid| signal(*pid, Signal::CONT));
-        }
-    }
-}
-
-fn signal(pid: u32, signal: Signal) {
+pub(crate) fn signal(pid: u32, signal: Signal) {
     if let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) {
         // It may have ended meanwhile.
         let _gone = kill_process(pid, signal);
@@ -147,8 +131,8 @@ pub(crate) fn cost(servers: &[Server]) -> Cost {
     sum
 }
 
-/// User and system time so far, seconds; that of children that were waited for included.
-fn cpu(pid: u32) -> f64 {
+/// User and system time so far, seconds.
+pub(crate) fn cpu(pid: u32) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let Some((_, rest)) = stat.rsplit_once(") ") else { return 0.0 };
     let ticks: u64 = rest.split(' ').skip(11).take(2).filter_map(|n| n.parse::<u64>().ok()).sum();
@@ -177,68 +161,6 @@ fn tree(root: u32) -> Vec<u32> {
         at += 1;
     }
     found
-}
-
-/// What a client printed, and what it used.
-pub(crate) struct Ran {
-    pub(crate) stdout: String,
-    pub(crate) cpu_seconds: f64,
-    pub(crate) peak_server_memory: f64,
-    pub(crate) stopped: bool,
-}
-
-/// Runs a client to its end while `servers` are watched; `stop` is asked now and then whether it has to end early.
-pub(crate) fn run(
-    mut command: Command,
-    servers: &mut [Server],
-    limit: Duration,
-    mut strike: Option<Strike>,
-    mut stop: impl FnMut() -> bool,
-) -> anyhow::Result<Ran> {
-    let mut child = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .with_context(|| format!("cannot start {}", command.get_program().display()))?;
-    let out = child.stdout.take().map(|o| std::thread::spawn(move || std::io::read_to_string(o)));
-    let err = child.stderr.take().map(|o| std::thread::spawn(move || std::io::read_to_string(o)));
-    let begin = Instant::now();
-    let (mut cpu_seconds, mut peak, mut stopped) = (0.0_f64, 0.0_f64, false);
-    let mut looked = Instant::now();
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        cpu_seconds = cpu_seconds.max(cpu(child.id()));
-        if let Some(s) = strike.as_mut().filter(|s| !s.done && begin.elapsed() >= s.after) {
-            s.now(servers);
-        }
-        if looked.elapsed() > LOOK * 10 {
-            looked = Instant::now();
-            peak = peak.max(cost(servers).memory_bytes);
-            if !stopped && (stop() || begin.elapsed() > limit) {
-                stopped = true;
-                signal(child.id(), Signal::INT);
-            }
-            if begin.elapsed() > limit + GRACE {
-                child.kill()?;
-            }
-        }
-        std::thread::sleep(LOOK);
-    };
-    drop(strike);
-    let text = |t: Option<std::thread::JoinHandle<std::io::Result<String>>>| {
-        t.and_then(|t| t.join().ok()).and_then(Result::ok).unwrap_or_default()
-    };
-    let (stdout, stderr) = (text(out), text(err));
-    for s in servers {
-        s.check()?;
-    }
-    if !status.success() && !stopped {
-        bail!("the load client ended: {status}\n{stdout}\n{stderr}");
-    }
-    Ok(Ran { stdout, cpu_seconds, peak_server_memory: peak, stopped })
 }
 
 /// Runs a helper to its end.

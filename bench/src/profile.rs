@@ -20,8 +20,6 @@ use crate::{
     work,
 };
 
-/// What a client may take beyond its own time.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// Samples a second: not a divisor of the kernel's ticks.
 const SAMPLES: &str = "499";
 /// A function below this share is not shown, percent.
@@ -34,31 +32,24 @@ type Times = BTreeMap<(String, String), (u64, u64)>;
 
 /// Runs the throughput work once on ourselves and prints what it cost where.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let all = system::all(&Args { peers: Vec::new(), ..args.clone() })?;
+    let all = system::all(args)?;
     let system = all.first().context("no system")?;
     system.fetch()?;
     fs::create_dir_all(&args.out)?;
-    let work = work::reference(args.quick);
-    let mut running = system.start(Owners::Usual)?;
+    let work = work::reference(args);
+    let running = system.start(Owners::Usual)?;
     system.create(&running, &work)?;
-    let client = system.client(&running, &work, 0);
     let pids = members(&args.data.join("tidemill"))?;
     let before = times(&pids);
     let samples = args.out.join("perf.data");
     let perf = sampled(&pids, &samples, work.warmup + work.time);
-    let ran =
-        process::run(client.command, &mut running.servers, work.warmup + work.time + PATIENCE, None, || {
-            files::used(&args.data) > args.cap << 30
-        })?;
+    let done = system.load(&running, &work, 0)?.finish(|| files::room(&args.data, args.cap_bytes()) == 0)?;
     let after = times(&pids);
     drop(running);
     files::removed(&args.data)?;
-    let at = ran.stdout.find('{').unwrap_or(0);
-    let printed: Printed = serde_json::from_str(&ran.stdout[at..]).context("not a result")?;
+    let printed = done.printed()?;
     ensure!(printed.records > 0, "nothing was written");
-    // The warm-up costs as much per record as what follows.
-    let measured = work.time.as_secs_f64();
-    let millions = as_f64(printed.records) * (measured + work.warmup.as_secs_f64()) / measured / 1e6;
+    let millions = as_f64(printed.all_records()) / 1e6;
     println!("{}: {} records/s. CPU seconds per million records:\n", work.name(), number(rate(&printed), 0));
     print!("{}", table(&before, &after, millions));
     match perf {

@@ -2,8 +2,13 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
+use crate::args::Args;
+
 /// One piece.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Work {
     pub(crate) kind: Kind,
     pub(crate) record_bytes: u64,
@@ -15,7 +20,7 @@ pub(crate) struct Work {
 }
 
 /// What befalls the owner of partitions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Blow {
     /// `kill -9`: its sockets close.
     Kill,
@@ -32,22 +37,46 @@ impl Blow {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Kind {
     /// As fast as acknowledgements allow.
     Throughput,
-    /// The same, before anything is measured.
-    RunIn,
+    /// Before anything is measured: so many records a second, 0 for as many as go.
+    RunIn(u64),
     /// So many records a second.
-    Latency(u64),
+    Latency(Load, u64),
     /// The same, with a reader.
     EndToEnd(u64),
-    /// Reads from the start what the throughput work of the same size has written.
-    CatchUp,
+    /// Reads from the start what the throughput work before it has written.
+    CatchUp(Reading),
     /// So many records a second while the owner of some of the partitions is struck.
     Failover(Blow, u64),
 }
 
+/// Where a rate comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Load {
+    /// [`TRICKLE`].
+    Trickle,
+    /// Half of the highest rate of the weakest peer.
+    HalfOfWeakest,
+    /// So many percent of our highest rate.
+    OfOurs(u8),
+}
+
+/// How a reader finds the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Reading {
+    /// The page cache has nothing of its files.
+    Disk,
+    /// The same was read just before.
+    Cache,
+    /// As from the disk, while a [`TRICKLE`] is written to another topic.
+    BesideWriter,
+}
+
+/// Records a second at which each travels alone.
+pub(crate) const TRICKLE: u64 = 1_000;
 /// Bytes of undecided records that a client may hold, the same for all that can be told.
 pub(crate) const MEMORY: u64 = 32 << 20;
 /// Batches of a partition, or requests of a connection, in flight.
@@ -66,79 +95,116 @@ impl Work {
         };
         match self.kind {
             Kind::Throughput => format!("write {size}, {partitions}"),
-            Kind::RunIn => "running in".to_owned(),
-            Kind::CatchUp => format!("read {size}, {partitions}"),
-            Kind::Latency(rate) => format!("acknowledge {rate}/s, {size}"),
+            Kind::RunIn(_) => "running in".to_owned(),
+            Kind::CatchUp(Reading::Disk) => format!("read {size} from disk"),
+            Kind::CatchUp(Reading::Cache) => format!("read {size} from cache"),
+            Kind::CatchUp(Reading::BesideWriter) => format!("read {size} from disk beside a writer"),
+            Kind::Latency(Load::Trickle, rate) => format!("acknowledge {rate}/s, {size}"),
+            Kind::Latency(Load::HalfOfWeakest, rate) => format!("acknowledge {rate}/s, half of the weakest"),
+            Kind::Latency(Load::OfOurs(share), rate) => format!("acknowledge {rate}/s, {share} % of ours"),
             Kind::EndToEnd(rate) => format!("end to end {rate}/s, {size}"),
             Kind::Failover(blow, _) => format!("failover after {} of an owner", blow.name()),
         }
     }
 
-    /// Bytes of values in a second, where it is paced.
-    pub(crate) fn bytes_per_second(&self) -> Option<u64> {
+    /// Records a second; 0 where it is not paced.
+    pub(crate) fn rate(&self) -> u64 {
         match self.kind {
-            Kind::Latency(rate) | Kind::EndToEnd(rate) => Some(rate * self.record_bytes),
-            _ => None,
+            Kind::RunIn(rate) | Kind::Latency(_, rate) | Kind::EndToEnd(rate) | Kind::Failover(_, rate) => {
+                rate
+            }
+            Kind::Throughput | Kind::CatchUp(_) => 0,
         }
+    }
+
+    /// The same in bytes of values.
+    pub(crate) fn bytes_per_second(&self) -> u64 {
+        self.rate() * self.record_bytes
+    }
+
+    /// What load clients call it.
+    pub(crate) fn mode(&self) -> &'static str {
+        match self.kind {
+            Kind::Throughput | Kind::RunIn(_) | Kind::Latency(..) | Kind::Failover(..) => "produce",
+            Kind::EndToEnd(_) => "e2e",
+            Kind::CatchUp(_) => "consume",
+        }
+    }
+
+    pub(crate) fn is_for_peers(&self) -> bool {
+        !matches!(self.kind, Kind::Latency(Load::OfOurs(_), _))
+    }
+
+    /// What is written meanwhile, until it is stopped.
+    pub(crate) fn writer_beside(&self) -> Option<Self> {
+        (self.kind == Kind::CatchUp(Reading::BesideWriter)).then(|| Self {
+            kind: Kind::RunIn(TRICKLE),
+            linger: Duration::ZERO,
+            time: self.time * 3,
+            ..*self
+        })
     }
 
     /// Characters that every system allows.
     pub(crate) fn topic(&self) -> String {
         let kind = match self.kind {
             // The reader reads what the writer wrote.
-            Kind::Throughput | Kind::CatchUp => "write".to_owned(),
-            Kind::RunIn => "run-in".to_owned(),
-            Kind::Latency(rate) => format!("ack{rate}"),
-            Kind::EndToEnd(rate) => format!("e2e{rate}"),
-            Kind::Failover(..) => "failover".to_owned(),
+            Kind::Throughput | Kind::CatchUp(_) => "write",
+            Kind::RunIn(_) => "run-in",
+            Kind::Latency(Load::Trickle, _) => "ack",
+            Kind::Latency(..) => "paced",
+            Kind::EndToEnd(_) => "e2e",
+            Kind::Failover(..) => "failover",
         };
-        format!("{kind}-{}-{}", self.record_bytes, self.partitions)
+        format!("{kind}-{}-{}-{}", self.rate(), self.record_bytes, self.partitions)
     }
 }
 
 /// As fast as it goes; the base of all other work.
-fn writing(quick: bool, record_bytes: u64, partitions: u32) -> Work {
-    let (warmup, time) = if quick { (4, 8) } else { (5, 15) };
+fn writing(time: Duration, record_bytes: u64, partitions: u32) -> Work {
     Work {
         kind: Kind::Throughput,
         record_bytes,
         partitions,
         batch_bytes: 256 << 10,
         linger: Duration::from_millis(5),
-        warmup: Duration::from_secs(warmup),
-        time: Duration::from_secs(time),
+        warmup: time / 3,
+        time,
     }
 }
 
-/// Full load for every system that was just started: servers on a Java virtual machine take several times as long for each record
-/// before their code is compiled, and memory that the machine has not used for a while is slow the first time.
-pub(crate) fn run_in(time: Duration) -> Work {
-    Work { kind: Kind::RunIn, warmup: Duration::ZERO, time, ..writing(true, 100, 8) }
+/// Each record is sent at once.
+fn at_once(kind: Kind, time: Duration) -> Work {
+    Work { kind, linger: Duration::ZERO, ..writing(time, 100, 8) }
+}
+
+/// For a system that was just started. A Java virtual machine compiles what has run often: full batches do that for the code of
+/// each record, and only many small requests do it for the code of each request.
+pub(crate) fn run_in(time: Duration) -> [Work; 2] {
+    let full = Work { kind: Kind::RunIn(0), ..writing(time / 4, 100, 8) };
+    [full, at_once(Kind::RunIn(4 * TRICKLE), time * 3 / 4)].map(|w| Work { warmup: Duration::ZERO, ..w })
 }
 
 /// The work whose rate the paced one is measured by.
-pub(crate) fn reference(quick: bool) -> Work {
-    writing(quick, 100, 8)
+pub(crate) fn reference(args: &Args) -> Work {
+    writing(args.time(), 100, 8)
 }
 
-fn is_wanted(work: &Work, only: &[String]) -> bool {
-    only.is_empty() || only.iter().any(|o| work.name().contains(o.as_str()))
+fn is_wanted(work: &Work, args: &Args) -> bool {
+    let named = |texts: &[String]| texts.iter().any(|text| work.name().contains(text.as_str()));
+    (args.only.is_empty() || named(&args.only)) && !named(&args.skip)
 }
 
-/// Latencies under a load that the weakest system still takes: half of its highest rate, for all; and at 80 % of our own, for us alone.
-pub(crate) fn paced(
-    weakest: Option<f64>,
-    ours: Option<f64>,
-    quick: bool,
-    only: &[String],
-) -> (Vec<Work>, Vec<Work>) {
-    let at = |rate: Option<f64>, share: f64| -> Vec<Work> {
-        let rate = rate.map_or(0, |r| round(r * share));
-        let work =
-            Work { kind: Kind::Latency(rate), linger: Duration::from_millis(1), ..writing(quick, 100, 8) };
-        (rate > 0 && is_wanted(&work, only)).then_some(work).into_iter().collect()
+/// Latencies at shares of the highest rates, which are those of the weakest peer and our own.
+pub(crate) fn paced(args: &Args, weakest: Option<f64>, ours: Option<f64>) -> Vec<Work> {
+    let at = |(load, highest, share): (Load, Option<f64>, f64)| {
+        let kind = Kind::Latency(load, round(highest? * share));
+        let work = Work { kind, linger: Duration::from_millis(1), ..reference(args) };
+        (work.rate() > 0 && is_wanted(&work, args)).then_some(work)
     };
-    (at(weakest, 0.5), at(ours, 0.8))
+    let loads =
+        [(Load::HalfOfWeakest, weakest, 0.5), (Load::OfOurs(50), ours, 0.5), (Load::OfOurs(80), ours, 0.8)];
+    loads.into_iter().filter_map(at).collect()
 }
 
 /// Down to two digits: the name of the work is the same for rates that are as good as equal.
@@ -156,39 +222,27 @@ fn round(rate: f64) -> u64 {
 }
 
 /// When the owner is struck, after the warm-up.
-pub(crate) const STRUCK_AFTER: Duration = Duration::from_secs(3);
+pub(crate) const STRUCK_AFTER: Duration = Duration::from_secs(2);
 
-/// What happens to records when an owner dies or freezes. The client waits for late answers beyond this time.
-pub(crate) fn failovers(quick: bool, only: &[String]) -> Vec<Work> {
-    let time = Duration::from_secs(if quick { 10 } else { 20 });
-    let work = |blow| Work {
-        kind: Kind::Failover(blow, 1_000),
-        linger: Duration::ZERO,
-        warmup: Duration::from_secs(2),
-        time,
-        ..writing(quick, 100, 8)
-    };
-    let mut all = vec![work(Blow::Kill), work(Blow::Freeze)];
-    all.retain(|w| is_wanted(w, only));
-    all
-}
-
-/// The work that needs no figures of other work.
-pub(crate) fn all(quick: bool, only: &[String]) -> Vec<Work> {
-    let write = |record_bytes, partitions| writing(quick, record_bytes, partitions);
-    let paced = |kind| Work { kind, linger: Duration::ZERO, ..write(100, 8) };
-    let mut all = vec![
-        paced(Kind::Latency(1_000)),
-        paced(Kind::EndToEnd(1_000)),
-        write(100, 8),
-        Work { kind: Kind::CatchUp, ..write(100, 8) },
-        write(1 << 10, 8),
-    ];
-    if !quick {
+/// A round's work in its order: the light one first, since a disk is slow for a while after a full load.
+pub(crate) fn all(args: &Args, paced: &[Work]) -> Vec<Work> {
+    let write = |record_bytes, partitions| writing(args.time(), record_bytes, partitions);
+    let read = |reading| Work { kind: Kind::CatchUp(reading), ..reference(args) };
+    // The client waits for late answers beyond its time.
+    let failover = |blow| at_once(Kind::Failover(blow, TRICKLE), args.time() + STRUCK_AFTER);
+    let mut all = [Kind::EndToEnd(TRICKLE), Kind::Latency(Load::Trickle, TRICKLE)]
+        .map(|k| at_once(k, args.time()))
+        .to_vec();
+    all.extend_from_slice(paced);
+    all.push(reference(args));
+    all.extend([Reading::Disk, Reading::Cache, Reading::BesideWriter].map(read));
+    all.push(write(1 << 10, 8));
+    if !args.quick {
         all.extend([write(64 << 10, 8), write(100, 1), write(100, 64), write(100, 1_000)]);
-        all.push(Work { linger: Duration::from_millis(5), ..paced(Kind::Latency(100_000)) });
     }
-    all.retain(|w| is_wanted(w, only));
+    all.extend([Blow::Kill, Blow::Freeze].map(failover));
+    let reads = all.iter().any(|w| matches!(w.kind, Kind::CatchUp(_)) && is_wanted(w, args));
+    all.retain(|w| is_wanted(w, args) || reads && [reference(args), read(Reading::Disk)].contains(w));
     all
 }
 
@@ -198,7 +252,8 @@ mod tests {
 
     #[test]
     fn names_are_unique_and_topics_are_plain() {
-        let all = all(false, &[]);
+        let args = Args::of(&[]);
+        let all = all(&args, &paced(&args, Some(2e3), Some(2e3)));
         let mut names: Vec<_> = all.iter().map(Work::name).collect();
         names.sort_unstable();
         names.dedup();
@@ -208,20 +263,22 @@ mod tests {
 
     #[test]
     fn rates_follow_what_was_measured() {
-        let (shared, own) = paced(Some(66_123.0), Some(2_531_000.0), true, &[]);
-        assert_eq!((shared[0].kind, own[0].kind), (Kind::Latency(33_000), Kind::Latency(2_000_000)));
-        assert_eq!(paced(None, Some(3.0), true, &[]).0, []);
-        assert_eq!(paced(Some(1e6), Some(1e6), true, &["failover".to_owned()]), (vec![], vec![]));
-        assert_eq!(failovers(true, &["kill -9".to_owned()]).len(), 1);
+        let rates = |flags: &[&str], weakest| -> Vec<_> {
+            let all = paced(&Args::of(flags), weakest, Some(2_531_000.0));
+            all.iter().map(|w| (w.rate(), w.is_for_peers())).collect()
+        };
+        assert_eq!(rates(&[], Some(66_123.0)), [(33_000, true), (1_200_000, false), (2_000_000, false)]);
+        assert_eq!(rates(&["--skip=80 %"], None), [(1_200_000, false)]);
+        assert_eq!(rates(&["--only=failover"], Some(1e6)), []);
     }
 
     #[test]
-    fn a_reader_reads_what_a_writer_wrote() {
-        for quick in [true, false] {
-            let all = all(quick, &[]);
-            for (i, reader) in all.iter().enumerate().filter(|(_, w)| w.kind == Kind::CatchUp) {
-                assert!(all[..i].iter().any(|w| w.kind == Kind::Throughput && w.topic() == reader.topic()));
-            }
+    fn a_reader_reads_what_the_last_writer_wrote() {
+        for flags in [&[][..], &["--quick"], &["--only=cache"]] {
+            let all = all(&Args::of(flags), &[]);
+            let at = all.iter().position(|w| w.kind == Kind::CatchUp(Reading::Cache)).unwrap();
+            assert_eq!(all[at - 1].kind, Kind::CatchUp(Reading::Disk));
+            assert_eq!((all[at - 2].kind, all[at - 2].topic()), (Kind::Throughput, all[at].topic()));
         }
     }
 }

@@ -18,6 +18,7 @@ final class Kafka implements Peer {
     private String address, topic;
     private Settings settings;
     private KafkaProducer<byte[], byte[]> producer;
+    private volatile boolean closed;
 
     @Override
     public void connect(String address, String topic, Settings settings) {
@@ -68,6 +69,8 @@ final class Kafka implements Peer {
     public void read(boolean fromStart, Consumer<byte[]> each) {
         Properties p = properties();
         p.put("max.poll.records", "5000");
+        // The kernel's own sizes, which ours has too: the default of 64 KiB holds a reader back.
+        p.put("receive.buffer.bytes", "-1");
         KafkaConsumer<byte[], byte[]> c =
                 new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
         List<TopicPartition> all = c.partitionsFor(topic).stream()
@@ -76,7 +79,9 @@ final class Kafka implements Peer {
         if (fromStart) c.seekToBeginning(all); else c.seekToEnd(all);
         all.forEach(c::position);
         Thread reader = new Thread(() -> {
-            while (true) c.poll(Duration.ofMillis(100)).forEach(r -> each.accept(r.value()));
+            try (c) {
+                while (!closed) c.poll(Duration.ofMillis(100)).forEach(r -> each.accept(r.value()));
+            }
         });
         reader.setDaemon(true);
         reader.start();
@@ -84,6 +89,7 @@ final class Kafka implements Peer {
 
     @Override
     public void close() {
+        closed = true;
         if (producer != null) producer.close(Duration.ZERO);
     }
 }

@@ -26,6 +26,8 @@ final class Nats implements Peer {
         partitions = settings.size("partitions", 8);
         connection = io.nats.client.Nats.connect(new Options.Builder().servers(address.split(","))
                 .connectionTimeout(Duration.ofSeconds(2)).reconnectWait(Duration.ofMillis(20)).maxReconnects(-1)
+                // At the first server, which is never struck; what got no answer fails after a second or two, and is sent again.
+                .noRandomize().requestCleanupInterval(Duration.ofSeconds(1))
                 .maxMessagesInOutgoingQueue(1_000_000).build());
         stream = connection.jetStream(JetStreamOptions.builder().requestTimeout(Duration.ofSeconds(2)).build());
     }

@@ -26,13 +26,15 @@ final class Rabbit implements Peer {
         partitions = settings.size("partitions", 8);
         ConnectionFactory f = new ConnectionFactory();
         f.setConnectionTimeout(2_000);
-        connection = f.newConnection(Address.parseAddresses(address));
+        // At the first node, which is never struck: a failover is that of the queues' leaders.
+        connection = f.newConnection(List.of(Address.parseAddresses(address)[0]));
     }
 
     @Override
     public void create(int partitions) throws Exception {
         Channel c = connection.createChannel();
-        Map<String, Object> kind = Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3);
+        Map<String, Object> kind =
+                Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3, "x-queue-leader-locator", "balanced");
         for (int i = 0; i < partitions; i++) c.queueDeclare(topic + "-" + i, true, false, false, kind);
         c.close();
     }
@@ -78,6 +80,6 @@ final class Rabbit implements Peer {
 
     @Override
     public void close() {
-        if (connection != null) connection.abort();
+        if (connection != null) connection.abort(2_000);
     }
 }

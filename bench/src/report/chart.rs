@@ -5,7 +5,7 @@ use tidemill_chart::{Series, Timeline, bars, percentiles};
 use super::{Results, SystemResults};
 use crate::{
     outcome::{Latency, Outcome, as_f64, median},
-    work::STRUCK_AFTER,
+    work::{Kind, STRUCK_AFTER, Work},
 };
 
 /// File names and contents.
@@ -13,13 +13,14 @@ pub(super) fn all(results: &Results) -> Vec<(String, String)> {
     results.work.iter().filter_map(|work| of(results, work)).collect()
 }
 
-fn of(results: &Results, work: &str) -> Option<(String, String)> {
-    let runs = |s: &SystemResults| s.runs.get(work).cloned().unwrap_or_default();
-    let (kind, svg) = if work.starts_with("write") || work.starts_with("read") {
+fn of(results: &Results, piece: &Work) -> Option<(String, String)> {
+    let work = &piece.name();
+    let runs = |s: &SystemResults| s.of(piece).to_vec();
+    let (kind, svg) = if matches!(piece.kind, Kind::Throughput | Kind::CatchUp(_)) {
         let rate = |s: &SystemResults| Some((s.name.clone(), median(runs(s).iter().map(Outcome::rate))?));
         let all: Vec<_> = results.systems.iter().filter_map(rate).collect();
         ("rate", bars(&format!("{work}: records/s"), &all)?)
-    } else if work.starts_with("failover") {
+    } else if matches!(piece.kind, Kind::Failover(..)) {
         ("timeline", timeline(results, work, runs)?)
     } else {
         let row = |s: &SystemResults| {
@@ -53,7 +54,7 @@ fn timeline(results: &Results, work: &str, runs: impl Fn(&SystemResults) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outcome::Printed;
+    use crate::{args::Args, outcome::Printed, work};
 
     #[test]
     fn each_kind_of_work_has_its_chart() {
@@ -67,20 +68,19 @@ mod tests {
             ..Printed::default()
         };
         let outcome = Outcome { printed, ..Outcome::default() };
-        let work =
-            ["write 100 B, 8 partitions", "acknowledge 1000/s, 100 B", "failover after kill -9 of an owner"];
-        let mut system = SystemResults::new("Tidemill".into(), true);
-        for w in work {
-            system.runs.insert(w.into(), vec![outcome.clone()]);
+        let only = ["--only=write 100 B, 8", "--only=acknowledge", "--only=kill"];
+        let work = work::all(&Args::of(&only), &[]);
+        let mut system = SystemResults::new("Tidemill".into(), String::new());
+        for w in &work {
+            system.runs.insert(w.name(), vec![outcome.clone()]);
         }
-        let results =
-            Results { work: work.map(Into::into).to_vec(), systems: vec![system], ..Results::default() };
+        let results = Results { work, systems: vec![system], ..Results::default() };
         let names: Vec<String> = all(&results).into_iter().map(|(name, _)| name).collect();
         assert_eq!(
             names,
             [
-                "rate-write-100-b--8-partitions.svg",
                 "latency-acknowledge-1000-s--100-b.svg",
+                "rate-write-100-b--8-partitions.svg",
                 "timeline-failover-after-kill--9-of-an-owner.svg"
             ]
         );

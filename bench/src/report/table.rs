@@ -2,8 +2,11 @@
 
 use std::fmt::Write;
 
-use super::{Results, SystemResults, limits};
-use crate::outcome::{Outcome, as_f64, median};
+use super::{Results, SystemResults, goals, limits};
+use crate::{
+    outcome::{MIB, Outcome, median},
+    work::{IN_FLIGHT, Kind, MEMORY as UNDECIDED, Reading, Work},
+};
 
 /// What is shown of a run, and whether more is better.
 struct Column {
@@ -14,18 +17,8 @@ struct Column {
 }
 
 const RATE: Column = Column { what: "records/s", of: |o| Some(o.rate()), digits: 0, more_is_better: true };
-const P50: Column = Column {
-    what: "p50 ms",
-    of: |o| o.printed.latency_us.map(|l| l.p50 / 1e3),
-    digits: 2,
-    more_is_better: false,
-};
-const P99: Column = Column {
-    what: "p99 ms",
-    of: |o| o.printed.latency_us.map(|l| l.p99 / 1e3),
-    digits: 2,
-    more_is_better: false,
-};
+const P50: Column = Column { what: "p50 ms", of: Outcome::p50_ms, digits: 2, more_is_better: false };
+const P99: Column = Column { what: "p99 ms", of: Outcome::p99_ms, digits: 2, more_is_better: false };
 const CPU: Column = Column {
     what: "server CPU s per million",
     of: |o| Some(o.cpu_per_million()),
@@ -40,7 +33,7 @@ const CLIENT: Column = Column {
 };
 const MEMORY: Column = Column {
     what: "peak memory of the servers, MiB",
-    of: |o| Some(o.peak_memory_bytes / f64::from(1 << 20)),
+    of: |o| Some(o.peak_memory_bytes / MIB),
     digits: 0,
     more_is_better: false,
 };
@@ -60,7 +53,7 @@ const SYNCED: Column = Column {
 
 const GAP: Column = Column {
     what: "longest wait for an acknowledgement, s",
-    of: |o| o.printed.latency_us.map(|l| l.max / 1e6),
+    of: Outcome::longest_seconds,
     digits: 2,
     more_is_better: false,
 };
@@ -77,36 +70,26 @@ pub(crate) fn table(results: &Results) -> String {
     let _infallible = writeln!(out, "| work | figure | {} |", names.join(" | "));
     let _infallible = writeln!(out, "| --- | --- |{}", " ---: |".repeat(names.len()));
     for work in &results.work {
-        let columns: &[Column] = if work.starts_with("write") {
-            &[RATE, CPU, CLIENT, MEMORY, WRITTEN, SYNCED]
-        } else if work.starts_with("read") {
-            &[RATE, CPU, CLIENT]
-        } else if work.starts_with("failover") {
-            &[GAP]
-        } else {
-            &[P50, P99, CPU]
+        let columns: &[Column] = match work.kind {
+            Kind::Throughput | Kind::RunIn(_) => &[RATE, CPU, CLIENT, MEMORY, WRITTEN, SYNCED],
+            Kind::CatchUp(Reading::BesideWriter) => &[RATE, P50, P99],
+            Kind::CatchUp(_) => &[RATE, CPU, CLIENT],
+            Kind::Failover(..) => &[GAP],
+            Kind::Latency(..) | Kind::EndToEnd(_) => &[P50, P99, CPU],
         };
         for c in columns {
             row(&mut out, results, work, c);
         }
     }
-    let memory =
-        |s: &SystemResults| median(s.idle_memory_bytes.iter().copied()).map(|b| b / f64::from(1 << 20));
+    let memory = |s: &SystemResults| median(s.idle_memory_bytes.iter().copied()).map(|b| b / MIB);
     plain(&mut out, results, "memory of the idle servers, MiB", memory, 0);
-    let one = |s: &SystemResults| s.one_process_memory_bytes.map(|b| b / f64::from(1 << 20));
+    let one = |s: &SystemResults| s.one_process_memory_bytes.map(|b| b / MIB);
     plain(&mut out, results, "the same in one process, MiB", one, 0);
-    plain(&mut out, results, "start, s", |s| median(s.start_seconds.iter().copied()), 2);
     let first = |s: &SystemResults| median(s.first_record_seconds.iter().copied());
     plain(&mut out, results, "start to the first acknowledged record, s", first, 2);
     out.push_str("\nMedians. In brackets: how many times better (above 1) or worse Tidemill is.\n\n");
     for s in &results.systems {
-        let synced = if s.synced { "synced" } else { "not synced" };
-        let _infallible = writeln!(out, "- {} ({synced} before the acknowledgement)", s.name);
-        for work in &results.work {
-            if let Some(o) = s.runs.get(work).and_then(|all| all.first()) {
-                let _infallible = writeln!(out, "  - {work}: {}", o.settings);
-            }
-        }
+        let _infallible = writeln!(out, "- {}: {}", s.name, s.settings);
         for f in &s.failures {
             let _infallible = writeln!(out, "  - failed: {}", f.lines().next().unwrap_or_default());
         }
@@ -117,32 +100,55 @@ pub(crate) fn table(results: &Results) -> String {
     for (name, why) in &results.missing {
         let _infallible = writeln!(out, "- {name}: missing: {}", why.lines().next().unwrap_or_default());
     }
-    out.push_str(&limits::beside(results));
+    out + &goals::table(results) + &limits::beside(results) + &settings(results)
+}
+
+/// What the clients of all systems were told.
+fn settings(results: &Results) -> String {
+    let mut out = format!(
+        "\nProducers hold at most {} MiB of undecided records and have {IN_FLIGHT} batches in flight.\n\n\
+         | work | batch KiB | linger ms | warm-up s | measured s |\n| --- | ---: | ---: | ---: | ---: |\n",
+        UNDECIDED >> 20
+    );
+    for w in results.work.iter().filter(|w| !matches!(w.kind, Kind::CatchUp(_))) {
+        let (batch, linger) = (w.batch_bytes >> 10, w.linger.as_millis());
+        let (warmup, time) = (w.warmup.as_secs_f64(), w.time.as_secs());
+        let _infallible = writeln!(out, "| {} | {batch} | {linger} | {warmup:.1} | {time} |", w.name());
+    }
     out
 }
 
-fn row(out: &mut String, results: &Results, work: &str, c: &Column) {
-    let value = |s: &SystemResults| median(s.runs.get(work).into_iter().flatten().filter_map(c.of));
-    let ours = results.systems.first().and_then(value);
+fn row(out: &mut String, results: &Results, work: &Work, c: &Column) {
+    let runs = results.systems.first().map_or(0, |s| s.of(work).len());
+    let cells = cells(results, |s| s.median(work, c.of), c.digits, c.more_is_better);
+    let _infallible = writeln!(out, "| {} (n={runs}) | {} | {cells} |", work.name(), c.what);
+}
+
+/// A figure of each system, with the ratio behind those of the peers.
+fn cells(
+    results: &Results,
+    value: impl Fn(&SystemResults) -> Option<f64>,
+    digits: usize,
+    more_is_better: bool,
+) -> String {
+    let ours = results.systems.first().and_then(&value);
     let cells: Vec<String> = results
         .systems
         .iter()
         .enumerate()
         .map(|(i, s)| {
             let Some(v) = value(s) else { return "-".to_owned() };
-            let shown = number(v, c.digits);
+            let shown = number(v, digits);
             match ours {
                 Some(o) if i > 0 && v > 0.0 && o > 0.0 => {
-                    let ratio = if c.more_is_better { o / v } else { v / o };
+                    let ratio = if more_is_better { o / v } else { v / o };
                     format!("{shown} ({ratio:.2})")
                 }
                 _ => shown,
             }
         })
         .collect();
-    let runs = results.systems.first().and_then(|s| s.runs.get(work)).map_or(0, Vec::len);
-    let _infallible =
-        writeln!(out, "| {work} (n={}) | {} | {} |", as_f64(runs as u64), c.what, cells.join(" | "));
+    cells.join(" | ")
 }
 
 fn plain(
@@ -152,9 +158,7 @@ fn plain(
     of: impl Fn(&SystemResults) -> Option<f64>,
     digits: usize,
 ) {
-    let cells: Vec<String> =
-        results.systems.iter().map(|s| of(s).map_or_else(|| "-".to_owned(), |v| number(v, digits))).collect();
-    let _infallible = writeln!(out, "| {what} | | {} |", cells.join(" | "));
+    let _infallible = writeln!(out, "| {what} | | {} |", cells(results, of, digits, false));
 }
 
 /// With a space between thousands.
@@ -174,7 +178,7 @@ pub(crate) fn number(v: f64, digits: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{limits::Limit, outcome::Printed};
+    use crate::{args::Args, limits::Limit, outcome::Printed, work};
 
     fn system(name: &str, records: u64) -> SystemResults {
         let printed = Printed { records, seconds: 1.0, ..Printed::default() };
@@ -185,7 +189,7 @@ mod tests {
             server_cpu_seconds: 0.5,
             ..Outcome::default()
         };
-        let mut s = SystemResults::new(name.to_owned(), true);
+        let mut s = SystemResults::new(name.to_owned(), String::new());
         s.runs.insert("write 100 B, 8 partitions".to_owned(), vec![o]);
         s
     }
@@ -197,8 +201,12 @@ mod tests {
             date: "d".into(),
             load: "0".into(),
             command: "c".into(),
-            work: vec!["write 100 B, 8 partitions".into()],
-            systems: vec![system("Tidemill", 2_000_000), system("Peer", 500_000)],
+            work: vec![work::reference(&Args::of(&[]))],
+            systems: vec![
+                system("Tidemill", 2_000_000),
+                system("Kafka", 500_000),
+                system("Pulsar, journal sync", 1_000_000),
+            ],
             missing: vec![("Other".into(), "not there".into())],
             limits: vec![Limit {
                 name: "write and fdatasync, 256 KiB, 3 writers".into(),
@@ -208,6 +216,9 @@ mod tests {
             }],
         };
         let t = table(&results);
+        assert!(t.contains("| 100 B, times Kafka without flush | ≥ 2 | 4.00 | met |"), "{t}");
+        assert!(t.contains("| 100 B, times Pulsar | ≥ 4 | 2.00 | **missed by 50 %** |"), "{t}");
+        assert!(!t.contains("1 KiB, times"), "{t}");
         // A third of 1.2 GB/s are 4 M records of 100 bytes.
         assert!(t.contains("| 2 000 000 | 4 000 000 |") && t.contains("| 0.50 |\n"), "{t}");
         assert!(t.contains("| records/s | 2 000 000 | 500 000 (4.00) |"), "{t}");

@@ -4,14 +4,16 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
 
 use anyhow::Context;
 
-use super::{Client, Place};
+use super::{Place, Running};
 use crate::{
-    process,
-    work::{IN_FLIGHT, Kind, MEMORY, Work},
+    job::Job,
+    process::{self, Server},
+    work::{IN_FLIGHT, MEMORY, Work},
 };
 
 /// Fetches the packages of a pom and compiles the load client with `peer`.
@@ -31,7 +33,7 @@ pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()
     fs::create_dir_all(&classes)?;
     let mut javac = Command::new("javac");
     javac.args(["-nowarn", "-d"]).arg(&classes).arg("-cp").arg(all_of(&jars));
-    for file in ["Peer", "Settings", "Latencies", "Load", peer] {
+    for file in ["Peer", "Settings", "Latencies", "Sender", "Load", "Main", peer] {
         javac.arg(place.clients.join("java").join(format!("{file}.java")));
     }
     process::done(javac).context("the load client needs a JDK from 17 on").map(|_| ())
@@ -51,61 +53,63 @@ fn classes(place: &Place, peer: &str) -> PathBuf {
     place.packages.join("classes").join(peer)
 }
 
-/// `Load PEER ADDRESS TOPIC MODE`.
-pub(super) fn load(place: &Place, pom: &str, peer: &str, address: &str, topic: &str, mode: &str) -> Command {
+/// The process that does all work on one running system.
+pub(super) struct Client {
+    process: Server,
+    port: u16,
+}
+
+/// Gives servers that listen their client, and waits until they have acknowledged a record: ports open before leaders are elected.
+pub(super) fn running(
+    place: &Place,
+    (pom, peer): (&str, &str),
+    servers: Vec<Server>,
+    address: String,
+) -> anyhow::Result<Running> {
+    let port = process::ports(1)?[0];
     let mut java = Command::new("java");
     java.args(["-Xms1g", "-Xmx2g", "-XX:+UseG1GC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp"])
         .arg(format!("{}:{}", classes(place, peer).display(), all_of(&jars(place, pom))))
-        .args(["Load", peer, address, topic, mode]);
-    java
+        .args(["Main", peer, &address, &port.to_string()]);
+    let mut process = Server::start(java, place.logs.join(format!("{}-client.log", peer.to_lowercase())))?;
+    process::wait_for(port, std::slice::from_mut(&mut process), Duration::from_secs(60))?;
+    let running = Running { servers, address, client: Some(Client { process, port }) };
+    call(&running, "first first partitions=1", Duration::ZERO)?
+        .finish(|| false)
+        .context("the first record")?;
+    Ok(running)
+}
+
+fn call(running: &Running, line: &str, time: Duration) -> anyhow::Result<Job> {
+    let client = running.client.as_ref().context("this system has no Java client")?;
+    Job::call(client.process.pid(), client.port, line, time)
 }
 
 /// Makes the topic.
-pub(super) fn create(place: &Place, pom: &str, peer: &str, address: &str, work: &Work) -> anyhow::Result<()> {
-    let mut c = load(place, pom, peer, address, &work.topic(), "create");
-    c.arg(format!("partitions={}", work.partitions));
-    process::done(c).map(|_| ())
+pub(super) fn create(running: &Running, work: &Work) -> anyhow::Result<()> {
+    let line = format!("{} create partitions={}", work.topic(), work.partitions);
+    call(running, &line, Duration::ZERO)?.finish(|| false).map(drop).context("making the topic")
 }
 
-/// The client of a piece of work; at most `records_in_flight` records are unacknowledged, if the system needs that.
-pub(super) fn client(
-    place: &Place,
-    (pom, peer, address): (&str, &str, &str),
+/// Starts a piece of work; at most `records_in_flight` records are unacknowledged, where the client has no bound of its own.
+pub(super) fn load(
+    running: &Running,
     work: &Work,
-    written: u64,
-    records_in_flight: Option<u32>,
-) -> Client {
-    let (mode, rate) = match work.kind {
-        Kind::Throughput | Kind::RunIn => ("produce", 0),
-        Kind::Latency(rate) | Kind::Failover(_, rate) => ("produce", rate),
-        Kind::EndToEnd(rate) => ("e2e", rate),
-        Kind::CatchUp => ("consume", 0),
-    };
-    let mut c = load(place, pom, peer, address, &work.topic(), mode);
-    c.arg(format!("partitions={}", work.partitions));
-    if work.kind == Kind::CatchUp {
-        c.arg(format!("records={written}"));
-        return Client { command: c, settings: "its Java client".to_owned() };
-    }
-    c.arg(format!("rate={rate}"))
-        .arg(format!("bytes={}", work.record_bytes))
-        .arg(format!("batchBytes={}", work.batch_bytes))
-        .arg(format!("lingerMs={}", work.linger.as_millis()))
-        .arg(format!("inFlight={IN_FLIGHT}"))
-        .arg(format!("memoryBytes={MEMORY}"))
-        .arg(format!("warmupMs={}", work.warmup.as_millis()))
-        .arg(format!("ms={}", work.time.as_millis()));
-    let bound = match records_in_flight {
-        Some(n) => {
-            c.arg(format!("inFlightRecords={n}"));
-            format!("at most {n} records unacknowledged")
-        }
-        None => format!(
-            "batch {} KiB, linger {} ms, {IN_FLIGHT} in flight, {} MiB undecided",
-            work.batch_bytes >> 10,
-            work.linger.as_millis(),
-            MEMORY >> 20
-        ),
-    };
-    Client { command: c, settings: format!("three copies; its Java client: {bound}") }
+    records: u64,
+    records_in_flight: Option<u64>,
+) -> anyhow::Result<Job> {
+    let Work { partitions, record_bytes, batch_bytes, .. } = work;
+    let bound = records_in_flight.map(|n| format!(" inFlightRecords={}", n.min(MEMORY / record_bytes)));
+    let line = format!(
+        "{} {} partitions={partitions} records={records} rate={} bytes={record_bytes} batchBytes={batch_bytes} \
+         lingerMs={} inFlight={IN_FLIGHT} memoryBytes={MEMORY} warmupMs={} ms={}{}",
+        work.topic(),
+        work.mode(),
+        work.rate(),
+        work.linger.as_millis(),
+        work.warmup.as_millis(),
+        work.time.as_millis(),
+        bound.unwrap_or_default()
+    );
+    call(running, &line, work.warmup + work.time)
 }

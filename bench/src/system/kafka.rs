@@ -2,9 +2,10 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use super::{Client, Owners, Place, Running, System, java};
+use super::{Owners, Place, Running, System, java};
 use crate::{
     files,
+    job::Job,
     process::{self, Server},
     work::Work,
 };
@@ -43,8 +44,14 @@ impl System for Kafka {
         if self.flush { "Kafka, flush".to_owned() } else { "Kafka".to_owned() }
     }
 
-    fn synced(&self) -> bool {
-        self.flush
+    fn settings(&self) -> String {
+        let when =
+            if self.flush { "flushed before each acknowledgement" } else { "acknowledged from page caches" };
+        format!("three copies, acks=all, min.insync.replicas=2, {when}, idempotent, heap 1 GiB a node")
+    }
+
+    fn compiles_as_it_runs(&self) -> bool {
+        true
     }
 
     fn fetch(&self) -> anyhow::Result<()> {
@@ -90,18 +97,10 @@ impl System for Kafka {
             process::wait_for(*port, &mut servers, Duration::from_secs(120))?;
         }
         let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
-        Ok(Running { servers, address: address.join(",") })
+        java::running(&self.place, (POM, PEER), servers, address.join(","))
     }
 
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(&self.place, POM, PEER, &running.address, work)
-    }
-
-    fn client(&self, running: &Running, work: &Work, written: u64) -> Client {
-        let mut c = java::client(&self.place, (POM, PEER, &running.address), work, written, None);
-        let when =
-            if self.flush { "flushed before each acknowledgement" } else { "acknowledged from page caches" };
-        c.settings = format!("acks=all, min.insync.replicas=2, {when}, heap 1 GiB a node; {}", c.settings);
-        c
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
+        java::load(running, work, records, None)
     }
 }

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 
 use crate::{
     args::{Args, PeerName},
+    job::Job,
     process::{self, Server},
     work::Work,
 };
@@ -20,12 +21,8 @@ pub(crate) struct Running {
     pub(crate) servers: Vec<Server>,
     /// As its client wants it.
     pub(crate) address: String,
-}
-
-/// How a load client is started, and its settings for people.
-pub(crate) struct Client {
-    pub(crate) command: std::process::Command,
-    pub(crate) settings: String,
+    /// The load client of a peer.
+    client: Option<java::Client>,
 }
 
 /// A system with three copies on this machine.
@@ -33,27 +30,33 @@ pub(crate) trait System {
     /// For people.
     fn name(&self) -> String;
 
-    /// Whether an acknowledgement waits for the disk.
-    fn synced(&self) -> bool;
+    /// How it and its client are set, for people.
+    fn settings(&self) -> String;
+
+    /// Whether its servers get faster while they run.
+    fn compiles_as_it_runs(&self) -> bool {
+        false
+    }
+
+    /// How many of so many written records each reader of a round may take.
+    fn readable(&self, written: u64) -> u64 {
+        written
+    }
 
     /// Gets what it needs. An error means that the system is missing.
     fn fetch(&self) -> anyhow::Result<()>;
 
-    /// Starts it on an empty directory and waits until it takes work.
+    /// Starts it on an empty directory and waits until it has acknowledged a record.
     fn start(&self, owners: Owners) -> anyhow::Result<Running>;
 
     /// Makes the topic of a piece of work.
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()>;
+    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
+        java::create(running, work)
+    }
 
     /// Memory of all servers together when they are one idle process; `None` where they cannot be.
     fn in_one_process(&self) -> anyhow::Result<Option<f64>> {
         Ok(None)
-    }
-
-    /// Writes one record to a topic of its own and waits for the acknowledgement; whether it can do that without a client that takes
-    /// long to start.
-    fn write_one(&self, _running: &Running) -> anyhow::Result<bool> {
-        Ok(false)
     }
 
     /// Entries written and syncs of their disks so far, over all servers; `None` where they do not tell.
@@ -66,8 +69,8 @@ pub(crate) trait System {
         Ok(process::of(running.servers.last()))
     }
 
-    /// The client that does it; `written` records were written to its topic.
-    fn client(&self, running: &Running, work: &Work, written: u64) -> Client;
+    /// Sets its client to work; a reader ends after `records`.
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job>;
 }
 
 /// How many processes may own partitions.
@@ -107,10 +110,8 @@ pub(crate) fn all(args: &Args) -> anyhow::Result<Vec<Box<dyn System>>> {
     let mut all: Vec<Box<dyn System>> = vec![Box::new(tidemill::Tidemill::new(place("tidemill")?, binary))];
     for peer in &args.peers {
         match peer {
-            PeerName::Kafka => {
-                all.push(Box::new(kafka::Kafka::new(place("kafka")?, false)));
-                all.push(Box::new(kafka::Kafka::new(place("kafka-flush")?, true)));
-            }
+            PeerName::Kafka => all.push(Box::new(kafka::Kafka::new(place("kafka")?, false))),
+            PeerName::KafkaFlush => all.push(Box::new(kafka::Kafka::new(place("kafka-flush")?, true))),
             PeerName::Nats => all.push(Box::new(nats::Nats::new(place("nats")?))),
             PeerName::Pulsar => all.push(Box::new(pulsar::Pulsar::new(place("pulsar")?))),
             PeerName::Rabbitmq => all.push(Box::new(rabbitmq::Rabbit::new(place("rabbitmq")?))),

@@ -4,9 +4,10 @@ use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use anyhow::Context;
 
-use super::{Client, Owners, Place, Running, System, java};
+use super::{Owners, Place, Running, System, java};
 use crate::{
     files,
+    job::Job,
     process::{self, Server},
     work::Work,
 };
@@ -15,7 +16,7 @@ const POM: &str = "clients";
 const PEER: &str = "Nats";
 const MODULE: &str = "github.com/nats-io/nats-server/v2@v2.15.2";
 /// What its publishers are told to keep to; more only queue.
-const RECORDS_IN_FLIGHT: u32 = 4_000;
+const RECORDS_IN_FLIGHT: u64 = 4_000;
 
 pub(super) struct Nats {
     place: Place,
@@ -36,8 +37,10 @@ impl System for Nats {
         "NATS, sync always".to_owned()
     }
 
-    fn synced(&self) -> bool {
-        true
+    fn settings(&self) -> String {
+        format!(
+            "a file stream with three replicas per partition, sync_interval always; no batches, {RECORDS_IN_FLIGHT} records in flight"
+        )
     }
 
     fn fetch(&self) -> anyhow::Result<()> {
@@ -76,21 +79,10 @@ impl System for Nats {
             process::wait_for(*port, &mut servers, Duration::from_secs(30))?;
         }
         let address: Vec<String> = clients.iter().map(|p| format!("nats://127.0.0.1:{p}")).collect();
-        let running = Running { servers, address: address.join(",") };
-        // Ports open before the group that keeps the streams has a leader.
-        let first = java::load(&self.place, POM, PEER, &running.address, "started", "first");
-        process::done(first)?;
-        Ok(running)
+        java::running(&self.place, (POM, PEER), servers, address.join(","))
     }
 
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(&self.place, POM, PEER, &running.address, work)
-    }
-
-    fn client(&self, running: &Running, work: &Work, written: u64) -> Client {
-        let by = (POM, PEER, running.address.as_str());
-        let mut c = java::client(&self.place, by, work, written, Some(RECORDS_IN_FLIGHT));
-        c.settings = format!("a file stream per partition, sync_interval always; {}", c.settings);
-        c
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
+        java::load(running, work, records, Some(RECORDS_IN_FLIGHT))
     }
 }

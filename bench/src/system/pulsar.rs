@@ -4,9 +4,10 @@ use std::{fs, process::Command, time::Duration};
 
 use anyhow::Context;
 
-use super::{Client, Owners, Place, Running, System, java};
+use super::{Owners, Place, Running, System, java};
 use crate::{
     files,
+    job::Job,
     process::{self, Server},
     work::Work,
 };
@@ -59,7 +60,12 @@ impl System for Pulsar {
         "Pulsar, journal sync".to_owned()
     }
 
-    fn synced(&self) -> bool {
+    fn settings(&self) -> String {
+        "ensemble 3, write quorum 3, ack quorum 2, journal synced; its client lingers 1 ms at least"
+            .to_owned()
+    }
+
+    fn compiles_as_it_runs(&self) -> bool {
         true
     }
 
@@ -152,11 +158,12 @@ impl System for Pulsar {
             process::wait_for(*port, &mut servers, Duration::from_secs(120))?;
         }
         let binaries: Vec<String> = ports[4..].chunks(2).map(|p| format!("127.0.0.1:{}", p[0])).collect();
-        Ok(Running { servers, address: format!("pulsar://{};http://127.0.0.1:{web}", binaries.join(",")) })
-    }
-
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(&self.place, POM, PEER, &running.address, work)
+        java::running(
+            &self.place,
+            (POM, PEER),
+            servers,
+            format!("pulsar://{};http://127.0.0.1:{web}", binaries.join(",")),
+        )
     }
 
     /// Partitions lie at a broker by bundles: whoever has the first partition is the one.
@@ -173,9 +180,7 @@ impl System for Pulsar {
         Ok(process::of(running.servers.get(4 + at)))
     }
 
-    fn client(&self, running: &Running, work: &Work, written: u64) -> Client {
-        let mut c = java::client(&self.place, (POM, PEER, &running.address), work, written, None);
-        c.settings = format!("ensemble 3, write quorum 3, ack quorum 2, journal synced; {}", c.settings);
-        c
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
+        java::load(running, work, records, None)
     }
 }

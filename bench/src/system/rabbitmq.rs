@@ -9,16 +9,17 @@ use std::{
 
 use anyhow::{Context, bail};
 
-use super::{Client, Owners, Place, Running, System, java};
+use super::{Owners, Place, Running, System, java};
 use crate::{
     files,
+    job::Job,
     process::{self, Server},
     work::Work,
 };
 
 const POM: &str = "clients";
 const PEER: &str = "Rabbit";
-const RECORDS_IN_FLIGHT: u32 = 4_000;
+const RECORDS_IN_FLIGHT: u64 = 4_000;
 
 pub(super) struct Rabbit {
     place: Place,
@@ -53,8 +54,15 @@ impl System for Rabbit {
         "RabbitMQ, quorum".to_owned()
     }
 
-    fn synced(&self) -> bool {
-        true
+    fn settings(&self) -> String {
+        format!(
+            "a quorum queue with three members per partition, synced; no batches, {RECORDS_IN_FLIGHT} records in flight"
+        )
+    }
+
+    /// A queue gives each record out once, and a round has three readers that fetch ahead.
+    fn readable(&self, written: u64) -> u64 {
+        written / 4
     }
 
     fn fetch(&self) -> anyhow::Result<()> {
@@ -124,17 +132,10 @@ impl System for Rabbit {
             }
         }
         let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
-        Ok(Running { servers, address: address.join(",") })
+        java::running(&self.place, (POM, PEER), servers, address.join(","))
     }
 
-    fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        java::create(&self.place, POM, PEER, &running.address, work)
-    }
-
-    fn client(&self, running: &Running, work: &Work, written: u64) -> Client {
-        let by = (POM, PEER, running.address.as_str());
-        let mut c = java::client(&self.place, by, work, written, Some(RECORDS_IN_FLIGHT));
-        c.settings = format!("a quorum queue with three members per partition; {}", c.settings);
-        c
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
+        java::load(running, work, records, Some(RECORDS_IN_FLIGHT))
     }
 }

@@ -9,12 +9,13 @@ use std::{
 
 use anyhow::{Context, ensure};
 
-use super::{Client, Owners, Place, Running, System};
+use super::{Owners, Place, Running, System};
 use crate::{
     files,
+    job::Job,
     process::{self, Server},
-    run::IDLE,
-    work::{IN_FLIGHT, Kind, MEMORY, Work},
+    turn::IDLE,
+    work::{IN_FLIGHT, Kind, Work},
 };
 
 pub(super) struct Tidemill {
@@ -53,8 +54,8 @@ impl System for Tidemill {
         "Tidemill".to_owned()
     }
 
-    fn synced(&self) -> bool {
-        true
+    fn settings(&self) -> String {
+        "copies 3, ack quorum 2, fdatasync before each acknowledgement, idempotent".to_owned()
     }
 
     fn fetch(&self) -> anyhow::Result<()> {
@@ -80,7 +81,12 @@ impl System for Tidemill {
                 std::thread::sleep(Duration::from_millis(10));
             }
         }
-        Ok(Running { servers, address: format!("127.0.0.1:{}", ports[0]) })
+        let address = format!("127.0.0.1:{}", ports[0]);
+        let mut first = self.command();
+        first.args(["--server", &address, "bench", "produce"]);
+        first.args(["--topic=first", "--partitions=1", "--records=1", "--linger=0ms"]);
+        process::done(first)?;
+        Ok(Running { servers, address, client: None })
     }
 
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
@@ -89,23 +95,6 @@ impl System for Tidemill {
             .args(["--server", &running.address, "topic", "create", &work.topic()])
             .arg(format!("--partitions={}", work.partitions));
         process::done(create).map(|_| ())
-    }
-
-    fn write_one(&self, running: &Running) -> anyhow::Result<bool> {
-        let mut create = self.command();
-        create.args(["--server", &running.address, "topic", "create", "first"]);
-        process::done(create)?;
-        let mut one = self.command();
-        one.args([
-            "--server",
-            &running.address,
-            "bench",
-            "produce",
-            "--topic=first",
-            "--records=1",
-            "--linger=0ms",
-        ]);
-        process::done(one).map(|_| true)
     }
 
     fn syncs(&self) -> anyhow::Result<Option<(f64, f64)>> {
@@ -137,38 +126,22 @@ impl System for Tidemill {
         Ok(vec![pid.parse()?])
     }
 
-    fn client(&self, running: &Running, work: &Work, _written: u64) -> Client {
+    fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
         let mut c = self.command();
-        c.args(["--server", &running.address, "bench"]);
-        let mode = match work.kind {
-            Kind::Throughput | Kind::RunIn | Kind::Latency(_) | Kind::Failover(..) => "produce",
-            Kind::EndToEnd(_) => "e2e",
-            Kind::CatchUp => "consume",
-        };
-        c.args([mode, "--json", "--topic", &work.topic()]);
-        if work.kind == Kind::CatchUp {
-            return Client { command: c, settings: "tidemill bench consume".to_owned() };
-        }
-        let rate = match work.kind {
-            Kind::Latency(rate) | Kind::EndToEnd(rate) | Kind::Failover(_, rate) => rate,
-            Kind::Throughput | Kind::RunIn | Kind::CatchUp => 0,
-        };
-        c.arg(format!("--partitions={}", work.partitions))
-            .arg(format!("--record-bytes={}B", work.record_bytes))
-            .arg(format!("--batch-bytes={}B", work.batch_bytes))
-            .arg(format!("--linger={}ms", work.linger.as_millis()))
-            .arg(format!("--rate={rate}"))
-            .arg(format!("--in-flight={IN_FLIGHT}"))
-            .arg(format!("--warmup={}ms", work.warmup.as_millis()))
+        c.args(["--server", &running.address, "bench", work.mode(), "--json", "--topic", &work.topic()])
             .arg(format!("--duration={}ms", work.time.as_millis()));
-        let settings = format!(
-            "copies 3, ack quorum 2, fdatasync before each acknowledgement; batch {} KiB, linger {} ms, {IN_FLIGHT} batches of a partition \
-             in flight, {} MiB undecided, idempotent",
-            work.batch_bytes >> 10,
-            work.linger.as_millis(),
-            MEMORY >> 20
-        );
-        Client { command: c, settings }
+        if matches!(work.kind, Kind::CatchUp(_)) {
+            c.arg(format!("--records={records}"));
+        } else {
+            c.arg(format!("--partitions={}", work.partitions))
+                .arg(format!("--record-bytes={}B", work.record_bytes))
+                .arg(format!("--batch-bytes={}B", work.batch_bytes))
+                .arg(format!("--linger={}ms", work.linger.as_millis()))
+                .arg(format!("--rate={}", work.rate()))
+                .arg(format!("--in-flight={IN_FLIGHT}"))
+                .arg(format!("--warmup={}ms", work.warmup.as_millis()));
+        }
+        Job::spawn(c, work.warmup + work.time)
     }
 }
 

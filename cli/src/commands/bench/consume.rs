@@ -84,7 +84,8 @@ pub(super) async fn everything(
 ) -> Result<(), CliError> {
     let shared = Shared {
         records: Arc::default(),
-        bound: BoundArgs { records: None, duration: None },
+        // Without any bound the usual time would be one.
+        bound: BoundArgs { records: Some(u64::MAX), duration: None },
         begin: Instant::now(),
         patience: PATIENCE,
         stop: stop.clone(),

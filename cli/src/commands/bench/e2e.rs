@@ -71,6 +71,7 @@ pub(super) async fn run(
         latency: tally.latency(),
         ack_latency: loaded.acks.latency(),
         slots: tally.slots().to_vec(),
+        warmup_records: c.acked.saturating_sub(loaded.acks.count()),
         not_written: c.not_written,
         unknown: c.unknown,
         missing: loaded.acks.count().saturating_sub(tally.count()),

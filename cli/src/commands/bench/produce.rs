@@ -33,6 +33,7 @@ pub(super) async fn run(
         took: loaded.acks.last.unwrap_or(begin).saturating_duration_since(begin + args.warmup),
         latency: loaded.acks.latency(),
         slots: loaded.acks.slots().to_vec(),
+        warmup_records: c.acked.saturating_sub(loaded.acks.count()),
         not_written: c.not_written,
         unknown: c.unknown,
         batch_retries: c.batch_retries,

@@ -18,6 +18,8 @@ pub(super) struct Report {
     pub(super) settings: Value,
     /// Acknowledged, or received.
     pub(super) records: u64,
+    /// Acknowledged before those, and not measured.
+    pub(super) warmup_records: u64,
     /// Of their values (and of keys and headers for `consume`).
     pub(super) bytes: u64,
     /// From the beginning to the last of them.
@@ -77,6 +79,7 @@ impl Report {
             "bench": self.command,
             "settings": self.settings,
             "records": self.records,
+            "warmupRecords": self.warmup_records,
             "bytes": self.bytes,
             "seconds": self.took.as_secs_f64(),
             "recordsPerSecond": per_second(self.records, self.took),

@@ -1,0 +1,86 @@
+//! One piece of work on a running system, and what it cost.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use crate::{
+    args::Args,
+    files,
+    job::Job,
+    outcome::{Outcome, as_f64},
+    process::{self, Server, Strike},
+    system::{Running, System},
+    work::{Kind, Reading, STRUCK_AFTER, Work},
+};
+
+/// Between two looks at memory and disk.
+const WATCH: Duration = Duration::from_secs(1);
+
+/// Does it; a reader ends after `records`.
+pub(crate) fn run(
+    args: &Args,
+    system: &dyn System,
+    running: &mut Running,
+    work: &Work,
+    records: u64,
+) -> anyhow::Result<Outcome> {
+    // What the work before left in the page cache is not this one's to write.
+    files::synced(&args.data)?;
+    match work.kind {
+        Kind::CatchUp(Reading::Cache) => {}
+        Kind::CatchUp(Reading::Disk | Reading::BesideWriter) => files::uncached(&args.data)?,
+        _ => system.create(running, work)?,
+    }
+    let writer = work.writer_beside().map(|w| warm_writer(system, running, &w)).transpose()?;
+    let mut strike = match work.kind {
+        Kind::Failover(blow, _) => Some(Strike { pids: system.owner(running, work)?, blow }),
+        _ => None,
+    };
+    let (before, synced) = (process::cost(&running.servers), system.syncs()?);
+    let (begin, mut looked, mut peak) = (Instant::now(), Instant::now(), 0.0_f64);
+    let done = system.load(running, work, records)?.finish(|| {
+        if let Some(strike) = strike.take_if(|_| begin.elapsed() >= work.warmup + STRUCK_AFTER) {
+            strike.now(&mut running.servers);
+        }
+        if looked.elapsed() < WATCH {
+            return false;
+        }
+        looked = Instant::now();
+        // Walking the pages of a process holds it up, which would show in latencies.
+        if work.kind == Kind::Throughput {
+            peak = peak.max(process::cost(&running.servers).memory_bytes);
+        }
+        files::room(&args.data, args.cap_bytes()) == 0
+    })?;
+    let mut printed = done.printed()?;
+    if let Some(writer) = writer {
+        printed.latency_us = writer.finish(|| true)?.printed()?.latency_us;
+    }
+    running.servers.iter_mut().try_for_each(Server::check)?;
+    let after = process::cost(&running.servers);
+    let entries_per_sync = match (synced, system.syncs()?) {
+        (Some((entries, syncs)), Some(now)) if now.1 > syncs => Some((now.0 - entries) / (now.1 - syncs)),
+        _ => None,
+    };
+    Ok(Outcome {
+        all_records: as_f64(printed.all_records()),
+        printed,
+        record_bytes: as_f64(work.record_bytes),
+        server_cpu_seconds: after.cpu_seconds - before.cpu_seconds,
+        client_cpu_seconds: done.cpu_seconds,
+        written_bytes: after.written_bytes - before.written_bytes,
+        entries_per_sync,
+        peak_memory_bytes: peak.max(after.memory_bytes),
+        cut_short: done.stopped,
+    })
+}
+
+/// Starts a writer and lets its warm-up pass.
+fn warm_writer(system: &dyn System, running: &Running, work: &Work) -> anyhow::Result<Job> {
+    system.create(running, work)?;
+    let writer = system.load(running, work, 0)?;
+    thread::sleep(work.warmup);
+    Ok(writer)
+}
