@@ -879,6 +879,12 @@ spec:
               selector:
                 description: Selector of broker pods, for `/scale`.
                 type: string
+              templateRevision:
+                description: Not used. Earlier operators write it, and could write no status if it were not declared.
+                format: int32
+                maximum: 10000
+                minimum: 1
+                type: integer
               version:
                 description: Version that all pods run.
                 type: string

@@ -6,8 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
-    CLUSTER, Deployment, Namespace, Operator, Size, condition, consume_numbers, get, image, kubectl, list,
-    older_image, patch, produce_numbers, seen, until,
+    CLUSTER, Deployment, Namespace, Operator, Size, Turn, condition, consume_numbers, get, image, kubectl,
+    list, older_image, patch, produce_numbers, seen, until,
 };
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -74,6 +74,7 @@ fn rule_16_an_operator_takes_over_from_an_earlier_version_and_restarts_nothing()
     let Some(older) = older_image() else {
         return seen("left out: --older names no version to begin with");
     };
+    let _alone = Turn::alone()?;
     Operator::installed()?;
     let only = Deployment::with(1)?;
     let run = |image: &str| -> Result<()> {

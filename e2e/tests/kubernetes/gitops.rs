@@ -5,10 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use tidemill_e2e::kube::{
-    Namespace, Operator, checkout, condition, consume_numbers, get, produce_numbers, ready, seen, until,
+    Forward, Namespace, Operator, checkout, condition, consume_numbers, get, produce_numbers, ready, seen,
+    until,
 };
 
 use crate::flux::Flux;
+use crate::topics::tombstone;
 use crate::written::{CHILDREN, written};
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -80,6 +82,8 @@ fn pruned_and_reverted(flux: &Flux, ns: &str) -> Result<()> {
     flux.remove(&format!("{EXAMPLE}/topic.yaml"))?;
     flux.synced(ns, true)?;
     until("the Topic to be pruned", LIMIT, || Ok(get(ns, "topic", TOPIC)?.is_none().then_some(())))?;
+    let forward = Forward::start(ns, &format!("service/{CLUSTER}"))?;
+    tombstone(&format!("--server={}", forward.url()), TOPIC)?;
     flux.put(&format!("{EXAMPLE}/kustomization.yaml"), &kustomization)?;
     flux.put(&format!("{EXAMPLE}/topic.yaml"), &topic("partitions: 8", "partitions: 9")?)?;
     flux.synced(ns, true)?;
@@ -87,7 +91,7 @@ fn pruned_and_reverted(flux: &Flux, ns: &str) -> Result<()> {
     ensure!(back["status"]["topicId"] == id, "another topic came back: {}", back["status"]);
     let found = consume_numbers(ns, CLUSTER, TOPIC, LIMIT)?;
     ensure!(found == (1..=500).collect(), "{} of 500 records after prune and revert", found.len());
-    seen("taken out of the bucket: pruned; put back: the same topic with its 500 records")
+    seen("taken out of the bucket: pruned, a tombstone; put back: the same topic with its 500 records")
 }
 
 /// What the definition refuses.

@@ -239,6 +239,11 @@ fn new_topics() -> Vec<Case> {
         ("partitions as text", spec(json!({ "partitions": "2" })), "must be of type integer"),
         ("a name with a slash", spec(json!({ "topicName": "a/b" })), "spec.topicName"),
         ("a name that is too long", spec(json!({ "topicName": "a".repeat(250) })), "spec.topicName"),
+        (
+            "an object's name that is too long for a topic",
+            json!({ "metadata": { "name": "a".repeat(250) } }),
+            "give a shorter one",
+        ),
         ("a name of the system", spec(json!({ "topicName": "__groups" })), "those belong to the system"),
         ("a name of dots", spec(json!({ "topicName": ".." })), "a topic's name is not '.' or '..'"),
         (

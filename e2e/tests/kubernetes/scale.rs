@@ -10,6 +10,7 @@ use tidemill_e2e::kube::{
 };
 
 use crate::kills::STALL;
+use crate::volumes::without_bookies;
 
 const LIMIT: Duration = Duration::from_secs(300);
 
@@ -95,4 +96,45 @@ fn a_scale_in_that_is_not_safe_waits_and_says_so() -> Result<()> {
     ensure!(reason == "NotSafeYet", "{reason}: {message}");
     ensure!(namespace.pods("bookie")?.len() == 3, "a bookie is gone");
     seen(format!("two bookies for three copies: {reason}: {message}"))
+}
+
+#[test]
+fn a_pool_that_cannot_start_is_taken_back() -> Result<()> {
+    let namespace = Namespace::with_cluster("typo", Size::SMALL)?;
+    let ns = namespace.name();
+    let main = json!({ "name": "main", "replicas": 3, "storage": { "size": "1Gi" } });
+    let no_class = json!({ "name": "class", "replicas": 1, "storage": { "size": "1Gi", "class": "none" } });
+    let no_zone = json!({ "name": "zone", "replicas": 1, "storage": { "size": "1Gi" }, "zones": ["none"] });
+    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "bookiePools": [main, no_class, no_zone] } }))?;
+    until("their pods", LIMIT, || Ok((namespace.pods("bookie")?.len() == 5).then_some(())))?;
+    patch(ns, "cluster", CLUSTER, &json!({ "spec": { "bookiePools": [main] } }))?;
+    namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
+    let sets = list(ns, "statefulsets", "app.kubernetes.io/component=bookie")?.len();
+    ensure!(sets == 1, "{sets} sets of bookies are left");
+    seen("pools with a storage class and a zone that do not exist, taken out again: Ready")
+}
+
+#[test]
+#[ignore = "minutes: cargo xtask e2e --full"]
+fn rule_10_thirteen_bookies_lose_their_highest_numbers_also_when_scaled_by_hand() -> Result<()> {
+    let namespace = Namespace::with_cluster("thirteen", Size { bookies: 13, ..Size::SMALL })?;
+    let ns = namespace.name();
+    namespace.add_topic("orders", 16)?;
+    produce_numbers(ns, CLUSTER, "orders", 1..=1000, LIMIT)?;
+    let pool = json!({ "name": "main", "replicas": 9, "storage": { "size": "1Gi" } });
+    let fewer = json!({ "spec": { "bookiePools": [pool] } });
+    without_bookies(&namespace, || patch(ns, "cluster", CLUSTER, &fewer))?;
+    namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
+    let wished: Vec<String> = (0..9).map(|n| format!("{CLUSTER}-bookie-main-{n}")).collect();
+    let pods = namespace.pods("bookie")?;
+    ensure!(pods == wished, "{pods:?}");
+    until("the claims of the retired to go", LIMIT, || {
+        let claims = list(ns, "persistentvolumeclaims", "app.kubernetes.io/component=bookie")?;
+        Ok((claims.len() == 9).then_some(()))
+    })?;
+    let found = consume_numbers(ns, CLUSTER, "orders", LIMIT)?;
+    ensure!(found == (1..=1000).collect(), "{} of 1000 records", found.len());
+    seen(
+        "13 bookies scaled to none by hand and to 9 in the spec: 9 to 12 were retired, all 1 000 records are there",
+    )
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use tidemill_e2e::kube::{CLUSTER, Namespace, Operator, Size, get, kubectl, produce_numbers, seen, until};
+use tidemill_e2e::kube::{CLUSTER, Load, Namespace, Operator, Size, get, kubectl, seen, until};
 
 use crate::written::{CHILDREN, written};
 
@@ -15,9 +15,8 @@ const LIMIT: Duration = Duration::from_secs(180);
 fn restarts_and_forced_syncs_write_nothing_also_under_traffic() -> Result<()> {
     let namespace = Namespace::with_cluster("steady", Size::SMALL)?;
     let ns = namespace.name();
-    namespace.create_topic(CLUSTER, "orders", 4)?;
     let before = settled(&namespace)?;
-    produce_numbers(ns, CLUSTER, "orders", 1..=5000, LIMIT)?;
+    let load = Load::start(ns, 300)?;
 
     // A sync that a person or a tool forces: an annotation that means nothing to the operator.
     let syncs = 20;
@@ -34,12 +33,13 @@ fn restarts_and_forced_syncs_write_nothing_also_under_traffic() -> Result<()> {
         Operator::restart()?;
         namespace.looked_at()?;
     }
+    let records = load.finish()?.records;
     let after = all(ns)?;
     let moved: Vec<&String> = before.keys().filter(|key| after.get(*key) != before.get(*key)).collect();
     ensure!(moved.is_empty(), "written without need: {moved:?}\n{before:?}\n{after:?}");
     ensure!(before.len() == after.len(), "{} objects before, {} after", before.len(), after.len());
     seen(format!(
-        "{} objects, 5 000 records, {syncs} forced syncs and {restarts} restarts of the operator: nothing was written",
+        "{} objects, {records} records beside {syncs} forced syncs and {restarts} restarts of the operator: nothing was written",
         before.len()
     ))
 }

@@ -20,6 +20,16 @@ fn hasty() -> Value {
     merged(&cluster(Size::SMALL), &json!({ "spec": { "config": config } }))
 }
 
+/// Waits until the topic is a tombstone: not listed any more, and still there for who looks at it by its name.
+pub(crate) fn tombstone(server: &str, name: &str) -> Result<()> {
+    until(&format!("the tombstone of {name}"), LIMIT, || {
+        let listed = tidemill(&["topic", "list", "--output=name", server], b"", LIMIT)?.ok()?.stdout;
+        ensure!(!listed.lines().any(|line| line == name), "it is still listed");
+        Ok(Some(()))
+    })?;
+    tidemill(&["topic", "describe", name, server], b"", LIMIT)?.ok().context("it is gone for good").map(drop)
+}
+
 /// A namespace with a Cluster, and a way to ask the Cluster itself.
 struct Place {
     namespace: Namespace,
@@ -47,17 +57,6 @@ impl Place {
     fn partitions(&self, name: &str) -> Result<usize> {
         let topic = self.describe(name)?.map_err(anyhow::Error::msg)?;
         Ok(topic["partitions"].as_array().context("no partitions")?.len())
-    }
-
-    /// Waits until the topic is a tombstone: not listed any more, and still there for who looks at it by its name.
-    fn tombstone(&self, name: &str) -> Result<()> {
-        until(&format!("the tombstone of {name}"), LIMIT, || {
-            let listed =
-                tidemill(&["topic", "list", "--output=name", &self.server], b"", LIMIT)?.ok()?.stdout;
-            ensure!(!listed.lines().any(|line| line == name), "it is still listed");
-            Ok(Some(()))
-        })?;
-        self.describe(name)?.map_err(anyhow::Error::msg).context("it is gone for good").map(drop)
     }
 
     /// Waits until the data plane knows no such topic.
@@ -128,7 +127,7 @@ fn deleted_and_undeleted(place: &Place) -> Result<()> {
     let ns = place.ns();
     let id = place.id("orders")?;
     delete(ns, "topic", "orders", LIMIT)?;
-    place.tombstone("orders")?;
+    tombstone(&place.server, "orders")?;
     apply(ns, &topic("orders", 4).to_string())?;
     place.ready("orders")?;
     ensure!(place.id("orders")? == id, "another topic came back");

@@ -25,6 +25,7 @@ fn a_claim_that_is_deleted_by_hand_is_said_and_mended() -> Result<()> {
     let pod = namespace.pods("bookie")?.pop().context("no bookies")?;
     let old = noted(ns, &pod)?;
     kubectl(&["delete", "pvc", &format!("data-{pod}"), "-n", ns, "--wait=false"])?.ok()?;
+    says(ns, "ClaimDeleted")?;
     delete(ns, "pod", &pod, LIMIT)?;
     says(ns, "VolumeReplaced")?;
     produce_numbers(ns, CLUSTER, "orders", 1001..=2000, LIMIT)?;
@@ -133,7 +134,7 @@ fn folder(ns: &str, pod: &str) -> Result<PathBuf> {
 }
 
 /// Does something while no bookie of the Cluster runs.
-fn without_bookies(namespace: &Namespace, work: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(crate) fn without_bookies(namespace: &Namespace, work: impl FnOnce() -> Result<()>) -> Result<()> {
     let ns = namespace.name();
     patch(ns, "cluster", CLUSTER, &json!({ "spec": { "paused": true } }))?;
     until("the pause to be seen", LIMIT, || {

@@ -128,6 +128,14 @@ pub struct ClaimView {
     pub deleting: bool,
 }
 
+impl ClaimView {
+    /// The pod that it is for: a StatefulSet names claims `TEMPLATE-POD`, and our template has no dash.
+    #[must_use]
+    pub fn pod(&self) -> &str {
+        self.name.split_once('-').map_or("", |(_, pod)| pod)
+    }
+}
+
 /// What a member of the quorum says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetaView {

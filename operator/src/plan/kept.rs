@@ -11,9 +11,9 @@ pub(super) fn image(input: &Input<'_>) -> String {
     let spec = &input.cluster.spec;
     let key = ("StatefulSet".to_owned(), input.names.set(Role::Meta, None));
     let live = input.observed.children.get(&key);
-    let running = live
-        .and_then(|live| live.pointer(IMAGE).and_then(Value::as_str).map(str::to_owned))
-        .or_else(|| input.cluster.status.as_ref().and_then(|status| status.image.clone()));
+    // The status first: an image that somebody sets on the quorum's set by hand does not speak for the Cluster.
+    let noted = input.cluster.status.as_ref().and_then(|status| status.image.clone());
+    let running = noted.or_else(|| Some(live?.pointer(IMAGE)?.as_str()?.to_owned()));
     match (&spec.image, &spec.version, running) {
         (Some(image), _, _) => image.clone(),
         (None, Some(version), _) => format!("{}:{version}", input.repository),

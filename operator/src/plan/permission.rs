@@ -55,6 +55,10 @@ fn can_ask(input: &Input<'_>) -> bool {
 pub(super) fn ask(input: &Input<'_>, role: Role, pod: &PodView, draft: &mut Draft) -> Permission {
     let given = Permission::Given { announce: None };
     let (true, Some(uuid)) = (can_ask(input), uuid_of(input, role, pod)) else { return given };
+    // It has nothing to hand over, and two of its kind would wait for each other.
+    if role == Role::Broker && !pod.ready && broker(input, &pod.name).is_some_and(|m| !m.live) {
+        return given;
+    }
     let waits = |why: String| Permission::Waits(format!("the quorum's consent: {why}"));
     match input.observed.consents.get(&uuid) {
         None => {

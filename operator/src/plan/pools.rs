@@ -9,7 +9,7 @@ use super::{Action, Draft, Input, consent::Consent, volumes};
 use crate::{
     names::{Names, Role},
     observe::{ClaimView, SetView},
-    render::{Wishes, claim_name},
+    render::{Wishes, claim_name, claim_of},
 };
 
 /// Why a bookie cannot go yet.
@@ -20,8 +20,8 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, wishes: &mut Wishes, dr
     let mut shrinking = false;
     for pool in &input.cluster.spec.bookie_pools {
         let name = input.names.set(Role::Bookie, Some(&pool.name));
-        let set = input.observed.sets.get(&name);
-        let replicas = match set {
+        let set = input.observed.sets.get(&name).map(|set| with_all_who_count(input, set));
+        let replicas = match &set {
             Some(set) if set.replicas > pool.replicas => {
                 shrinking = true;
                 shrink(input, consent, set, pool.replicas, draft, &mut blocked)
@@ -49,9 +49,9 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, wishes: &mut Wishes, dr
     }
     for set in removed(input) {
         shrinking = true;
-        let replicas = shrink(input, consent, set, 0, draft, &mut blocked);
+        let replicas = shrink(input, consent, &with_all_who_count(input, set), 0, draft, &mut blocked);
         leftovers(input, &set.name, replicas, draft);
-        if replicas < set.replicas {
+        if replicas != set.replicas {
             draft.actions.push(Action::ScaleSet {
                 name: set.name.clone(),
                 version: set.version.clone(),
@@ -75,6 +75,29 @@ pub(super) fn plan(input: &Input<'_>, consent: &Consent, wishes: &mut Wishes, dr
     }
 }
 
+/// A set that was made smaller by hand, as it has to be: bookies that the quorum counts on go by a drain, which needs their pods.
+fn with_all_who_count(input: &Input<'_>, set: &SetView) -> SetView {
+    let counts = |c: &ClaimView| match &c.uuid {
+        Some(uuid) => volumes::state(input, uuid).is_some_and(|state| state != "retired"),
+        None => has_member(input, c.pod()) == Some(true),
+    };
+    let claims = carrying(input).filter(|c| c.pool == set.pool && counts(c));
+    SetView { replicas: claims.map(|c| c.ordinal + 1).fold(set.replicas, i32::max), ..set.clone() }
+}
+
+/// Whether the quorum has a member that ran in this pod and is not retired; `None` without its answer.
+fn has_member(input: &Input<'_>, pod: &str) -> Option<bool> {
+    let quorum = input.observed.quorum.as_ref()?.as_ref().ok()?;
+    Some(quorum.members.iter().any(|m| m.name == pod && m.state != "retired"))
+}
+
+/// No bookie ever ran on it: its pod found no node, no volume or no image. It holds nothing up, and it stays, since only a retired uuid
+/// lets a claim go (rule 10).
+fn unused(input: &Input<'_>, claim: &ClaimView) -> bool {
+    let runs = matches!(input.observed.bookies.get(claim.pod()), Some(Ok(_)));
+    claim.uuid.is_none() && !runs && has_member(input, claim.pod()) == Some(false)
+}
+
 /// With how many pods a set has to come back: each volume that may carry data needs its pod to be drained (rule 10).
 fn held(input: &Input<'_>, pool: &str) -> i32 {
     let gone = |c: &ClaimView| c.uuid.as_ref().is_some_and(|uuid| volumes::retired(input, uuid));
@@ -86,7 +109,7 @@ fn held(input: &Input<'_>, pool: &str) -> i32 {
 fn carrying<'a>(input: &'a Input<'_>) -> impl Iterator<Item = &'a ClaimView> {
     let had_volume = |c: &&ClaimView| c.uuid.is_some() || c.bound || c.lost;
     let claims = input.observed.claims.values().filter(|c| c.role == Some(Role::Bookie) && !c.deleting);
-    claims.filter(had_volume)
+    claims.filter(had_volume).filter(|c| !unused(input, c))
 }
 
 /// Pools that neither the spec names nor a set stands for, and whose volumes may carry data all the same: a Cluster was applied
@@ -131,11 +154,7 @@ fn pods_of(input: &Input<'_>, set: &str) -> bool {
 }
 
 fn claims_of(input: &Input<'_>, set: &str) -> bool {
-    input.observed.claims.keys().any(|c| c.rsplit_once('-').is_some_and(|(s, _)| s == claim_name_stem(set)))
-}
-
-fn claim_name_stem(set: &str) -> String {
-    format!("{}-{set}", crate::render::CLAIM)
+    input.observed.claims.values().any(|c| c.name == claim_name(set, c.ordinal) && !unused(input, c))
 }
 
 /// The number of pods that the set may have now. Only the highest ordinal goes, one at a time.
@@ -151,8 +170,9 @@ fn shrink(
     let mut replicas = set.replicas;
     for ordinal in (wished..set.replicas).rev() {
         let pod = Names::pod(&set.name, ordinal);
-        match leave(input, consent, &set.name, ordinal, &pod, draft) {
-            Ok(()) if ordinal == replicas - 1 => {
+        let highest = ordinal == replicas - 1;
+        match leave(input, consent, &pod, highest, draft) {
+            Ok(()) if highest => {
                 replicas -= 1;
                 draft.step("RemoveBookie", &pod, None);
             }
@@ -186,21 +206,21 @@ fn grow(input: &Input<'_>, set: &SetView, wished: i32) -> i32 {
     (replicas..wished).find(|ordinal| spent(*ordinal)).unwrap_or(wished)
 }
 
-/// Whether the pod may go: its uuid is retired, or it never had one that the quorum knows and its claim is not there.
+/// Whether the pod may go: its uuid is retired, or it never had one.
 fn leave(
     input: &Input<'_>,
     consent: &Consent,
-    set: &str,
-    ordinal: i32,
     pod: &str,
+    highest: bool,
     draft: &mut Draft,
 ) -> Result<(), Blocked> {
-    let claim = input.observed.claims.get(&claim_name(set, ordinal));
+    let claim = input.observed.claims.get(&claim_of(pod));
     let Some(uuid) = identity(input, pod, claim) else {
-        return match (claim, input.observed.quorum.as_ref()) {
-            // No volume, and the quorum answers that it has never heard of this pod.
-            (None, Some(Ok(q))) if !q.members.iter().any(|m| m.name == pod) => Ok(()),
-            _ => Err(Blocked("the identity of its volume is not known yet".to_owned())),
+        let never = claim.map_or(has_member(input, pod) == Some(false), |c| unused(input, c));
+        return if never {
+            Ok(())
+        } else {
+            Err(Blocked("the identity of its volume is not known yet".to_owned()))
         };
     };
     let state = volumes::state(input, &uuid);
@@ -212,6 +232,10 @@ fn leave(
     }
     match state {
         None => Err(Blocked(format!("no answer from the quorum about {uuid}"))),
+        // Were the wish taken back, a retired bookie would be left between others, where no smaller set removes it.
+        Some(state @ ("draining" | "lost")) if !highest => {
+            Err(Blocked(format!("{uuid} is {state} and is retired after those with higher numbers")))
+        }
         Some("draining") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });
             Err(Blocked(needed(input, &uuid, "draining: its data is being copied to other bookies")))
@@ -221,7 +245,7 @@ fn leave(
             Err(Blocked(needed(input, &uuid, "lost: its data is being copied from other bookies")))
         }
         Some(state) => {
-            let claim = claim_name(set, ordinal);
+            let claim = claim_of(pod);
             draft.actions.push(Action::Drain { uuid: uuid.clone(), pod: pod.to_owned(), claim });
             Err(Blocked(format!("{uuid} is {state} and is to be drained")))
         }
@@ -244,10 +268,9 @@ fn identity(input: &Input<'_>, pod: &str, claim: Option<&ClaimView>) -> Option<S
 
 /// Claims beyond the set's pods whose uuid is retired.
 fn leftovers(input: &Input<'_>, set: &str, replicas: i32, draft: &mut Draft) {
-    let stem = claim_name_stem(set);
-    let beyond = input.observed.claims.values().filter(|c| {
-        c.name.rsplit_once('-').is_some_and(|(s, _)| s == stem) && c.ordinal >= replicas && !c.deleting
-    });
+    let claims = input.observed.claims.values();
+    let beyond =
+        claims.filter(|c| c.name == claim_name(set, c.ordinal) && c.ordinal >= replicas && !c.deleting);
     for claim in beyond {
         let pod = Names::pod(set, claim.ordinal);
         let Some(uuid) = claim.uuid.as_ref().filter(|u| volumes::retired(input, u)) else { continue };

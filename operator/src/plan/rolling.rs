@@ -8,8 +8,9 @@ use super::{
     Action, Draft, Input, Quorum,
     consent::Consent,
     permission::{self, Permission},
+    volumes,
 };
-use crate::{names::Role, observe::PodView};
+use crate::{names::Role, observe::PodView, render::claim_of};
 
 /// Entries that a member of the quorum may be behind and still count as caught up.
 const CAUGHT_UP: u64 = 1_000;
@@ -29,6 +30,13 @@ pub(super) fn plan(
         let old = outdated(input, role);
         open += old.len();
         all.extend(old.iter().copied());
+        let (held, old): (Vec<&PodView>, Vec<&PodView>) =
+            old.into_iter().partition(|p| holds_volume(input, p));
+        let before = busy;
+        busy |= !held.is_empty();
+        for pod in held {
+            draft.step("ReplacePod", &pod.name, Some("a person: its claim was deleted".to_owned()));
+        }
         let (never, rest): (Vec<&PodView>, Vec<&PodView>) = old.into_iter().partition(|p| !p.was_ready);
         for pod in never {
             draft.step("ReplacePod", &pod.name, None);
@@ -40,11 +48,11 @@ pub(super) fn plan(
         let wait = consent
             .waits_for
             .clone()
-            .or_else(|| busy.then(|| "the pods of the tier before".to_owned()))
+            .or_else(|| before.then(|| "the pods of the tier before".to_owned()))
             .or_else(|| safe(input, quorum, role, &rest));
         let order = order(quorum, role, rest);
         let at_once = match role {
-            Role::Broker => broker_room(input),
+            Role::Broker => broker_room(input, &order),
             _ => 1,
         };
         for (i, pod) in order.iter().enumerate() {
@@ -87,6 +95,11 @@ pub(super) fn plan(
     }
 }
 
+/// Its end would be that of a volume that is needed.
+fn holds_volume(input: &Input<'_>, pod: &PodView) -> bool {
+    input.observed.claims.get(&claim_of(&pod.name)).is_some_and(|c| volumes::goes_with_its_pod(input, c))
+}
+
 fn replace(pod: &PodView, why: &str, announce: Option<String>, draft: &mut Draft) {
     draft.actions.push(Action::DeletePod {
         name: pod.name.clone(),
@@ -125,11 +138,11 @@ fn order<'a>(quorum: &Quorum, role: Role, mut pods: Vec<&'a PodView>) -> Vec<&'a
     pods
 }
 
-/// Brokers that may be away now.
-fn broker_room(input: &Input<'_>) -> usize {
+/// How many of the `old` brokers may be away now. Those of them that are so already come first, and do not wait for themselves.
+fn broker_room(input: &Input<'_>, old: &[&PodView]) -> usize {
     let away = input.observed.pods.values().filter(|p| p.role == Some(Role::Broker) && !p.ready).count();
     let most = usize::try_from(input.cluster.spec.updates.max_concurrent).unwrap_or(1).max(1);
-    most.saturating_sub(away)
+    (most + old.iter().filter(|p| !p.ready).count()).saturating_sub(away)
 }
 
 /// What has to be waited for before a pod of this tier may go; `None` = nothing.

@@ -19,6 +19,14 @@ pub(super) fn plan(input: &Input<'_>, draft: &mut Draft) {
         let next = replace(input, claim, draft);
         trouble.push(("VolumeLost", format!("the volume of {} is gone: {next}", claim.name)));
     }
+    for claim in input.observed.claims.values().filter(|c| goes_with_its_pod(input, c)) {
+        let why = format!(
+            "{} was deleted, and its volume goes when {} ends: see docs/ops/kubernetes/replace-a-disk.md",
+            claim.name,
+            claim.pod()
+        );
+        trouble.push(("ClaimDeleted", why));
+    }
     if let Some((reason, why)) = trouble.first() {
         draft.say("StorageReady", false, reason, why.clone());
     } else if let Some(why) = growing.first() {
@@ -26,6 +34,13 @@ pub(super) fn plan(input: &Input<'_>, draft: &mut Draft) {
     } else {
         draft.say("StorageReady", true, "VolumesReady", "all volumes are as the spec says");
     }
+}
+
+/// Somebody deleted a claim whose volume is still needed: Kubernetes keeps it just as long as its pod.
+pub(super) fn goes_with_its_pod(input: &Input<'_>, claim: &ClaimView) -> bool {
+    claim.deleting
+        && claim.uuid.as_ref().is_some_and(|uuid| !retired(input, uuid))
+        && input.observed.pods.contains_key(claim.pod())
 }
 
 /// Notes uuids on claims. A claim whose volume carries another uuid than noted was swapped by hand: nothing is noted over
@@ -93,7 +108,7 @@ fn replace(input: &Input<'_>, claim: &ClaimView, draft: &mut Draft) -> String {
     let Some(uuid) = claim.uuid.clone().filter(|_| claim.role == Some(Role::Bookie)) else {
         return "see docs/ops/kubernetes/replace-a-disk.md".to_owned();
     };
-    let pod = claim.name.strip_prefix(&format!("{}-", crate::render::CLAIM)).unwrap_or_default();
+    let pod = claim.pod();
     match state(input, &uuid) {
         Some("retired") => {
             if !claim.deleting {

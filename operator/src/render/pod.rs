@@ -121,7 +121,10 @@ fn spread(spec: &ClusterSpec, names: &Names, part: &Part<'_>) -> Value {
             "labelSelector": {"matchLabels": names.selector(part.role, part.pool)},
         })
     };
-    json!([one(&spec.placement.topology_key), one("kubernetes.io/hostname")])
+    let mut keys = vec![spec.placement.topology_key.as_str(), "kubernetes.io/hostname"];
+    // The API server refuses two constraints with one key.
+    keys.dedup();
+    keys.into_iter().map(one).collect()
 }
 
 fn container(

@@ -25,6 +25,10 @@ pub struct ClusterStatus {
     /// Image that all pods shall run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// Not used. Earlier operators write it, and could write no status if it were not declared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 10_000))]
+    pub template_revision: Option<i32>,
     /// Members of the quorum and bookies, as the quorum knows them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,

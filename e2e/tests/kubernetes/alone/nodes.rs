@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 use tidemill_e2e::kube::{
-    CLUSTER, Load, Namespace, Size, Turn, condition, consume_numbers, drain, kill_node, kubectl, list,
+    CLUSTER, Load, Namespace, Size, Turn, condition, consume_numbers, drain, goal, kill_node, kubectl, list,
     produce_numbers, seen, start_node, uncordon, until,
 };
 
+use crate::kills::STALL;
 use crate::volumes::{noted, replace};
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -39,7 +40,8 @@ fn nodes_are_drained_one_by_one_under_load_and_budgets_hold() -> Result<()> {
     seen(format!(
         "{} nodes drained one after the other under verify, most {ROLES:?} away at once {away:?}: {carried}",
         others.len()
-    ))
+    ))?;
+    goal("the slowest acknowledgement while nodes are drained", carried.slowest, STALL)
 }
 
 /// Their names.
@@ -131,7 +133,8 @@ fn broken(namespace: &Namespace, node: &str, bookie: &str, load: Load) -> Result
     seen(format!(
         "{node} killed with its kubelet, pods and the disk of {bookie}: {says}; declared lost and retired; 2 000 records from before and \
          2 000 from after are there; {carried}"
-    ))
+    ))?;
+    goal("the slowest acknowledgement while a node breaks", carried.slowest, STALL)
 }
 
 fn node_of(ns: &str, pod: &str) -> Result<String> {

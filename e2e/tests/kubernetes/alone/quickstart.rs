@@ -101,5 +101,6 @@ fn charts_pass_lint_and_leave_no_difference_behind() -> Result<()> {
         ensure!(there["spec"] == item["spec"], "{name}: applying crds/ again would change it");
     }
     let diff = kubectl_with(&["diff", "--server-side", "--force-conflicts", "-f", &crds], b"", LIMIT)?;
-    seen(format!("{} definitions, lint clean; kubectl diff ends with {:?}", items.len(), diff.code))
+    ensure!(diff.code == Some(0), "kubectl diff: {}{}", diff.stdout, diff.stderr);
+    seen(format!("{} definitions, lint clean; kubectl diff finds nothing", items.len()))
 }

@@ -75,6 +75,8 @@ fn rule_16_a_newer_operator_changes_no_image() {
     w.cluster.status.as_mut().unwrap().image = Some("tidemill:0.0.9".into());
     assert_eq!(image(&w), "tidemill:0.0.9");
     w.observed.children.insert(("StatefulSet".into(), "c-meta".into()), old);
+    w.cluster.status.as_mut().unwrap().image = Some("tidemill:0.0.8".into());
+    assert_eq!(image(&w), "tidemill:0.0.8", "the set was changed by hand");
     w.cluster.spec.version = Some("0.2.0".into());
     assert_eq!(image(&w), "tidemill:0.2.0", "until the Cluster opts in");
 }
@@ -193,4 +195,12 @@ fn a_cluster_is_not_called_like_a_part_of_another_one() {
         w.set(crate::names::Role::Meta, None, 3);
         assert_ne!(w.plan().verdict.reason, "InvalidSpec", "{name} is there already");
     }
+}
+
+#[test]
+fn nodes_as_zones_are_one_constraint() {
+    let mut w = World::settled(3, 3, 3);
+    w.cluster.spec.placement.topology_key = "kubernetes.io/hostname".into();
+    let set = child(&w, "StatefulSet", "c-meta").unwrap();
+    assert_eq!(set["spec"]["template"]["spec"]["topologySpreadConstraints"].as_array().unwrap().len(), 1);
 }

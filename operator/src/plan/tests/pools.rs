@@ -196,3 +196,48 @@ fn rule_10_who_was_retired_before_the_wish_was_taken_back_returns_with_an_empty_
     assert_eq!(replicas(&w, "hot"), 5);
     assert_eq!(why(&w), "");
 }
+
+#[test]
+fn bookies_that_never_ran_go_at_once_and_their_claims_stay() {
+    let mut w = World::settled(3, 3, 1);
+    w.set(crate::names::Role::Bookie, Some("hot"), 5);
+    w.observed.claims.get_mut("data-c-bookie-hot-4").unwrap().bound = false;
+    w.member("hot", 3, "an-earlier-one", "retired");
+    assert_eq!((replicas(&w, "hot"), w.deeds()), (3, vec![]));
+    // One of them came to run just then.
+    w.observed.sets.get_mut("c-bookie-hot").unwrap().replicas = 3;
+    w.member("hot", 3, "uuid-3", "rw");
+    assert_eq!(replicas(&w, "hot"), 4);
+}
+
+#[test]
+fn a_pool_that_never_ran_goes_and_does_not_come_back() {
+    let mut w = World::settled(3, 3, 1);
+    w.set(crate::names::Role::Bookie, Some("typo"), 1);
+    assert!(matches!(&w.deeds()[..], [Action::ScaleSet { replicas: 0, .. }]));
+    w.observed.sets.get_mut("c-bookie-typo").unwrap().replicas = 0;
+    w.observed.pods.remove("c-bookie-typo-0");
+    assert!(matches!(&w.deeds()[..], [Action::DeleteSet { .. }]));
+    w.observed.sets.remove("c-bookie-typo");
+    assert_eq!(w.plan().verdict.reason, "Ready");
+}
+
+#[test]
+fn rule_10_a_set_that_was_scaled_in_by_hand_gets_its_bookies_back_to_drain_them() {
+    let mut w = World::settled(3, 5, 1);
+    w.cluster.spec.bookie_pools[0].replicas = 3;
+    w.observed.sets.get_mut("c-bookie-hot").unwrap().replicas = 3;
+    assert_eq!(replicas(&w, "hot"), 5);
+    assert!(matches!(&w.deeds()[..], [Action::Drain { .. }, Action::Drain { .. }]));
+}
+
+#[test]
+fn rule_10_bookies_are_retired_from_the_highest_number_down() {
+    let mut w = World::settled(3, 5, 1);
+    w.cluster.spec.bookie_pools[0].replicas = 3;
+    w.member("hot", 3, "uuid-3", "draining");
+    w.member("hot", 4, "uuid-4", "draining");
+    assert!(matches!(&w.deeds()[..], [Action::Retire { uuid, .. }] if uuid == "uuid-4"));
+    w.member("hot", 4, "uuid-4", "retired");
+    assert!(matches!(&w.deeds()[..], [Action::Retire { uuid, .. }] if uuid == "uuid-3"));
+}

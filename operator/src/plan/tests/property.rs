@@ -119,7 +119,9 @@ proptest! {
             let gone: Vec<_> = replaced.iter().filter(|p| p.starts_with(tier)).collect();
             prop_assert!(gone.len() <= 1, "{gone:?}");
             let others_away = w.observed.pods.values().filter(|p| p.name.starts_with(tier) && !p.ready && !gone.contains(&&p.name)).count();
-            prop_assert!(gone.is_empty() || others_away == 0, "{tier}: {gone:?} beside {others_away} others");
+            // A broker that is away holds nothing: replacing it takes nothing more.
+            let free = tier == "c-broker" && gone.iter().all(|p| !w.observed.pods[*p].ready);
+            prop_assert!(free || gone.is_empty() || others_away == 0, "{tier}: {gone:?} beside {others_away} others");
         }
         if under > 0 {
             prop_assert!(!replaced.iter().any(|p| p.starts_with("c-bookie")));

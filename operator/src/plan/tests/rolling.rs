@@ -125,3 +125,31 @@ fn rule_4_a_set_that_its_controller_has_not_looked_at_is_not_done() {
     let plan = w.plan();
     assert_eq!((plan.verdict.outcome, plan.verdict.reason.as_str()), (Outcome::Working, "RollingUpdate"));
 }
+
+#[test]
+fn rule_11_broken_brokers_get_their_cure_one_by_one() {
+    let mut w = outdated(3, 3, 3);
+    updated(&mut w, "c-meta");
+    updated(&mut w, "c-bookie");
+    w.broker(2, "rw", true);
+    for i in 0..2 {
+        w.pod(&format!("c-broker-{i}")).ready = false;
+        w.broker(i, "rw", false);
+        w.consent(&format!("broker-uuid-{i}"), &["MEMBER_DOWN"]);
+    }
+    assert_eq!(w.replaced(), ["c-broker-1"]);
+    updated(&mut w, "c-broker-1");
+    assert!(w.replaced().is_empty(), "it may be no cure");
+    w.pod("c-broker-1").ready = true;
+    assert_eq!(w.replaced(), ["c-broker-0"]);
+}
+
+#[test]
+fn rule_10_a_pod_whose_claim_was_deleted_is_not_replaced() {
+    let mut w = outdated(1, 3, 1);
+    assert_eq!(w.replaced(), ["c-meta-0"]);
+    let claim = w.observed.claims.get_mut("data-c-meta-0").unwrap();
+    (claim.uuid, claim.deleting) = (Some("meta-uuid-0".into()), true);
+    assert!(w.replaced().is_empty(), "{:?}", w.replaced());
+    assert_eq!(w.plan().verdict.reason, "ClaimDeleted");
+}
