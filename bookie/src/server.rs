@@ -6,7 +6,7 @@ use futures::StreamExt;
 use tidemill_proto::{
     DESCRIPTORS,
     bookie::{bookie_control_server::BookieControlServer, bookie_data_server::BookieDataServer},
-    direct::Receiving,
+    direct::{Answering, Receiving},
 };
 use tidemill_runtime::{defaults, net::Listener};
 use tokio_util::sync::CancellationToken;
@@ -55,7 +55,7 @@ pub(crate) async fn build(core: &Arc<Core>) -> Result<(Router, ServingSwitch), B
     let data = BookieDataServer::new(DataService::new(core.clone()))
         .max_decoding_message_size(message)
         .max_encoding_message_size(message);
-    let data = Receiving::new(data, ADD);
+    let data = Answering(Receiving::new(data, ADD));
     let control = BookieControlServer::new(ControlService::new(core.clone()))
         .max_decoding_message_size(message)
         .max_encoding_message_size(message);

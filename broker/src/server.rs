@@ -4,7 +4,7 @@ use std::future::Future;
 
 use tidemill_proto::{
     DESCRIPTORS,
-    direct::Receiving,
+    direct::{Answering, Receiving},
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         groups_server::GroupsServer, metadata_server::MetadataServer, producer_server::ProducerServer,
@@ -82,9 +82,9 @@ pub(crate) async fn build(
                 .max_decoding_message_size(limits::MAX_PRODUCE_MESSAGE),
             PRODUCE_STREAM,
         ))
-        .add_service(
+        .add_service(Answering(
             ConsumerServer::new(ConsumerService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
-        )
+        ))
         .add_service(
             GroupsServer::new(GroupService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
         )

@@ -4,10 +4,11 @@ use std::{future::Future, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream::FuturesUnordered};
 use tidemill_proto::{
-    direct::Sending,
+    direct::{self, Sending},
     v1::{
-        admin_client::AdminClient, consumer_client::ConsumerClient, control_client::ControlClient,
-        groups_client::GroupsClient, metadata_client::MetadataClient, producer_client::ProducerClient,
+        FetchRequest, FetchResponse, admin_client::AdminClient, consumer_client::ConsumerClient,
+        control_client::ControlClient, groups_client::GroupsClient, metadata_client::MetadataClient,
+        producer_client::ProducerClient,
     },
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -50,6 +51,12 @@ impl Call {
 
     pub(crate) fn consumer(&self) -> ConsumerClient<Channel> {
         ConsumerClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
+    /// The batches of the answer are slices of what the transport received.
+    pub(crate) async fn fetch(&self, request: FetchRequest) -> Result<FetchResponse, tonic::Status> {
+        let path = "/tidemill.v1.Consumer/Fetch";
+        direct::ask(self.channel.clone(), path, self.request(request), self.max_answer).await?.only().await
     }
 
     pub(crate) fn groups(&self) -> GroupsClient<Channel> {

@@ -23,7 +23,7 @@ pub(crate) fn exercise(data: &[u8]) -> usize {
 }
 
 /// It is read alike wherever the transport cuts it, and what is sent of it is read alike.
-fn one<M: Message + Pieced + Default + PartialEq + Debug>(body: &[u8]) -> usize {
+fn one<M: Message + Pieced + Clone + Default + PartialEq + Debug>(body: &[u8]) -> usize {
     let (messages, end) = gather::<M>([Bytes::copy_from_slice(body)], MAX);
     for cut in [7, 1_000] {
         let (again, other) = gather::<M>(body.chunks(cut).map(Bytes::copy_from_slice), MAX);
@@ -31,7 +31,7 @@ fn one<M: Message + Pieced + Default + PartialEq + Debug>(body: &[u8]) -> usize 
         assert_eq!(other.map(|s| s.code()), end.clone().map(|s| s.code()), "in pieces of {cut}");
     }
     let mut out = Pieces::default();
-    messages.iter().for_each(|m| m.put(&mut out));
+    messages.iter().for_each(|m| m.clone().put(&mut out));
     let (again, end) = gather::<M>(from_fn(|| out.take()), usize::MAX);
     assert!(end.is_none(), "{end:?}");
     assert_eq!(again, messages);

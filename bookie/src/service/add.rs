@@ -9,7 +9,7 @@ use tidemill_proto::{
         bookie_data_server::BookieData,
     },
     convert,
-    direct::Inbound,
+    direct::{Inbound, answer},
 };
 use tidemill_storage::AddKind;
 use tidemill_types::{EntryHeader, ErrorCode, LedgerId};
@@ -61,7 +61,8 @@ impl BookieData for AddService {
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<Self::ReadStream>, Status> {
         let budgets = budgets(&request)?;
         let answers = read::start(&self.core, budgets, request.get_ref())?;
-        Ok(Response::new(Box::pin(answers)))
+        let none: Self::ReadStream = Box::pin(futures::stream::empty());
+        Ok(answer(none, answers))
     }
 }
 

@@ -42,14 +42,14 @@ pub(super) struct Answers {
 }
 
 impl Stream for Answers {
-    type Item = Result<ReadResponse, Status>;
+    type Item = ReadResponse;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.in_flight = None;
         match self.rx.poll_recv(cx) {
             Poll::Ready(Some((message, permit))) => {
                 self.in_flight = permit;
-                Poll::Ready(Some(Ok(message)))
+                Poll::Ready(Some(message))
             }
             Poll::Ready(None) => Poll::Ready(None),
             Poll::Pending => Poll::Pending,

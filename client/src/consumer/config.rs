@@ -5,7 +5,8 @@ use std::time::Duration;
 /// Configuration of a [`crate::Consumer`].
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
-    /// Bytes of one fetch over all partitions of a broker, at most 64 MiB. Memory is about twice this per broker, more
+    /// Bytes on their way from one broker, half of them in each of two fetches; at most 64 MiB.
+    /// Memory is about twice this per broker, more
     /// when batches are compressed.
     pub fetch_bytes: u32,
     /// Bytes of one partition in one fetch.

@@ -1,4 +1,4 @@
-//! The task of a consumer: finds owners, resolves starts, keeps one fetch per broker on its way.
+//! The task of a consumer: finds owners, resolves starts, keeps one fetch per line on its way.
 
 use std::{
     collections::{HashMap, HashSet, VecDeque},
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ConsumerConfig, Event, Start, TopicPartition,
     fetch::{self, Asked, Fetched},
-    state::{Part, Ready, Staged, State},
+    state::{Line, Part, Ready, Staged, State},
 };
 use crate::{At, Client, ClientError, OffsetQuery, offsets};
 
@@ -38,7 +38,7 @@ pub(super) struct Shared {
 }
 
 enum Done {
-    Fetched(Arc<str>, u64, Vec<Asked>, Result<Vec<Fetched>, ClientError>),
+    Fetched(Line, u64, Vec<Asked>, Result<Vec<Fetched>, ClientError>),
     Started(Asked, Result<i64, ClientError>),
     Topic(Arc<str>, Option<ClientError>),
     Followed(Vec<(Arc<str>, u32)>),
@@ -47,8 +47,8 @@ enum Done {
 pub(super) struct Driver {
     shared: Arc<Shared>,
     tasks: JoinSet<Done>,
-    /// The fetch of each broker, with its number and the partitions in it.
-    fetching: HashMap<Arc<str>, (u64, AbortHandle, Vec<Asked>)>,
+    /// The fetch of each line, with its number and the partitions in it.
+    fetching: HashMap<Line, (u64, AbortHandle, Vec<Asked>)>,
     fetches: u64,
     refreshing: HashSet<Arc<str>>,
     follow_at: Instant,
@@ -90,17 +90,17 @@ impl Driver {
     fn drop_outdated(&mut self) {
         let now = Instant::now();
         let mut state = self.shared.state.lock();
-        let mut waiting: HashSet<Arc<str>> = HashSet::new();
+        let mut waiting: HashSet<Line> = HashSet::new();
         let topology = &self.shared.client.inner.topology;
         for (source, _) in
             state.partitions.iter().filter(|(_, p)| p.wants(now) && p.start.is_none() && p.stale.is_none())
         {
             if let Some(owner) = topology.route(&source.topic, source.partition).and_then(|(r, _)| r.owner) {
-                waiting.insert(owner);
+                waiting.insert(Line::of(owner, source));
             }
         }
-        self.fetching.retain(|broker, (_, task, asked)| {
-            if !waiting.contains(broker) {
+        self.fetching.retain(|line, (_, task, asked)| {
+            if !waiting.contains(line) {
                 return true;
             }
             task.abort();
@@ -120,7 +120,7 @@ impl Driver {
         let mut state = shared.state.lock();
         let mut wake: Option<Instant> = None;
         let mut soonest = |t: Instant| wake = Some(wake.map_or(t, |w: Instant| w.min(t)));
-        let mut fetches: HashMap<Arc<str>, Vec<(u64, Asked)>> = HashMap::new();
+        let mut fetches: HashMap<Line, Vec<(u64, Asked)>> = HashMap::new();
         let mut stale: HashMap<Arc<str>, u64> = HashMap::new();
         for (source, part) in &mut state.partitions {
             if !part.wants(now) {
@@ -147,7 +147,7 @@ impl Driver {
                             from: part.fetch_at,
                             epoch: route.epoch,
                         };
-                        fetches.entry(owner).or_default().push((part.turn, asked));
+                        fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
                     }
                     None => {
                         part.stale = Some(generation);
@@ -173,8 +173,8 @@ impl Driver {
                 });
             }
         }
-        for (broker, mut wanted) in fetches {
-            if self.fetching.contains_key(&broker) || !state.has_room(&broker) {
+        for (line, mut wanted) in fetches {
+            if self.fetching.contains_key(&line) || !state.has_room(&line) {
                 continue;
             }
             // Those that were served longest ago come first.
@@ -187,14 +187,14 @@ impl Driver {
                 }
             }
             let (task, list) = (shared.clone(), asked.clone());
-            let to = broker.clone();
+            let to = line.clone();
             self.fetches += 1;
             let number = self.fetches;
             let handle = self.tasks.spawn(async move {
-                let answer = fetch::fetch(&task.client, &task.config, &to, &list).await;
+                let answer = fetch::fetch(&task.client, &task.config, &to.broker, &list).await;
                 Done::Fetched(to, number, list, answer)
             });
-            self.fetching.insert(broker, (number, handle, asked));
+            self.fetching.insert(line, (number, handle, asked));
         }
         if !state.followed.is_empty() {
             if self.follow_at <= now {
@@ -211,14 +211,14 @@ impl Driver {
         let shared = self.shared.clone();
         let mut state = shared.state.lock();
         match done {
-            Done::Fetched(broker, number, asked, answer) => {
+            Done::Fetched(line, number, asked, answer) => {
                 // One that was given up while it ended must not count beside its successor.
-                if self.fetching.get(&broker).is_none_or(|(current, ..)| *current != number) {
+                if self.fetching.get(&line).is_none_or(|(current, ..)| *current != number) {
                     return;
                 }
-                self.fetching.remove(&broker);
+                self.fetching.remove(&line);
                 match answer {
-                    Ok(fetched) => self.fetched(&mut state, broker, asked, fetched),
+                    Ok(fetched) => self.fetched(&mut state, line, asked, fetched),
                     Err(e) => {
                         for a in asked {
                             self.failed(&mut state, &a, &e);
@@ -271,7 +271,7 @@ impl Driver {
         shared.came.notify_one();
     }
 
-    fn fetched(&self, state: &mut State, broker: Arc<str>, asked: Vec<Asked>, fetched: Vec<Fetched>) {
+    fn fetched(&self, state: &mut State, line: Line, asked: Vec<Asked>, fetched: Vec<Fetched>) {
         let mut events = VecDeque::new();
         let mut missing: HashMap<TopicPartition, Asked> =
             asked.into_iter().map(|a| (a.source.clone(), a)).collect();
@@ -300,7 +300,7 @@ impl Driver {
                 ClientError::new(ErrorCode::NotReady, format!("fetch {}: missing in the answer", a.source));
             self.failed(state, &a, &e);
         }
-        state.stage(Ready { broker: Some(broker), events });
+        state.stage(Ready { line: Some(line), events });
     }
 
     /// A partition could not be served: learn from it, wait, and tell the caller when it matters.
@@ -342,7 +342,7 @@ impl Driver {
             position: None,
             event: Some(event),
         };
-        state.stage(Ready { broker: None, events: VecDeque::from([staged]) });
+        state.stage(Ready { line: None, events: VecDeque::from([staged]) });
     }
 }
 

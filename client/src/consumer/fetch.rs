@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::{
     ConsumerConfig, Event, Gap, GapKind, TopicPartition,
     decode::{Decoded, decode},
-    state::Staged,
+    state::{LINES, Staged},
 };
 use crate::{Client, ClientError};
 
@@ -50,17 +50,17 @@ pub(super) async fn fetch(
             max_bytes: config.partition_bytes,
         })
         .collect();
-    let request = call.request(v1::FetchRequest {
+    let request = v1::FetchRequest {
         partitions,
         min_bytes: config.min_bytes,
-        max_bytes: config.fetch_bytes.min(64 << 20),
+        max_bytes: config.fetch_bytes.min(64 << 20).div_ceil(LINES),
         max_wait_ms: u32::try_from(wait.as_millis()).unwrap_or(300_000),
         as_records: false,
-    });
-    let answer = match timeout(patience, call.consumer().fetch(request)).await {
+    };
+    let answer = match timeout(patience, call.fetch(request)).await {
         Err(_) => return Err(ClientError::deadline(&what, None)),
         Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
-        Ok(Ok(answer)) => answer.into_inner(),
+        Ok(Ok(answer)) => answer,
     };
     let limits = Limits { batch: 64 << 20, inflated: config.max_inflated_bytes, ..Limits::DEFAULT };
     let by_name: HashMap<(&str, u32), &Asked> =

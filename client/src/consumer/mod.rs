@@ -1,6 +1,6 @@
 //! Reading assigned partitions.
 //!
-//! A task of the consumer keeps one fetch per broker on its way (many partitions in each) and one more buffered;
+//! A task of the consumer keeps two fetches per broker on their way (half of its partitions in each) and as many buffered;
 //! answers are checked and decoded in the fetch's own task. A poll takes what is there and moves the positions. A
 //! seek makes a new generation of the partition, and whatever was fetched for an older one is dropped.
 
@@ -33,7 +33,7 @@ pub use event::{ConsumedBatch, ConsumedRecord, Event, Gap, GapKind, Start, Topic
 /// Most partitions of one consumer.
 const MAX_ASSIGNED: usize = 100_000;
 
-/// Reads assigned partitions, with one fetch per broker on its way and one more buffered. Dropping it ends its work.
+/// Reads assigned partitions, with two fetches per broker on their way and as many buffered. Dropping it ends its work.
 #[derive(Debug)]
 pub struct Consumer {
     shared: Arc<Shared>,

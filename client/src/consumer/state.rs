@@ -9,8 +9,23 @@ use tokio::time::Instant;
 
 use super::{Event, Start, TopicPartition};
 
-/// Fetches of one broker that may be on their way or buffered.
-const PER_BROKER: usize = 2;
+/// Fetches of one line that may be on their way or buffered.
+const PER_LINE: usize = 2;
+/// Lines of a broker. With one, the broker would rest while its answer is decoded, and the consumer while the next one is read.
+pub(super) const LINES: u32 = 2;
+
+/// Partitions of one broker that are fetched together, one fetch after the other.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Line {
+    pub(super) broker: Arc<str>,
+    number: u32,
+}
+
+impl Line {
+    pub(super) fn of(broker: Arc<str>, source: &TopicPartition) -> Self {
+        Self { broker, number: source.partition % LINES }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct State {
@@ -19,8 +34,8 @@ pub(super) struct State {
     pub(super) followed: Vec<Arc<str>>,
     /// Fetched and not yet polled.
     pub(super) ready: VecDeque<Ready>,
-    /// Fetches buffered, by broker.
-    pub(super) buffered: HashMap<Arc<str>, usize>,
+    /// Fetches buffered, by line.
+    pub(super) buffered: HashMap<Line, usize>,
     pub(super) next_generation: u64,
     /// Partitions take turns in fetches.
     pub(super) turn: u64,
@@ -29,7 +44,7 @@ pub(super) struct State {
 /// Events of one fetch.
 #[derive(Debug)]
 pub(super) struct Ready {
-    pub(super) broker: Option<Arc<str>>,
+    pub(super) line: Option<Line>,
     pub(super) events: VecDeque<Staged>,
 }
 
@@ -118,9 +133,9 @@ impl State {
         self.next_generation
     }
 
-    /// Whether another fetch of a broker fits the buffer.
-    pub(super) fn has_room(&self, broker: &str) -> bool {
-        self.buffered.get(broker).copied().unwrap_or(0) < PER_BROKER
+    /// Whether another fetch of a line fits the buffer.
+    pub(super) fn has_room(&self, line: &Line) -> bool {
+        self.buffered.get(line).copied().unwrap_or(0) < PER_LINE
     }
 
     /// The partition, if `generation` is still the one that was asked for.
@@ -132,7 +147,7 @@ impl State {
         if ready.events.is_empty() {
             return;
         }
-        if let Some(b) = &ready.broker {
+        if let Some(b) = &ready.line {
             *self.buffered.entry(b.clone()).or_default() += 1;
         }
         self.ready.push_back(ready);
@@ -154,12 +169,12 @@ impl State {
                 out.extend(staged.event);
             }
             if left.is_empty() {
-                if let Some(n) = ready.broker.as_ref().and_then(|b| self.buffered.get_mut(b)) {
+                if let Some(n) = ready.line.as_ref().and_then(|b| self.buffered.get_mut(b)) {
                     *n = n.saturating_sub(1);
                 }
             } else {
-                // Of paused partitions: they no longer hold up the others of their broker.
-                if let Some(n) = ready.broker.take().as_ref().and_then(|b| self.buffered.get_mut(b)) {
+                // Of paused partitions: they no longer hold up the others of their line.
+                if let Some(n) = ready.line.take().as_ref().and_then(|b| self.buffered.get_mut(b)) {
                     *n = n.saturating_sub(1);
                 }
                 ready.events = left;

@@ -10,7 +10,10 @@ mod stream;
 
 use futures::stream::BoxStream;
 use tidemill_partition_log::FetchError;
-use tidemill_proto::v1::{self, consumer_server::Consumer};
+use tidemill_proto::{
+    direct,
+    v1::{self, consumer_server::Consumer},
+};
 use tidemill_types::PartitionId;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -29,7 +32,8 @@ impl Consumer for ConsumerService {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Result<Response<v1::FetchResponse>, Status> {
         let deadline = Deadline::of(&request);
         let core = self.0.get()?;
-        Ok(Response::new(fetch::fetch(core, request.into_inner(), deadline).await?))
+        let fetched = fetch::fetch(core, request.into_inner(), deadline).await?;
+        Ok(direct::answer(v1::FetchResponse::default(), futures::stream::iter([fetched])))
     }
 
     type FetchStreamStream = BoxStream<'static, Result<v1::FetchStreamResponse, Status>>;

@@ -107,8 +107,8 @@ impl Transport for GrpcTransport {
     }
 
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
-        match self.data(&target) {
-            Ok(client) => data::read(client, target, spec).boxed(),
+        match self.pair(&target) {
+            Ok(pair) => data::read(pair.data, target, spec).boxed(),
             Err(e) => futures::future::ready(vec![(spec.first, ReadAnswer::Unknown(e))]).boxed(),
         }
     }

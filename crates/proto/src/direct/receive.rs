@@ -9,7 +9,7 @@ use bytes::Buf;
 use http_body::Body as _;
 use prost::Message;
 use tonic::{
-    Code, Request, Status, Streaming,
+    Code, Request, Response, Status, Streaming,
     body::Body,
     codegen::{Service, http, tokio_stream::Stream},
     server::NamedService,
@@ -59,7 +59,7 @@ where
     }
 }
 
-/// The messages of a streaming request. Without [`Receiving`] in front of the service they come from the stubs.
+/// The messages of an answer or a streaming request. Without [`Receiving`] in front of the service those of a request come from the stubs.
 #[derive(Debug)]
 pub struct Inbound<M>(Source<M>);
 
@@ -77,6 +77,8 @@ struct Reader {
     len: Option<usize>,
     max: usize,
     ended: bool,
+    /// An answer is whole only with the status OK behind it.
+    awaits_status: bool,
 }
 
 impl<M> Inbound<M> {
@@ -84,10 +86,16 @@ impl<M> Inbound<M> {
     pub fn of(request: Request<Streaming<M>>, max: usize) -> Self {
         let swap = request.extensions().get::<Swap>().and_then(Swap::take);
         Self(match swap {
-            Some(body) => {
-                Source::Body(Box::new(Reader { body, rope: Rope::default(), len: None, max, ended: false }))
-            }
+            Some(body) => Source::Body(Box::new(Reader::new(body, max))),
             None => Source::Stub(Box::new(request.into_inner())),
+        })
+    }
+
+    /// The same of an answer.
+    pub(super) fn of_answer(answer: Response<Streaming<M>>, max: usize) -> Self {
+        Self(match answer.extensions().get::<Swap>().and_then(Swap::take) {
+            Some(body) => Source::Body(Box::new(Reader { awaits_status: true, ..Reader::new(body, max) })),
+            None => Source::Stub(Box::new(answer.into_inner())),
         })
     }
 }
@@ -97,7 +105,7 @@ pub fn gather<M: Message + Default>(
     pieces: impl IntoIterator<Item = bytes::Bytes>,
     max: usize,
 ) -> (Vec<M>, Option<Status>) {
-    let mut reader = Reader { body: Body::empty(), rope: Rope::default(), len: None, max, ended: false };
+    let mut reader = Reader::new(Body::empty(), max);
     let mut messages = Vec::new();
     for piece in pieces {
         reader.rope.push(piece);
@@ -120,6 +128,17 @@ impl<M: Message + Default> Inbound<M> {
     pub async fn message(&mut self) -> Result<Option<M>, Status> {
         std::future::poll_fn(|cx| Pin::new(&mut *self).poll_next(cx)).await.transpose()
     }
+
+    /// The message of an answer that has exactly one.
+    ///
+    /// # Errors
+    /// As [`Self::message`]; or there is none, or more.
+    pub async fn only(mut self) -> Result<M, Status> {
+        match (self.message().await?, self.message().await?) {
+            (Some(message), None) => Ok(message),
+            _ => Err(Status::internal("the answer has not exactly one message")),
+        }
+    }
 }
 
 impl<M: Message + Default> Stream for Inbound<M> {
@@ -138,6 +157,10 @@ impl<M: Message + Default> Stream for Inbound<M> {
 }
 
 impl Reader {
+    fn new(body: Body, max: usize) -> Self {
+        Self { body, rope: Rope::default(), len: None, max, ended: false, awaits_status: false }
+    }
+
     fn poll<M: Message + Default>(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<M>, Status>> {
         if self.ended {
             return Poll::Ready(Ok(None));
@@ -147,10 +170,17 @@ impl Reader {
                 return Poll::Ready(Ok(Some(message)));
             }
             match ready!(Pin::new(&mut self.body).poll_frame(cx)) {
-                Some(Ok(frame)) => {
-                    if let Ok(data) = frame.into_data() {
-                        self.rope.push(data);
-                    }
+                Some(Ok(frame)) => match frame.into_data() {
+                    Ok(data) => self.rope.push(data),
+                    Err(frame) => match frame.trailers_ref().and_then(Status::from_header_map) {
+                        Some(status) if status.code() == Code::Ok => self.awaits_status = false,
+                        Some(status) => return Poll::Ready(Err(status)),
+                        None => {}
+                    },
+                },
+                Some(Err(status)) if self.awaits_status => return Poll::Ready(Err(status)),
+                None if self.awaits_status => {
+                    return Poll::Ready(Err(Status::unavailable("the answer ends without a status")));
                 }
                 // The caller is gone: the end, as the stubs see it.
                 Some(Err(status)) if status.code() == Code::Cancelled => return Poll::Ready(Ok(None)),
@@ -218,12 +248,12 @@ mod tests {
 
     fn inbound<M>(chunks: Vec<Bytes>, max: usize) -> Inbound<M> {
         let body = Body::new(Chunks(chunks.into_iter()));
-        Inbound(Source::Body(Box::new(Reader { body, rope: Rope::default(), len: None, max, ended: false })))
+        Inbound(Source::Body(Box::new(Reader::new(body, max))))
     }
 
-    fn encoded(messages: &[impl Pieced]) -> Vec<Bytes> {
+    fn encoded(messages: &[impl Pieced + Clone]) -> Vec<Bytes> {
         let mut out = Pieces::default();
-        messages.iter().for_each(|m| m.put(&mut out));
+        messages.iter().for_each(|m| m.clone().put(&mut out));
         std::iter::from_fn(|| out.take()).collect()
     }
 
@@ -251,6 +281,23 @@ mod tests {
         let mut found = inbound::<ProduceFrame>(encoded(&[frame]), 1 << 20);
         assert_eq!(found.message().await.unwrap().unwrap().batches.as_ptr(), batches.as_ptr());
         assert!(found.message().await.unwrap().is_none());
+    }
+
+    #[tokio::test]
+    async fn an_answer_counts_only_with_the_status_ok() {
+        let frame = ProduceFrame { correlation: 1, ..ProduceFrame::default() };
+        for (status, found) in [
+            (Some("0"), Ok(frame.clone())),
+            (Some("1"), Err(Code::Cancelled)),
+            (None, Err(Code::Unavailable)),
+        ] {
+            let trailers =
+                status.map(|s| http::HeaderMap::from_iter([(crate::direct::STATUS, s.parse().unwrap())]));
+            let body = super::super::send::body(tonic::codegen::tokio_stream::once(frame.clone()), trailers);
+            let reader = Reader { awaits_status: true, ..Reader::new(body, 100) };
+            let answer = Inbound::<ProduceFrame>(Source::Body(Box::new(reader)));
+            assert_eq!(answer.only().await.map_err(|s| s.code()), found);
+        }
     }
 
     #[tokio::test]

@@ -1,4 +1,4 @@
-//! A body on its way past the stubs, in the extensions of a request.
+//! A body on its way past the stubs, in the extensions of a request or an answer.
 
 use std::sync::{Arc, Mutex};
 

@@ -1,15 +1,21 @@
 //! Reads on the data connection.
 
-use tidemill_proto::bookie::{ReadRequest, ReadResult};
+use tidemill_proto::{
+    bookie::{ReadRequest, ReadResponse, ReadResult},
+    direct,
+};
 use tidemill_types::EntryId;
+use tonic::{Request, transport::Channel};
 
-use super::{DataClient, Target, codes, identity};
+use super::{MAX_MESSAGE, Target, codes, identity};
 use crate::{
     core::ReadAnswer,
     transport::{ReadItem, ReadSpec},
 };
 
-pub(super) async fn read(mut client: DataClient, target: Target, spec: ReadSpec) -> Vec<ReadItem> {
+const READ: &str = "/tidemill.bookie.v1.BookieData/Read";
+
+pub(super) async fn read(channel: Channel, target: Target, spec: ReadSpec) -> Vec<ReadItem> {
     let request = ReadRequest {
         identity: Some(identity(&target)),
         ledger: spec.ledger.0,
@@ -20,18 +26,16 @@ pub(super) async fn read(mut client: DataClient, target: Target, spec: ReadSpec)
         fence: spec.fence,
     };
     let mut out = Vec::new();
-    let failed = match client.read(request).await {
+    let failed = match direct::ask::<_, ReadResponse>(channel, READ, Request::new(request), MAX_MESSAGE).await
+    {
         Err(s) => Some(codes::status(&s)),
-        Ok(r) => {
-            let mut stream = r.into_inner();
-            loop {
-                match stream.message().await {
-                    Ok(Some(m)) => out.extend(m.results.into_iter().map(read_item)),
-                    Ok(None) => break None,
-                    Err(s) => break Some(codes::status(&s)),
-                }
+        Ok(mut stream) => loop {
+            match stream.message().await {
+                Ok(Some(m)) => out.extend(m.results.into_iter().map(read_item)),
+                Ok(None) => break None,
+                Err(s) => break Some(codes::status(&s)),
             }
-        }
+        },
     };
     if let Some(why) = failed {
         let next = out.last().map_or(spec.first, |(e, _): &ReadItem| e.next());

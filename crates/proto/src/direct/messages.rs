@@ -1,0 +1,139 @@
+//! The messages that carry payloads, piece by piece.
+
+use bytes::Bytes;
+use prost::{
+    Message,
+    encoding::{self, WireType, encode_key, encode_varint},
+};
+
+use super::{Pieced, Pieces};
+use crate::{
+    bookie::{AddRequest, ReadResponse},
+    v1::{FetchResponse, ProduceFrame},
+};
+
+/// Key and length of a field whose bytes follow.
+fn open(tag: u32, len: usize, out: &mut Pieces) {
+    encode_key(tag, WireType::LengthDelimited, out.fields());
+    encode_varint(len as u64, out.fields());
+}
+
+/// The fields of a message, of which `payload` is the one with `tag`.
+fn fields<M: Message>(mut message: M, tag: u32, payload: fn(&mut M) -> &mut Bytes, out: &mut Pieces) {
+    let bytes = std::mem::take(payload(&mut message));
+    message.encode_raw(out.fields());
+    if !bytes.is_empty() {
+        open(tag, bytes.len(), out);
+        out.payload(&bytes);
+    }
+}
+
+impl Pieced for AddRequest {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        let Self { hello, adds } = self;
+        if let Some(hello) = &hello {
+            encoding::message::encode(1, hello, out.fields());
+        }
+        for add in adds {
+            open(2, add.encoded_len(), out);
+            fields(add, 2, |add| &mut add.entry, out);
+        }
+    }
+}
+
+impl Pieced for ProduceFrame {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        fields(self, 5, |frame| &mut frame.batches, out);
+    }
+}
+
+impl Pieced for ReadResponse {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        let Self { results } = self;
+        for result in results {
+            open(1, result.encoded_len(), out);
+            fields(result, 3, |result| &mut result.bytes, out);
+        }
+    }
+}
+
+impl Pieced for FetchResponse {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        let Self { partitions } = self;
+        for mut partition in partitions {
+            open(1, partition.encoded_len(), out);
+            let batches = std::mem::take(&mut partition.batches);
+            partition.encode_raw(out.fields());
+            for batch in batches {
+                open(7, batch.encoded_len(), out);
+                fields(batch, 3, |batch| &mut batch.batch, out);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        bookie::{AddEntry, Identity, ReadResult},
+        v1::{FetchedBatch, FetchedPartition},
+    };
+
+    fn pieces_of(message: &(impl Pieced + Clone)) -> Vec<Bytes> {
+        let mut out = Pieces::default();
+        message.clone().put(&mut out);
+        std::iter::from_fn(|| out.take()).collect()
+    }
+
+    fn whole(message: &(impl Pieced + Clone)) -> Vec<u8> {
+        pieces_of(message).iter().flat_map(|p| p.iter().copied()).collect()
+    }
+
+    /// The prefix names the length, and the stubs' decoder understands the rest.
+    fn same<M: Pieced + Clone + Message + Default + PartialEq + std::fmt::Debug>(message: &M) {
+        let bytes = whole(message);
+        assert_eq!(bytes[0], 0);
+        let len = u32::from_be_bytes([bytes[1], bytes[2], bytes[3], bytes[4]]) as usize;
+        assert_eq!((len, len), (bytes.len() - 5, message.encoded_len()));
+        assert_eq!(M::decode(&bytes[5..]).unwrap(), *message);
+    }
+
+    #[test]
+    fn pieces_are_what_the_stubs_would_send() {
+        let hello = Identity { cluster: vec![1; 16], bookie: vec![2; 16], incarnation: u64::MAX };
+        let add = |request_id, len: usize, recovery| AddEntry {
+            request_id,
+            entry: Bytes::from(vec![3; len]),
+            recovery,
+        };
+        same(&AddRequest::default());
+        same(&AddRequest { hello: Some(hello), adds: Vec::new() });
+        for len in [0, 1, 127, 128, 4_095, 4_096, 70_000] {
+            same(&AddRequest { hello: None, adds: vec![add(0, len, true), add(u64::MAX, len, false)] });
+            let batches = Bytes::from(vec![4; len]);
+            same(&ProduceFrame { batches: batches.clone(), ..ProduceFrame::default() });
+            same(&ReadResponse {
+                results: vec![ReadResult { entry: 9, code: 1, bytes: batches.clone() }; 2],
+            });
+            let batch = FetchedBatch { base_offset: 1 << 40, append_time_ms: -1, batch: batches.clone() };
+            let some = FetchedPartition { batches: vec![batch; 2], next_offset: 7, ..Default::default() };
+            same(&FetchResponse { partitions: vec![some.clone(), FetchedPartition::default(), some] });
+            let topic = "t".repeat(len.min(300));
+            same(&ProduceFrame { correlation: 7, topic, partition: 300, epoch: 1 << 40, batches });
+        }
+    }
+
+    #[test]
+    fn a_large_payload_is_shared() {
+        let entry = Bytes::from(vec![5; 10_000]);
+        let adds = vec![AddEntry { request_id: 1, entry: entry.clone(), recovery: false }];
+        let pieces = pieces_of(&AddRequest { hello: None, adds });
+        assert_eq!(pieces.len(), 2);
+        assert_eq!(pieces[1].as_ptr(), entry.as_ptr());
+    }
+}
