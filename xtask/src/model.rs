@@ -10,6 +10,9 @@ pub(crate) struct Args {
     /// States of one scope after which it is cut, in millions
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=2_000))]
     millions: u32,
+    /// Only scopes whose name contains this
+    #[arg(long, value_name = "TEXT")]
+    only: Option<String>,
 }
 
 /// Runs the explorer, optimised, and says whether nothing broke.
@@ -26,5 +29,5 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         "--",
         &millions,
     ]);
-    Ok(command.status().context("cannot start the explorer")?.success())
+    Ok(command.args(&args.only).status().context("cannot start the explorer")?.success())
 }

@@ -1,4 +1,4 @@
-//! Explores scopes of the ledger protocol and prints states and time: `model [limit in millions]`.
+//! Explores scopes of the ledger protocol and prints states and time: `model [limit in millions] [part of a scope's name]`.
 
 use std::{process::ExitCode, time::Instant};
 
@@ -15,6 +15,7 @@ use tidemill_sim::{
 fn scopes() -> Vec<(&'static str, Scope)> {
     let small = |e: u8| Scope::new(2, 2).entries(e);
     let wide = || Scope::new(3, 2);
+    let symmetric = || wide().prompt().with(|s| s.symmetric = true);
     let closing = |s: &mut Scope| {
         s.writer_closes = true;
         s.unknown_outcomes = 1;
@@ -35,8 +36,15 @@ fn scopes() -> Vec<(&'static str, Scope)> {
         ("3/3/2, 1 entry, prompt, changes 1+1", wide().prompt().changes(1, 1)),
         ("3/3/2, 1 entry, prompt, changes 2+0", wide().prompt().changes(2, 0)),
         ("3/3/2, 2 entries, prompt", wide().prompt().entries(2)),
-        ("3/3/2, 2 entries, prompt, changes 1+0", wide().prompt().entries(2).changes(1, 0)),
-        ("3/3/2, 1 entry, prompt, 2 recoverers, changes 0+1", wide().prompt().recoverers(2).changes(0, 1)),
+        (
+            "3/3/2, 2 entries, prompt, 1 fence confirmation (M3)",
+            wide().prompt().entries(2).with(|s| s.rules.confirmations_needed = Some(1)),
+        ),
+        ("3/3/2, 2 entries, prompt, changes 1+0, symmetric", symmetric().entries(2).changes(1, 0)),
+        (
+            "3/3/2, 1 entry, prompt, 2 recoverers, changes 0+1, symmetric",
+            symmetric().recoverers(2).changes(0, 1),
+        ),
         (
             "3/3/2, 1 entry, prompt, own sync, 1 crash",
             wide().prompt().with(|s| {
@@ -142,6 +150,9 @@ fn partitions() -> Vec<(&'static str, PartitionScope)> {
 /// Explores one scope and prints a line, and the trace of a violation. True: nothing broke.
 #[expect(clippy::print_stdout, reason = "the output of a command")]
 fn show<M: Model>(name: &str, model: &M, limit: usize) -> bool {
+    if std::env::args().nth(2).is_some_and(|part| !name.contains(&part)) {
+        return true;
+    }
     let start = Instant::now();
     let f = explore(model, limit);
     let verdict = match (&f.violation, f.complete) {

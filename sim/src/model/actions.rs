@@ -12,12 +12,15 @@ use super::{
 
 pub(super) fn actions(scope: &Scope, s: &State, out: &mut Vec<Action>) {
     let w = &s.writer;
+    let unchanged = w.changes_left == scope.writer_changes
+        && s.recoverers.iter().all(|r| r.changes_left == scope.recoverer_changes);
+    let may_fail = if scope.symmetric && unchanged { 1 } else { scope.copies };
     if !w.core.is_stopped() {
         if w.entries_left > 0 && !w.closing {
             out.push(Action::Append);
         }
         if w.changes_left > 0 && !w.closing && !w.core.is_changing() {
-            out.extend((0..scope.copies).map(Action::Replace));
+            out.extend((0..may_fail).map(Action::Replace));
         }
         if w.questions_left > 0 {
             out.push(Action::Ask);
@@ -32,7 +35,7 @@ pub(super) fn actions(scope: &Scope, s: &State, out: &mut Vec<Action>) {
             out.push(Action::Start(u8_of(i)));
         }
         if r.started && r.changes_left > 0 && r.core.is_reading() {
-            for index in 0..scope.copies {
+            for index in 0..may_fail {
                 if writes_outstanding(s, u8_of(i), index).next().is_some() {
                     out.push(Action::FailWrite(u8_of(i), index));
                 }

@@ -51,6 +51,9 @@ pub struct Scope {
     /// Answers to a recoverer arrive in the step in which the bookie gives them. Leaves out that verdicts of two recoverers
     /// cross on the way; the small scopes run without it.
     pub prompt_answers: bool,
+    /// The first ensemble change is one of index 0. The members of the first ensemble are alike, so every other run is such a run with
+    /// their names exchanged, unless a core treats an index specially: the scopes without this are there to show that.
+    pub symmetric: bool,
     /// Fenced bookies answer adds (else such answers are delayed for ever).
     pub fenced_answers: bool,
     /// Check too that what a closed ledger's members lack is listed (M31).
@@ -99,6 +102,7 @@ impl Scope {
             retires: false,
             timeouts: false,
             prompt_answers: false,
+            symmetric: false,
             fenced_answers: false,
             check_under: false,
             questions: 0,

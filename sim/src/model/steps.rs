@@ -127,16 +127,21 @@ fn forget(scope: &Scope, s: &mut State) {
     let over = |r: u8| recoverers.get(usize::from(r)).is_none_or(|r| r.core.is_over());
     let fencing = |r: u8| recoverers.get(usize::from(r)).is_some_and(|r| r.core.is_fencing());
     let reading = |r: u8| recoverers.get(usize::from(r)).is_some_and(|r| r.core.is_reading());
+    let undecided = |r: u8, entry| recoverers.get(usize::from(r)).is_some_and(|r| r.core.is_undecided(entry));
+    // A bookie, where what it has stays.
+    let lasting = |b: u8| bookies.get(usize::from(b)).filter(|_| scope.wipes == 0 && !scope.collects);
+    let fenced = |b: u8| lasting(b).is_some_and(|b| b.fenced);
     net.retain(|m| match m {
-        Msg::Add { bookie, .. } => {
-            let fenced = bookies.get(usize::from(*bookie)).is_some_and(|b| b.fenced);
-            let forgets = scope.wipes > 0 || scope.collects;
-            !writer_stopped && (!fenced || scope.fenced_answers || forgets)
-        }
+        Msg::Add { bookie, .. } => !writer_stopped && (!fenced(*bookie) || scope.fenced_answers),
         Msg::Verdict { .. } | Msg::Added { .. } => !writer_stopped,
         Msg::Fence { r, .. } | Msg::Fenced { r, .. } => fencing(*r),
-        Msg::Read { r, .. } | Msg::Data { r, .. } => reading(*r),
-        Msg::Write { r, .. } => !over(*r) || !closed || scope.check_lac,
+        Msg::Read { r, bookie, entry, .. } => undecided(*r, *entry) || reading(*r) && !fenced(*bookie),
+        Msg::Data { r, entry, .. } => undecided(*r, *entry),
+        Msg::Write { r, bookie, entry, .. } => {
+            let there = lasting(*bookie).is_some_and(|b| b.synced.get(entry.header().entry).is_some());
+            let unheard = closed && !reading(*r) && !fencing(*r);
+            !(there && unheard) && (!over(*r) || !closed || scope.check_lac)
+        }
         Msg::Written { r, .. } => reading(*r),
         Msg::Change { .. } | Msg::WriterClose { .. } => !(closed && scope.meta_rules.conditional_close),
         Msg::RecoverClose { .. } => true,

@@ -283,11 +283,16 @@ impl RecoveryCore {
     }
 }
 
+/// Of what later steps depend on, so that the model explores recoveries with the same future once: who confirmed the fence is not looked at
+/// behind that phase, and the only way back into fencing or reading is `enter_fence`, which sets everything anew.
 impl Hash for RecoveryCore {
     fn hash<H: Hasher>(&self, h: &mut H) {
-        (self.phase, self.ledger, &self.frozen, &self.fence, &self.end).hash(h);
-        self.reading.hash(h);
-        self.writing.hash(h);
+        (self.phase, self.ledger).hash(h);
+        match self.phase {
+            Phase::Fence => (&self.frozen, &self.fence).hash(h),
+            Phase::Read => (&self.frozen, &self.end, &self.reading, &self.writing).hash(h),
+            Phase::Record | Phase::Start | Phase::Close | Phase::Over => {}
+        }
     }
 }
 

@@ -45,6 +45,12 @@ impl Reading {
 }
 
 impl RecoveryCore {
+    /// Whether an answer about this entry may still change something in this round.
+    #[must_use]
+    pub fn is_undecided(&self, entry: EntryId) -> bool {
+        self.phase == Phase::Read && self.end.is_none() && entry >= self.reading.next
+    }
+
     pub(super) fn enter_read(&mut self, base: EntryId, out: &mut Vec<Output>) {
         self.phase = Phase::Read;
         self.reading.next = base.next();
