@@ -8,10 +8,11 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use tidemill_ledger::core::repair::{expected, missing};
 use tidemill_meta_client::MetaClient;
 use tidemill_storage::{Engine, ScrubPosition, Scrubbed};
 use tidemill_types::{
-    LedgerId, LedgerState,
+    EntryRange, LedgerId, LedgerState,
     meta::{Command, StartRepair},
 };
 use tokio_util::sync::CancellationToken;
@@ -122,11 +123,11 @@ pub(crate) async fn report(core: Arc<Core>, client: MetaClient, serving: Arc<Ser
         }
         let Some(me) = patrol::member(&client, &serving).await else { continue };
         let mut under_way = 0;
-        for (ledger, _) in damaged {
+        for (ledger, entries) in damaged {
             if under_way >= AT_ONCE {
                 break;
             }
-            match ask(&client, &serving, ledger, me.limbo_count).await {
+            match ask(&client, &serving, ledger, &entries, me.limbo_count).await {
                 Ok(true) => under_way += 1,
                 Ok(false) => {}
                 Err(why) => tracing::debug!(%ledger, why, "a repair was not recorded"),
@@ -140,10 +141,13 @@ async fn ask(
     client: &MetaClient,
     serving: &Serving,
     ledger: LedgerId,
+    damaged: &[EntryRange],
     limbo_count: u32,
 ) -> Result<bool, String> {
     let Some(record) = client.ledger(ledger).await.map_err(|e| e.to_string())? else { return Ok(false) };
-    if record.state != LedgerState::Closed || !record.names(serving.id) {
+    // No repair brings what lies in the fragments of others, or behind the end.
+    let needed = missing(damaged, &expected(&record, serving.id)) != damaged;
+    if record.state != LedgerState::Closed || !needed {
         return Ok(false);
     }
     if record.repair.is_some() {

@@ -120,6 +120,15 @@ impl LedgerState {
         self.active.as_ref()?.pending.iter().rev().find(|(e, _)| *e == entry).map(|(_, b)| b)
     }
 
+    /// The entry is read from the disk from now on.
+    pub(crate) fn forget_bytes(&mut self, entry: i64) {
+        if let Some(a) = &mut self.active
+            && let Ok(i) = a.rows.binary_search_by_key(&entry, |r| r.entry)
+        {
+            a.rows[i].bytes = None;
+        }
+    }
+
     /// Forgets one accepted add of this entry: it is indexed, or failed.
     pub(crate) fn settle(&mut self, entry: i64) {
         if let Some(a) = &mut self.active

@@ -102,6 +102,8 @@ pub(crate) fn ranges(shared: &Shared, id: LedgerId) -> RangesOutcome {
         };
         let lane = shared.lane_of(&ledger);
         let mut moved = false;
+        // Runs with gaps whose index is damaged: which of these entries they have cannot be told.
+        let mut unclear = Vec::new();
         for x in &extents {
             if x.is_dense() {
                 entries.push((x.first, x.last));
@@ -115,9 +117,9 @@ pub(crate) fn ranges(shared: &Shared, id: LedgerId) -> RangesOutcome {
                 match segment.row(&shared.cache, x.first, row) {
                     Ok((entry, _)) => entries.push((entry, entry)),
                     // An index that cannot be read denies nothing (R14).
-                    Err(IndexError::Io(_) | IndexError::Damaged) => {
-                        return RangesOutcome::Unknown(UnknownReason::Io);
-                    }
+                    Err(IndexError::Io(_)) => return RangesOutcome::Unknown(UnknownReason::Io),
+                    // The others are still told, or no repair could find out what to bring.
+                    Err(IndexError::Damaged) => unclear.push((x.first, x.last)),
                 }
             }
         }
@@ -125,7 +127,9 @@ pub(crate) fn ranges(shared: &Shared, id: LedgerId) -> RangesOutcome {
             // A damaged copy is none, and is not denied either (R14): a repair brings another one (R24).
             let held = join(entries);
             let ranges = shared.damage.cut(id, held.clone());
-            let complete = !shared.limbo() && !pending && ranges == held;
+            let replaced = |u: &EntryRange| held.iter().any(|h| h.first <= u.first && u.last <= h.last);
+            let complete =
+                !shared.limbo() && !pending && ranges == held && join(unclear).iter().all(replaced);
             return RangesOutcome::Ranges { ranges, complete };
         }
     }

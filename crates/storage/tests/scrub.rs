@@ -42,16 +42,16 @@ fn filled(seed: u64, lanes: usize) -> (Bench, Engine) {
 /// Reads everything once. Answers segments and damaged entries found.
 fn pass(engine: &Engine) -> (u64, u64) {
     let mut at = ScrubPosition::default();
-    let (mut segments, mut found) = (0, 0);
+    let (mut segments, mut found, mut read) = (0, 0, 0);
     loop {
         match engine.scrub(&mut at, &|_| true) {
             Scrubbed::Segment { damaged, bytes } => {
-                assert!(bytes > 0);
                 segments += 1;
+                read += bytes;
                 found += damaged;
             }
             Scrubbed::PassDone => {
-                assert!(at.done);
+                assert!(at.done && read > 0);
                 return (segments, found);
             }
             Scrubbed::Stopped => panic!("nobody stopped it"),
@@ -253,4 +253,43 @@ fn what_was_collected_is_not_told() {
     assert_eq!(collect(&engine, 2), Some(WriteOutcome::Ok));
     assert!(engine.damaged().is_empty());
     assert_eq!(pass(&engine).1, 0);
+}
+
+#[test]
+fn a_flip_in_the_active_segment_is_found_although_the_entry_is_in_memory() {
+    let bench = Bench::new(37, 1);
+    let (engine, _) = bench.boot();
+    assert_eq!(add(&engine, entry(1, 0), AddKind::Normal), Some(AddOutcome::Ok));
+    let (path, at) = place(&bench, 1, 0);
+    flip(&bench, &path, at + 100, 0);
+    assert_eq!(read(&engine, 1, 0), ReadOutcome::Entry(entry(1, 0)));
+    assert_eq!(pass(&engine), (1, 1));
+    assert_eq!(add(&engine, entry(1, 0), AddKind::Recovery), Some(AddOutcome::Ok));
+    assert_eq!((pass(&engine).1, engine.damaged()), (0, vec![]));
+    engine.shutdown();
+    drop(engine);
+    assert_eq!(read(&bench.boot().0, 1, 0), ReadOutcome::Entry(entry(1, 0)));
+}
+
+#[test]
+fn a_damaged_index_of_a_run_with_gaps_denies_nothing_and_can_be_repaired() {
+    let bench = Bench::new(38, 1);
+    let (engine, _) = bench.boot();
+    for e in [2, 5] {
+        assert_eq!(add(&engine, entry(1, e), AddKind::Recovery), Some(AddOutcome::Ok));
+    }
+    engine.shutdown();
+    drop(engine);
+    let (path, bytes) = files(&bench, 0).swap_remove(0);
+    flip(&bench, &path, bytes.len() as u64 - 3 * 4096 + 5, 1);
+    let (engine, _) = bench.boot();
+    assert_eq!(engine.ranges(LedgerId(1)), RangesOutcome::Ranges { ranges: vec![], complete: false });
+    assert_eq!(pass(&engine).1, 4);
+    for e in 0..=5 {
+        assert_eq!(add(&engine, entry(1, e), AddKind::Recovery), Some(AddOutcome::Ok));
+    }
+    assert_eq!(
+        engine.ranges(LedgerId(1)),
+        RangesOutcome::Ranges { ranges: vec![range(0, 5)], complete: true }
+    );
 }

@@ -25,12 +25,7 @@ async fn the_page_of_a_ledger_tells_which_copy_is_damaged() -> Result<()> {
     client.admin().create_topic(TOPIC, 1, [], false).await?;
     let at = format!("--server={}", cluster.server());
     tidemill(&["produce", TOPIC, &at], NEEDLE, LIMIT)?.ok()?;
-    // Of an open ledger nobody knows the end: damage shows in front of the last entry that is held.
-    tidemill(&["produce", TOPIC, &at], b"another one", LIMIT)?.ok()?;
-    // An ordered stop seals the segment. The ledger stays open: its writer waits for a bookie that has announced its restart.
-    let pid = cluster.pid("bookie-0")?;
-    cluster.terminate("bookie-0")?;
-    cluster.restarted("bookie-0", pid)?;
+    // The hardest place: the last entry of an open ledger, in a segment that is not sealed.
     let ledger = only(&client).await?;
     ensure!(ledger.state == "open", "{ledger:?}");
     wait(&client, ledger.id, "all copies", |c| c.iter().all(|c| c.state == "whole")).await?;
@@ -55,7 +50,7 @@ async fn the_page_of_a_ledger_tells_which_copy_is_damaged() -> Result<()> {
     repaired(&client, LIMIT).await?;
     let found =
         tidemill(&["consume", TOPIC, "--from=earliest", "--until-end", &at], b"", LIMIT)?.ok()?.stdout;
-    ensure!(found.lines().next().map(str::as_bytes) == Some(NEEDLE) && found.lines().count() == 2, "{found}");
+    ensure!(found.trim_end().as_bytes() == NEEDLE, "{found}");
     let mut cluster = cluster;
     cluster.stop()
 }

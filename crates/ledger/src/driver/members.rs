@@ -6,7 +6,13 @@ use futures::future::join_all;
 use tidemill_types::{BookieId, EntryId, EntryRange, LedgerRecord, LedgerState};
 
 use super::shared::Shared;
-use crate::core::repair::{Held, expected, missing};
+use crate::{
+    core::{
+        ReadAnswer, Unknown,
+        repair::{Held, expected, missing},
+    },
+    transport::ReadSpec,
+};
 
 /// What a member holds of the fragments that name it; of an open end up to the last entry that it has.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,9 +36,35 @@ pub(super) async fn holdings(shared: &Arc<Shared>, record: &LedgerRecord) -> Vec
 
 async fn ask(shared: &Arc<Shared>, record: &LedgerRecord, bookie: BookieId) -> Holds {
     let Some(target) = shared.target(bookie) else { return Holds::Unknown };
-    let call = shared.transport.ranges(target, record.id, EntryId::FIRST, EntryId(i64::MAX));
-    let told = tokio::time::timeout(shared.config.add_timeout, call).await;
-    judge(record, bookie, told.unwrap_or(Held::Unknown))
+    let call = shared.transport.ranges(target.clone(), record.id, EntryId::FIRST, EntryId(i64::MAX));
+    let told = tokio::time::timeout(shared.config.add_timeout, call).await.unwrap_or(Held::Unknown);
+    let behind = match &told {
+        Held::Ranges { ranges, complete: false } if record.state != LedgerState::Closed => {
+            ranges.last().map(|r| r.last.next())
+        }
+        _ => None,
+    };
+    let holds = judge(record, bookie, told);
+    let (Holds::Whole, Some(entry)) = (&holds, behind) else { return holds };
+    // At an open end a damaged entry looks like one that is being written: only a read tells them apart.
+    let spec = ReadSpec {
+        ledger: record.id,
+        first: entry,
+        last: entry,
+        max_bytes: 1,
+        header_only: false,
+        fence: false,
+    };
+    match tokio::time::timeout(shared.config.add_timeout, shared.transport.read(target, spec))
+        .await
+        .as_deref()
+    {
+        Ok([(_, ReadAnswer::Unknown(Unknown::Corrupt))]) => {
+            Holds::Damaged(vec![EntryRange { first: entry, last: entry }])
+        }
+        Ok(_) => holds,
+        Err(_) => Holds::Unknown,
+    }
 }
 
 fn judge(record: &LedgerRecord, bookie: BookieId, told: Held) -> Holds {

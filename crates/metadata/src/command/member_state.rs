@@ -3,6 +3,7 @@
 use tidemill_types::meta::{Change, Rejection, Reply};
 use tidemill_types::{BookieState, LedgerState, Member, MemberId, MemberRole, SessionId};
 
+use super::boot::NEVER;
 use crate::State;
 use crate::reject::{conflict, invalid, not_found};
 use crate::state::CUT_OFF_LEVEL;
@@ -32,7 +33,9 @@ impl State {
             let cut_off = new.pending_incarnation.take();
             // It may have been told of limbo, which is forgotten now, and of positions that replaced higher ones. Cookies of before it never fit
             // again: neither the disks that it did not get to, nor another copy of them.
-            if let Some(cut_off) = cut_off.filter(|_| self.counters.feature_level >= CUT_OFF_LEVEL) {
+            // A first boot has nothing before it, and its disks may still be empty.
+            let remembered = self.counters.feature_level >= CUT_OFF_LEVEL && m.incarnation != NEVER;
+            if let Some(cut_off) = cut_off.filter(|_| remembered) {
                 new.incarnation = cut_off;
             }
         }

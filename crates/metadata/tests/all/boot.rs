@@ -1,6 +1,6 @@
 //! `Init`, `BookieBoot`, and the four steps of a boot (R15, R16).
 
-use tidemill_types::meta::{BookieReport, BookieSpec, Command, Rejection, Reply};
+use tidemill_types::meta::{BookieReport, BookieSpec, Command, ControlAction, Rejection, Reply};
 use tidemill_types::{BookieState, ClusterId, Incarnation, MemberRole, SessionId};
 
 use crate::harness::*;
@@ -227,5 +227,18 @@ fn a_full_disk_starts_read_only() {
     match c.lead(Command::OpenSession(spec)) {
         Reply::Session { state, .. } => assert_eq!(state, BookieState::Ro),
         other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_first_boot_that_was_cut_off_and_declared_lost_boots_again() {
+    // Before and after it wrote its cookies.
+    for last in [None, Some(201)] {
+        let mut c = Cluster::new();
+        c.control(ControlAction::RaiseFeatureLevel { level: tidemill_metadata::FEATURE_LEVEL });
+        boot(&mut c, boot_spec(9, None, 201));
+        c.set_state(9, BookieState::Lost).unwrap();
+        assert_eq!(boot(&mut c, boot_spec(9, last, 202)), (last.is_some(), true));
+        c.open(9, MemberRole::Bookie, 202);
     }
 }

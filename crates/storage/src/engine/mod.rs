@@ -304,7 +304,7 @@ impl Engine {
         scrub::position(&self.shared)
     }
 
-    /// Reads the next sealed segment and checks every byte of it that matters; moves the position on and keeps it on disk. `pace` is
+    /// Reads the next segment and checks every byte of it that matters; moves the position on and keeps it on disk. `pace` is
     /// called with the bytes read, may sleep, and says whether to go on. Waits for the disk.
     pub fn scrub(&self, at: &mut ScrubPosition, pace: &dyn Fn(u64) -> bool) -> Scrubbed {
         scrub::step(&self.shared, at, pace)

@@ -148,12 +148,7 @@ impl Core {
         while self.recent_bytes > shared.config.recent_bytes {
             let Some((ledger, entry, len)) = self.recent.pop_front() else { break };
             self.recent_bytes -= len;
-            let mut state = ledger.state.lock();
-            if let Some(a) = &mut state.active
-                && let Ok(i) = a.rows.binary_search_by_key(&entry, |r| r.entry)
-            {
-                a.rows[i].bytes = None;
-            }
+            ledger.state.lock().forget_bytes(entry);
         }
     }
 

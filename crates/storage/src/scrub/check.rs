@@ -36,10 +36,10 @@ pub(crate) struct Checked {
     pub(crate) bad: Vec<(LedgerId, i64)>,
 }
 
-struct Row {
-    place: Place,
-    ledger: LedgerId,
-    entry: i64,
+pub(super) struct Row {
+    pub(super) place: Place,
+    pub(super) ledger: LedgerId,
+    pub(super) entry: i64,
 }
 
 /// Reads all of a sealed segment. `wanted` names the runs (ledger, first row) whose entries are live; `pace` is called with the bytes
@@ -71,9 +71,19 @@ pub(crate) fn check_segment(
         out.bad_part = Some(BadPart::Directory);
         return Ok(Some(out));
     };
-    let Some(mut rows) = rows(segment, footer.index_at, &runs, wanted, pace, &mut out)? else {
+    let Some(rows) = rows(segment, footer.index_at, &runs, wanted, pace, &mut out)? else {
         return Ok(None);
     };
+    check_rows(segment, rows, pace, out)
+}
+
+/// Reads these entries in the order in which they lie, and adds what it finds to `out`; else as [`check_segment`].
+pub(super) fn check_rows(
+    segment: &Segment,
+    mut rows: Vec<Row>,
+    pace: &dyn Fn(u64) -> bool,
+    mut out: Checked,
+) -> io::Result<Option<Checked>> {
     rows.sort_unstable_by_key(|r| r.place.offset);
     let mut rest = &rows[..];
     while let Some(first) = rest.first() {

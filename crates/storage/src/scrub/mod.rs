@@ -1,12 +1,13 @@
 //! Scrubbing: reading what is at rest, so that damage is found while other copies are there to mend it.
 //!
-//! A pass reads every sealed segment once, oldest first: header, footer, directory, checkpoint and index by their checksums, each live
+//! A pass reads every segment once, oldest first: header, footer, directory, checkpoint and index of a sealed one by their checksums, each live
 //! entry by its own digest. What fails is looked at once more by the way a reader takes, so that an entry that was replaced,
 //! moved or collected meanwhile is not called damaged. Damaged entries are left out of [`crate::Engine::ranges`] without being denied, so a
 //! repair of this bookie finds them missing; a recovery add of the same entry replaces the damaged copy (R24).
 //!
 //! The position is kept in the file `scrub` of the first lane, so that a restart goes on where the pass was, and what is damaged in the file `damage`.
 
+mod active;
 pub(crate) mod check;
 pub(crate) mod damage;
 pub(crate) mod known;
@@ -52,13 +53,13 @@ pub(crate) fn position(shared: &Shared) -> ScrubPosition {
     load(&*shared.disk, &lane.dir).unwrap_or_default()
 }
 
-/// The first sealed segment at or behind the position.
+/// The first segment at or behind the position.
 fn next(shared: &Shared, at: &ScrubPosition) -> Option<(Arc<Lane>, Arc<Segment>)> {
     let start = at.lane.and_then(|l| shared.lanes.iter().position(|lane| lane.uuid == l)).unwrap_or(0);
     for (i, lane) in shared.lanes.iter().enumerate().skip(start) {
         let from = if i == start && at.lane == Some(lane.uuid) { at.segment } else { 0 };
         let segments = lane.segments.read();
-        if let Some((_, s)) = segments.range(from..).find(|(_, s)| s.footer.get().is_some()) {
+        if let Some((_, s)) = segments.range(from..).next() {
             return Some((Arc::clone(lane), Arc::clone(s)));
         }
     }
@@ -81,7 +82,11 @@ pub(crate) fn step(shared: &Shared, at: &mut ScrubPosition, pace: &dyn Fn(u64) -
             state.extents.iter().any(|x| x.segment == segment.number && x.row == row)
         })
     };
-    let checked = match check_segment(&segment, &wanted, pace) {
+    let checked = match segment.footer.get() {
+        Some(_) => check_segment(&segment, &wanted, pace),
+        None => active::check(shared, &segment, pace),
+    };
+    let checked = match checked {
         Ok(Some(c)) => c,
         Ok(None) => return Scrubbed::Stopped,
         Err(error) => {
@@ -106,7 +111,7 @@ fn judge(shared: &Shared, segment: &Segment, checked: &Checked) -> u64 {
         add(&shared.counters.scrub_damaged_segments, 1);
         tracing::error!(
             path = %segment.path.display(), ?part,
-            "a sealed segment is damaged beside its entries: it is kept, and a restart of this bookie boots into limbo"
+            "a sealed segment is damaged beside its entries: it is kept, and what cannot be found in it is repaired"
         );
     }
     let mut damaged = 0;
