@@ -882,7 +882,9 @@ spec:
                 description: Selector of broker pods, for `/scale`.
                 type: string
               templateRevision:
-                description: Not used. Earlier operators write it, and could write no status if it were not declared.
+                description: >-
+                  Not used. Earlier operators write it, and could write no status if it were not
+                  declared.
                 format: int32
                 maximum: 10000
                 minimum: 1

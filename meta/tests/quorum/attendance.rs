@@ -7,7 +7,7 @@ use tidemill_types::{
     Endpoint, MemberId, PartitionId, PartitionRecord, TopicConfig, TopicName,
     meta::{AcquireItem, Answer, Command, MemberSpec, Query, Reply},
 };
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use crate::common::{Client, Member, broker, cluster, until};
 
@@ -23,7 +23,8 @@ impl Process {
     async fn start(n: u128, quorum: String) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let endpoint = Endpoint { host: "127.0.0.1".into(), port: listener.local_addr().unwrap().port() };
-        let runtime = Runtime::new().unwrap();
+        // With a second thread the connection could still say goodbye for streams that the first one drops, as no killed process can.
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
         let opening = runtime.spawn(async move {
             let client = Client::new(vec![quorum]);
             let spec = MemberSpec { endpoint, ..broker(n) };

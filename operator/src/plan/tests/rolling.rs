@@ -32,7 +32,7 @@ fn rule_11_quorum_then_bookies_then_brokers_one_by_one() {
     w.cluster.spec.updates.max_concurrent = 2;
     assert_eq!(w.replaced(), ["c-broker-2", "c-broker-1"]);
     w.pod("c-broker-0").ready = false;
-    assert_eq!(w.replaced().len(), 1, "one is away already");
+    assert_eq!(w.replaced(), ["c-broker-0", "c-broker-2"], "the one that is away already is one of the two");
     updated(&mut w, "c-broker");
     w.pod("c-broker-0").ready = true;
     assert_eq!(w.plan().verdict.outcome, Outcome::Done);
