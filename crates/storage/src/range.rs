@@ -125,12 +125,23 @@ pub(crate) fn ranges(shared: &Shared, id: LedgerId) -> RangesOutcome {
         }
         if !moved {
             // A damaged copy is none, and is not denied either (R14): a repair brings another one (R24).
-            let held = join(entries);
+            let (held, unclear) = (join(entries), join(unclear));
+            note_hidden(shared, id, &held, &unclear);
             let ranges = shared.damage.cut(id, held.clone());
             let replaced = |u: &EntryRange| held.iter().any(|h| h.first <= u.first && u.last <= h.last);
-            let complete =
-                !shared.limbo() && !pending && ranges == held && join(unclear).iter().all(replaced);
+            let complete = !shared.limbo() && !pending && ranges == held && unclear.iter().all(replaced);
             return RangesOutcome::Ranges { ranges, complete };
+        }
+    }
+}
+
+/// A reader stops at a damaged page, also on the way to an entry that another page or an older run has: that one is damaged too.
+fn note_hidden(shared: &Shared, id: LedgerId, held: &[EntryRange], unclear: &[EntryRange]) {
+    for u in unclear {
+        for entry in held.iter().flat_map(|h| h.first.max(u.first).0..=h.last.min(u.last).0) {
+            if lookup::read(shared, id, EntryId(entry), ReadMode::Head) == ReadOutcome::Corrupt {
+                shared.damage.note(id, entry, entry);
+            }
         }
     }
 }

@@ -274,16 +274,21 @@ fn a_flip_in_the_active_segment_is_found_although_the_entry_is_in_memory() {
 #[test]
 fn a_damaged_index_of_a_run_with_gaps_denies_nothing_and_can_be_repaired() {
     let bench = Bench::new(38, 1);
-    let (engine, _) = bench.boot();
-    for e in [2, 5] {
-        assert_eq!(add(&engine, entry(1, e), AddKind::Recovery), Some(AddOutcome::Ok));
+    // The later run hides entry 3 of the earlier one.
+    for run in [[0, 3], [2, 5]] {
+        let (engine, _) = bench.boot();
+        for e in run {
+            assert_eq!(add(&engine, entry(1, e), AddKind::Recovery), Some(AddOutcome::Ok));
+        }
+        engine.shutdown();
     }
-    engine.shutdown();
-    drop(engine);
-    let (path, bytes) = files(&bench, 0).swap_remove(0);
+    let (path, bytes) = files(&bench, 0).swap_remove(1);
     flip(&bench, &path, bytes.len() as u64 - 3 * 4096 + 5, 1);
     let (engine, _) = bench.boot();
-    assert_eq!(engine.ranges(LedgerId(1)), RangesOutcome::Ranges { ranges: vec![], complete: false });
+    assert_eq!(
+        engine.ranges(LedgerId(1)),
+        RangesOutcome::Ranges { ranges: vec![range(0, 0)], complete: false }
+    );
     assert_eq!(pass(&engine).1, 4);
     for e in 0..=5 {
         assert_eq!(add(&engine, entry(1, e), AddKind::Recovery), Some(AddOutcome::Ok));

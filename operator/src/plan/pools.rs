@@ -116,7 +116,8 @@ fn carrying<'a>(input: &'a Input<'_>) -> impl Iterator<Item = &'a ClaimView> {
 /// anew without them. They come back, and are drained like any other that is taken out.
 fn forgotten(input: &Input<'_>) -> Vec<BookiePool> {
     let mut pools: Vec<BookiePool> = Vec::new();
-    for claim in carrying(input) {
+    // Not for a claim that may be unused: its pool would come back whenever the quorum is silent.
+    for claim in carrying(input).filter(|c| c.uuid.is_some() || has_member(input, c.pod()) == Some(true)) {
         let Some(name) = claim.pool.as_deref() else { continue };
         let known = input.cluster.spec.bookie_pools.iter().chain(&pools).any(|p| p.name == name);
         if known || input.observed.sets.contains_key(&input.names.set(Role::Bookie, Some(name))) {

@@ -172,6 +172,8 @@ fn grow(
             .claims
             .values()
             .filter(move |c| c.role == Some(role) && c.pool.as_deref() == pool && !c.deleting)
+            // What a pod that never started has left behind cannot grow before another pod uses it.
+            .filter(|c| c.uuid.is_some() || input.observed.pods.contains_key(c.pod()))
     };
     for claim in claims() {
         if bytes(&claim.requested).is_some_and(|have| have < wished) {

@@ -220,6 +220,9 @@ fn a_pool_that_never_ran_goes_and_does_not_come_back() {
     assert!(matches!(&w.deeds()[..], [Action::DeleteSet { .. }]));
     w.observed.sets.remove("c-bookie-typo");
     assert_eq!(w.plan().verdict.reason, "Ready");
+    w.observed.quorum = Some(Err("no answer".into()));
+    let back = |a: &Action| matches!(a, Action::Apply(v) if v["metadata"]["name"] == "c-bookie-typo");
+    assert!(!w.plan().actions.iter().any(back));
 }
 
 #[test]

@@ -151,3 +151,15 @@ fn rule_10_a_claim_without_its_volume_is_made_anew_when_its_uuid_is_retired() {
     w.observed.claims.get_mut("data-c-bookie-hot-1").unwrap().deleting = true;
     assert!(matches!(&w.deeds()[..], [pod] if is_pod(pod)), "{:?}", w.deeds());
 }
+
+#[test]
+fn rule_9_a_claim_that_was_never_used_holds_no_growth_up() {
+    let mut w = World::settled(3, 2, 1);
+    w.set(crate::names::Role::Bookie, Some("hot"), 3);
+    w.observed.pods.remove("c-bookie-hot-2");
+    w.cluster.spec.bookie_pools[0].storage.size = Quantity::new("20Gi");
+    for claim in w.observed.claims.values_mut().filter(|c| c.pool.is_some() && c.ordinal < 2) {
+        claim.requested = Some("20Gi".into());
+    }
+    assert!(matches!(&w.deeds()[..], [Action::OrphanSet { .. }]), "{:?}", w.deeds());
+}
