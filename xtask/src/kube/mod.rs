@@ -111,6 +111,10 @@ pub(crate) fn up(workspace: &Workspace, nodes: u8) -> anyhow::Result<State> {
     let tools = Tools::new(workspace)?;
     tools.build(workspace)?;
     let state = State::default_place();
+    if process::all_died(&state)? {
+        println!("no process of the cluster in {} runs any more: it is removed", state.dir().display());
+        down(&state, &tools).context("what an earlier cluster left")?;
+    }
     ensure!(!state.is_up(), "{} is in use: end it with `cargo xtask kube down`", state.dir().display());
     if let Err(error) = up::up(workspace, &tools, &state, nodes) {
         let logs = state.last_lines();

@@ -116,6 +116,18 @@ pub(super) fn names(state: &State) -> anyhow::Result<Vec<String>> {
     Ok(names)
 }
 
+/// Whether processes were started and none of them runs, as after a restart of the machine. A cluster that has started none yet may be
+/// coming up.
+pub(super) fn all_died(state: &State) -> anyhow::Result<bool> {
+    let started = names(state)?;
+    for name in &started {
+        if living(state, name)?.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(!started.is_empty())
+}
+
 fn living(state: &State, name: &str) -> anyhow::Result<Option<Pid>> {
     let file = state.processes().join(name);
     let Ok(text) = fs::read_to_string(&file) else { return Ok(None) };
@@ -177,11 +189,14 @@ mod tests {
         start(&state, "reader", command).unwrap();
         assert_eq!(names(&state).unwrap(), ["reader"]);
         assert!(living(&state, "reader").unwrap().is_some());
+        assert!(!all_died(&state).unwrap());
         stop(&state, "reader", Duration::from_secs(10)).unwrap();
         assert!(names(&state).unwrap().is_empty());
+        assert!(!all_died(&state).unwrap());
 
         // This very process, recorded with another birth: it must survive.
         fs::write(state.processes().join("stranger"), format!("{} 1", std::process::id())).unwrap();
+        assert!(all_died(&state).unwrap());
         stop(&state, "stranger", Duration::from_secs(1)).unwrap();
     }
 
