@@ -19,7 +19,7 @@ use std::{
 };
 
 use common::*;
-use tidemill_runtime::io::{CrashPlan, Disk, RealDisk};
+use tidemill_runtime::io::{CrashPlan, Disk, OpenMode, RealDisk};
 use tidemill_storage::*;
 use tidemill_types::{ClusterId, Incarnation, LedgerId};
 use uuid::Uuid;
@@ -116,6 +116,24 @@ fn a_hole_in_the_middle_is_damage_and_at_the_end_a_torn_tail() {
             }
         }
     }
+}
+
+/// R19: zeros that were written ahead are neither a group nor damage, and cover nothing.
+#[test]
+fn zeros_ahead_of_small_groups_are_read_as_never_written() {
+    let bench = large(5);
+    let (engine, _) = bench.boot();
+    let file = bench.disk.open(&segments(&bench)[0], OpenMode::Read).unwrap();
+    for last in 0..30 {
+        assert_eq!(add(&engine, entry(1, last), AddKind::Normal), Some(AddOutcome::Ok));
+        let cut = Bench { disk: bench.disk.fork(1), ..large(5) };
+        cut.disk.crash(CrashPlan::LoseAll);
+        cut.boots.store(50, Ordering::SeqCst);
+        let (again, report) = cut.boot();
+        assert_eq!((report.torn_groups, report.found_loss()), (0, false), "after {last}");
+        assert!((0..=last).all(|e| read(&again, 1, e) == ReadOutcome::Entry(entry(1, e))), "after {last}");
+    }
+    assert!(file.next_data(40 * BLOCK).unwrap().is_some(), "nothing was written ahead");
 }
 
 /// The valid group that proves the damage lies many reads behind it, with holes between.

@@ -8,7 +8,7 @@ use std::{
 
 use tidemill_types::LedgerId;
 
-use super::{Lane, queue::Op, roll::RollError};
+use super::{Lane, queue::Op, roll::RollError, runway::Runway};
 use crate::{
     counters::add,
     error::Poison,
@@ -34,6 +34,7 @@ pub(crate) struct ActiveSegment {
     pub(crate) is_reserve: bool,
     /// A group of plain adds did not fit and there was no room for another segment.
     pub(crate) is_full: bool,
+    pub(crate) runway: Runway,
 }
 
 /// What the runner of a lane does next.

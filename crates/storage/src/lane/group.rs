@@ -1,6 +1,9 @@
 //! One commit group: build, write, sync, index, acknowledge, in this order (R17, R19).
 
-use std::{io, sync::Arc};
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering},
+};
 
 use super::{core::Core, queue::Op, reserve::Need, roll::RollError};
 use crate::{
@@ -118,8 +121,14 @@ impl Core {
         let Some(active) = &mut self.active else { return Ok(None) };
         let segment = Arc::clone(&active.segment);
         let at = active.data_end;
-        let parts = self.builder.finish(segment.uuid, number, closing);
+        let mut parts = self.builder.finish(segment.uuid, number, closing);
         let len = parts.iter().map(|p| p.len() as u64).sum();
+        // Where a file system copies on write, zeros would take room that the reserve is there to keep.
+        let room = if active.is_reserve { 0 } else { segment.len.load(Ordering::Relaxed) };
+        let zeros = active.runway.behind(at, len, room);
+        if !zeros.is_empty() {
+            parts.push(zeros);
+        }
         let written = segment.file.write_blocks_at(&parts, at);
         self.builder.release();
         if let Err(error) = written {
@@ -147,7 +156,7 @@ impl Core {
             position.segment = u64::from(segment.number);
             position.group = number;
         }
-        Self::count_written(shared, len);
+        Self::count_written(shared, len + zeros.len() as u64);
         add(&shared.counters.groups, 1);
         Ok(Some(at))
     }

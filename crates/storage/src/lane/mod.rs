@@ -8,6 +8,7 @@ mod group;
 pub(crate) mod queue;
 pub(crate) mod reserve;
 pub(crate) mod roll;
+mod runway;
 pub(crate) mod seal;
 mod space;
 

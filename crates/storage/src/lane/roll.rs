@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::{
     core::{ActiveSegment, Core},
     reserve::Need,
+    runway::Runway,
 };
 use crate::{
     error::Poison,
@@ -97,6 +98,7 @@ impl Core {
             must_seal: false,
             is_reserve,
             is_full: false,
+            runway: Runway::default(),
         });
         if is_reserve {
             self.keep_reserve(shared);
