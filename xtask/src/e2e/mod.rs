@@ -176,6 +176,10 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
     } else if !args.gitops {
         command.args(["--skip", "gitops::"]);
     }
+    if args.filters.is_empty() {
+        // A benchmark, which runs when it is named.
+        command.args(["--skip", "ten_thousand"]);
+    }
     let path = env::var("PATH").unwrap_or_default();
     command
         .env("PATH", format!("{}:{path}", tools.dir().display()))

@@ -24,12 +24,16 @@ pub(super) fn image(workspace: &Workspace, revision: &str) -> anyhow::Result<Wri
         .spawn()
         .context("cannot start git")?;
     let files = tree.stdout.take().context("the output of git")?;
-    let unpacked = Command::new("tar").arg("-x").current_dir(&place).stdin(files).status()?;
+    // With the time of now, or what was built of another revision counts as fresh.
+    let unpacked = Command::new("tar").arg("-xm").current_dir(&place).stdin(files).status()?;
     ensure!(tree.wait()?.success() && unpacked.success(), "the history has no {revision:?}");
 
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let built = Command::new(cargo)
-        .args(["build", "--package", "tidemill", "--package", "tidemill-operator"])
+        // With examples the libraries of others get the features that the tests give them.
+        .args(["build", "--workspace", "--bin", "tidemill", "--bin", "tidemill-operator", "--examples"])
+        // Under equal settings cargo takes a crate of the project for the same one in both trees.
+        .args(["--config", "profile.dev.debug=false", "--config", "profile.dev.opt-level=0"])
         .current_dir(&place)
         .env("CARGO_TARGET_DIR", &target)
         .status()?;

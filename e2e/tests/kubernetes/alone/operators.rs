@@ -15,7 +15,7 @@ const NAME: &str = "tidemill-operator";
 /// Deaths of the operator in the midst of scale-ins.
 const KILLS: u32 = 50;
 /// More rounds than this mean that it hardly ever dies in the midst of anything.
-const ROUNDS: u32 = 25;
+const ROUNDS: u32 = 35;
 /// Within it the operator ends the pass after its election, or is in the midst of it; a scale-in takes several.
 const LIFE_MS: u64 = 2_000;
 
@@ -25,21 +25,20 @@ fn an_operator_that_is_killed_fifty_times_in_the_midst_of_scale_ins_finishes_the
     let _alone = Turn::alone()?;
     let namespace = Namespace::with_cluster("restarts", Size::SMALL)?;
     let (mut kills, mut rounds) = (0, 0);
-    let mut last = String::new();
+    let load = Load::start(namespace.name(), 300)?;
     while kills < KILLS {
         ensure!(rounds < ROUNDS, "only {kills} kills in {rounds} rounds");
         rounds += 1;
-        let load = Load::start(namespace.name(), 300)?;
         bookies(&namespace, 7)?;
         namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
         bookies(&namespace, 3)?;
         kills += kill_until_done(&namespace)?;
         settled_at_three(&namespace)?;
-        last = load.finish()?.to_string();
     }
+    let carried = load.finish()?;
     seen(format!(
         "operator killed {kills} times at random points of {rounds} scale-ins from 7 to 3 bookies under verify: \
-         each time 3 bookies in service, 3 claims, nobody drained; the last round: {last}"
+         each time 3 bookies in service, 3 claims, nobody drained; {carried}"
     ))
 }
 

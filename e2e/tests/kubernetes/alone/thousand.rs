@@ -21,7 +21,7 @@ fn a_thousand_topics_are_ready_soon_and_quiet_afterwards() -> Result<()> {
 }
 
 #[test]
-#[ignore = "many minutes: cargo xtask e2e --full"]
+#[ignore = "a benchmark: cargo xtask e2e --full ten_thousand"]
 fn ten_thousand_topics_are_ready_and_quiet_afterwards() -> Result<()> {
     ready_and_quiet(10_000, 512).map(drop)
 }
