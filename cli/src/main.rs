@@ -13,6 +13,7 @@ mod up;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    tidemill_runtime::heap::keep_freed();
     let (cli, matches) = args::parse();
     match commands::run(cli, &matches) {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,5 +1,10 @@
 //! Reading from a slice without ever going beyond it.
 
+#![expect(
+    clippy::inline_always,
+    reason = "as calls, each field's result goes through memory with the size of an error"
+)]
+
 use std::ops::Range;
 
 use crate::{BatchError, varint};
@@ -12,15 +17,17 @@ pub(crate) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     /// Reads `buf` from `at` on. Positions that come out are positions in `buf`.
+    #[inline(always)]
     pub(crate) fn new(buf: &'a [u8], at: usize) -> Self {
         Self { buf, at }
     }
 
+    #[inline(always)]
     pub(crate) fn remaining(&self) -> usize {
         self.buf.len().saturating_sub(self.at)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn byte(&mut self, field: &'static str) -> Result<u8, BatchError> {
         let Some(&b) = self.buf.get(self.at) else {
             return Err(BatchError::Truncated { field, needed: 1, have: 0 });
@@ -30,7 +37,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// The next `n` bytes as a range of the slice.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take(&mut self, field: &'static str, n: usize) -> Result<Range<usize>, BatchError> {
         let have = self.remaining();
         if n > have {
@@ -42,7 +49,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// A 32-bit varint: at most 5 bytes, of which the last has 4 bits.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varint(&mut self, field: &'static str) -> Result<i32, BatchError> {
         let raw = self.unsigned::<5, 32>(field)?;
         // `unsigned` leaves no bit above the 32nd, so the zigzag form fits.
@@ -54,13 +61,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// A 64-bit varint: at most 10 bytes, of which the last has 1 bit.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varlong(&mut self, field: &'static str) -> Result<i64, BatchError> {
         Ok(varint::unzigzag(self.unsigned::<10, 64>(field)?))
     }
 
     /// The length of a nullable field: `None` for -1.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn nullable_length(&mut self, field: &'static str) -> Result<Option<usize>, BatchError> {
         let found = self.varint(field)?;
         match found {
@@ -70,7 +77,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn unsigned<const BYTES: u8, const BITS: u8>(&mut self, field: &'static str) -> Result<u64, BatchError> {
         let first = self.byte(field)?;
         if first < 0x80 {

@@ -58,6 +58,7 @@ impl Records {
         self.data.len()
     }
 
+    #[inline]
     fn read(&mut self) -> Result<Record, BatchError> {
         let (raw, end) = RawRecord::read(&self.data, self.at, &self.limits)?;
         let delta = i64::from(raw.offset_delta);
@@ -80,6 +81,7 @@ impl Records {
         Ok(Record { offset_delta, timestamp, key, value, headers })
     }
 
+    #[inline]
     fn timestamp(&self, delta: i64) -> Result<i64, BatchError> {
         match self.header.attributes.timestamp_type() {
             TimestampType::Append => Ok(self.header.max_timestamp),
@@ -91,6 +93,7 @@ impl Records {
 impl Iterator for Records {
     type Item = Result<Record, BatchError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
             return None;

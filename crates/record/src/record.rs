@@ -1,5 +1,10 @@
 //! One record of a batch, and how its fields are read.
 
+#![expect(
+    clippy::inline_always,
+    reason = "as calls, each field's result goes through memory with the size of an error"
+)]
+
 use std::borrow::Cow;
 use std::ops::Range;
 
@@ -68,7 +73,7 @@ pub(crate) struct Layout {
 impl Layout {
     /// Walks through the record at `at` of `data` without a copy or an allocation. `count` is told the number of headers
     /// before `header` is told where name and value of each one lie.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read<T>(
         data: &[u8],
         at: usize,
@@ -100,7 +105,7 @@ impl Layout {
     }
 
     /// The same without a look at the headers beyond their form.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check(data: &[u8], at: usize, limits: &Limits) -> Result<Self, BatchError> {
         Self::read(data, at, limits, &mut (), |(), _| {}, |(), _, _| {})
     }
@@ -108,6 +113,7 @@ impl Layout {
 
 impl RawRecord {
     /// Reads the record at `at` of `data` and gives the position behind it.
+    #[inline(always)]
     pub(crate) fn read(data: &Bytes, at: usize, limits: &Limits) -> Result<(Self, usize), BatchError> {
         let slice = |range: Range<usize>| data.slice(range);
         let mut headers = Vec::new();
@@ -121,7 +127,7 @@ impl RawRecord {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn nullable(
     c: &mut Cursor<'_>,
     length: &'static str,
@@ -130,7 +136,7 @@ fn nullable(
     c.nullable_length(length)?.map(|n| c.take(field, n)).transpose()
 }
 
-#[inline]
+#[inline(always)]
 fn walk_headers<T>(
     c: &mut Cursor<'_>,
     limits: &Limits,

@@ -19,8 +19,12 @@ pub(crate) fn unzigzag(v: u64) -> i64 {
 /// Bytes that `v` takes. A number in the range of an `i32` takes the same bytes as a 32-bit field and as a 64-bit one.
 #[inline]
 pub(crate) fn size(v: i64) -> usize {
-    let bits = u64::BITS - (zigzag(v) | 1).leading_zeros();
-    bits.div_ceil(7) as usize
+    // Nearly all are short, and counting bits is slow on processors for which no `lzcnt` may be assumed.
+    match zigzag(v) {
+        0..0x80 => 1,
+        0x80..0x4000 => 2,
+        long => (u64::BITS - long.leading_zeros()).div_ceil(7) as usize,
+    }
 }
 
 /// Writes `v` at `at` and gives the position behind it. The caller has left room.

@@ -4,6 +4,7 @@ pub mod clock;
 pub mod config;
 pub mod defaults;
 pub mod health;
+pub mod heap;
 pub mod http;
 pub mod io;
 pub mod net;

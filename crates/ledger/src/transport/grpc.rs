@@ -1,4 +1,4 @@
-//! Two HTTP/2 connections per bookie: data and control, so that a fence never waits behind adds.
+//! Three HTTP/2 connections per bookie, so that a fence never waits behind adds, nor an acknowledgement behind what a reader gets.
 
 mod adds;
 mod codes;
@@ -37,16 +37,17 @@ const MAX_MESSAGE: usize = 80 << 20;
 type DataClient = BookieDataClient<Sending<Channel>>;
 
 #[derive(Clone)]
-struct Pair {
+struct Links {
     address: tidemill_types::Endpoint,
     data: Channel,
+    reads: Channel,
     control: Channel,
 }
 
 /// The product's transport. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct GrpcTransport {
-    pairs: Arc<Mutex<HashMap<BookieId, Pair>>>,
+    bookies: Arc<Mutex<HashMap<BookieId, Links>>>,
 }
 
 impl GrpcTransport {
@@ -56,9 +57,9 @@ impl GrpcTransport {
         Self::default()
     }
 
-    fn pair(&self, t: &Target) -> Result<Pair, Unknown> {
-        let mut pairs = self.pairs.lock();
-        if let Some(p) = pairs.get(&t.bookie).filter(|p| p.address == t.endpoint) {
+    fn links(&self, t: &Target) -> Result<Links, Unknown> {
+        let mut bookies = self.bookies.lock();
+        if let Some(p) = bookies.get(&t.bookie).filter(|p| p.address == t.endpoint) {
             return Ok(p.clone());
         }
         let host = if t.endpoint.host.contains(':') && !t.endpoint.host.starts_with('[') {
@@ -76,19 +77,24 @@ impl GrpcTransport {
             .keep_alive_while_idle(true)
             .tcp_nodelay(true)
             .connect_timeout(KEEP_ALIVE);
-        let pair = Pair { address: t.endpoint.clone(), data: net::lazy(&e), control: net::lazy(&e) };
-        pairs.insert(t.bookie, pair.clone());
-        Ok(pair)
+        let links = Links {
+            address: t.endpoint.clone(),
+            data: net::lazy(&e),
+            reads: net::lazy(&e),
+            control: net::lazy(&e),
+        };
+        bookies.insert(t.bookie, links.clone());
+        Ok(links)
     }
 
     fn data(&self, t: &Target) -> Result<DataClient, Unknown> {
-        Ok(BookieDataClient::new(Sending(self.pair(t)?.data))
+        Ok(BookieDataClient::new(Sending(self.links(t)?.data))
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
     }
 
     fn control(&self, t: &Target) -> Result<BookieControlClient<Channel>, Unknown> {
-        Ok(BookieControlClient::new(self.pair(t)?.control)
+        Ok(BookieControlClient::new(self.links(t)?.control)
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
     }
@@ -107,8 +113,8 @@ impl Transport for GrpcTransport {
     }
 
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
-        match self.pair(&target) {
-            Ok(pair) => data::read(pair.data, target, spec).boxed(),
+        match self.links(&target) {
+            Ok(links) => data::read(links.reads, target, spec).boxed(),
             Err(e) => futures::future::ready(vec![(spec.first, ReadAnswer::Unknown(e))]).boxed(),
         }
     }

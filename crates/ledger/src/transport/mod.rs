@@ -88,7 +88,7 @@ pub trait Transport: Send + Sync + 'static {
     /// Opens the stream of adds on the data connection.
     fn open_adds(&self, target: Target) -> BoxFuture<'static, Result<AddStream, NoStream>>;
 
-    /// Reads entries on the data connection. Answers come in order of entries; the first is about `first`.
+    /// Reads entries, apart from the adds. Answers come in order of entries; the first is about `first`.
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>>;
 
     /// Fences ledgers on the control connection; one answer each, same order.

@@ -101,6 +101,10 @@ fn field_size(field: Option<&[u8]>) -> usize {
 #[inline]
 fn number(buf: &mut BytesMut, v: i64) {
     let mut bytes = [0; MAX_BYTES];
-    let n = put(&mut bytes, 0, v);
-    buf.extend_from_slice(&bytes[..n]);
+    // A copy of a known length is a store, any other is a call.
+    match put(&mut bytes, 0, v) {
+        1 => buf.extend_from_slice(&bytes[..1]),
+        2 => buf.extend_from_slice(&bytes[..2]),
+        n => buf.extend_from_slice(&bytes[..n]),
+    }
 }

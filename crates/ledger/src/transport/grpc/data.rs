@@ -1,4 +1,4 @@
-//! Reads on the data connection.
+//! Reads on their own connection.
 
 use tidemill_proto::{
     bookie::{ReadRequest, ReadResponse, ReadResult},
