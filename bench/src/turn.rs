@@ -76,8 +76,10 @@ impl<'a> Turn<'a> {
         std::thread::sleep(IDLE);
         results.idle_memory_bytes.push(process::cost(&running.servers).memory_bytes);
         let time = if system.compiles_as_it_runs() { args.run_in() } else { args.run_in().min(SHORT_RUN_IN) };
+        let mut to_read = 0;
         for work in work::run_in(time) {
-            piece::run(args, system, &mut running, &work, 0).context("running in")?;
+            let done = piece::run(args, system, &mut running, &work, to_read).context("running in")?;
+            to_read = system.readable(done.printed.all_records());
         }
         Ok(running)
     }

@@ -41,8 +41,8 @@ impl Blow {
 pub(crate) enum Kind {
     /// As fast as acknowledgements allow.
     Throughput,
-    /// Before anything is measured: so many records a second, 0 for as many as go.
-    RunIn(u64),
+    /// So many records a second beside other work.
+    Beside(u64),
     /// So many records a second.
     Latency(Load, u64),
     /// The same, with a reader.
@@ -95,7 +95,7 @@ impl Work {
         };
         match self.kind {
             Kind::Throughput => format!("write {size}, {partitions}"),
-            Kind::RunIn(_) => "running in".to_owned(),
+            Kind::Beside(_) => "writer beside".to_owned(),
             Kind::CatchUp(Reading::Disk) => format!("read {size} from disk"),
             Kind::CatchUp(Reading::Cache) => format!("read {size} from cache"),
             Kind::CatchUp(Reading::BesideWriter) => format!("read {size} from disk beside a writer"),
@@ -110,7 +110,7 @@ impl Work {
     /// Records a second; 0 where it is not paced.
     pub(crate) fn rate(&self) -> u64 {
         match self.kind {
-            Kind::RunIn(rate) | Kind::Latency(_, rate) | Kind::EndToEnd(rate) | Kind::Failover(_, rate) => {
+            Kind::Beside(rate) | Kind::Latency(_, rate) | Kind::EndToEnd(rate) | Kind::Failover(_, rate) => {
                 rate
             }
             Kind::Throughput | Kind::CatchUp(_) => 0,
@@ -125,7 +125,7 @@ impl Work {
     /// What load clients call it.
     pub(crate) fn mode(&self) -> &'static str {
         match self.kind {
-            Kind::Throughput | Kind::RunIn(_) | Kind::Latency(..) | Kind::Failover(..) => "produce",
+            Kind::Throughput | Kind::Beside(_) | Kind::Latency(..) | Kind::Failover(..) => "produce",
             Kind::EndToEnd(_) => "e2e",
             Kind::CatchUp(_) => "consume",
         }
@@ -138,7 +138,7 @@ impl Work {
     /// What is written meanwhile, until it is stopped.
     pub(crate) fn writer_beside(&self) -> Option<Self> {
         (self.kind == Kind::CatchUp(Reading::BesideWriter)).then(|| Self {
-            kind: Kind::RunIn(TRICKLE),
+            kind: Kind::Beside(TRICKLE),
             linger: Duration::ZERO,
             time: self.time * 3,
             ..*self
@@ -150,7 +150,7 @@ impl Work {
         let kind = match self.kind {
             // The reader reads what the writer wrote.
             Kind::Throughput | Kind::CatchUp(_) => "write",
-            Kind::RunIn(_) => "run-in",
+            Kind::Beside(_) => "beside",
             Kind::Latency(Load::Trickle, _) => "ack",
             Kind::Latency(..) => "paced",
             Kind::EndToEnd(_) => "e2e",
@@ -179,10 +179,12 @@ fn at_once(kind: Kind, time: Duration) -> Work {
 }
 
 /// For a system that was just started. A Java virtual machine compiles what has run often: full batches do that for the code of
-/// each record, and only many small requests do it for the code of each request.
-pub(crate) fn run_in(time: Duration) -> [Work; 2] {
-    let full = Work { kind: Kind::RunIn(0), ..writing(time / 4, 100, 8) };
-    [full, at_once(Kind::RunIn(4 * TRICKLE), time * 3 / 4)].map(|w| Work { warmup: Duration::ZERO, ..w })
+/// each record, and only many small requests do it for the code of each request; readers have their own of both.
+pub(crate) fn run_in(time: Duration) -> [Work; 3] {
+    // No measured work has so many partitions, so the topic is another one.
+    let full = writing(time / 3, 100, 6);
+    let read = Work { kind: Kind::CatchUp(Reading::Cache), time: time / 6, ..full };
+    [full, read, at_once(Kind::EndToEnd(2 * TRICKLE), time / 2)].map(|w| Work { warmup: Duration::ZERO, ..w })
 }
 
 /// The work whose rate the paced one is measured by.

@@ -15,6 +15,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Kafka through its own client: acks=all and idempotence, as its defaults are. */
 final class Kafka implements Peer {
+    private static final int MADE_IN_WARM_UP = 8;
+
     private String address, topic;
     private Settings settings;
     private KafkaProducer<byte[], byte[]> producer;
@@ -45,6 +47,11 @@ final class Kafka implements Peer {
         } catch (java.util.concurrent.ExecutionException e) {
             if (!(e.getCause() instanceof TopicExistsException)) throw e;
         }
+        // The controller has answered; the copies are there only when each partition has acknowledged something.
+        if (partitions <= MADE_IN_WARM_UP) return;
+        openWriter();
+        for (int i = 0; i < partitions; i++) producer.send(new ProducerRecord<>(topic, i, null, new byte[100]));
+        producer.flush();
     }
 
     @Override

@@ -71,7 +71,7 @@ pub(crate) fn table(results: &Results) -> String {
     let _infallible = writeln!(out, "| --- | --- |{}", " ---: |".repeat(names.len()));
     for work in &results.work {
         let columns: &[Column] = match work.kind {
-            Kind::Throughput | Kind::RunIn(_) => &[RATE, CPU, CLIENT, MEMORY, WRITTEN, SYNCED],
+            Kind::Throughput | Kind::Beside(_) => &[RATE, CPU, CLIENT, MEMORY, WRITTEN, SYNCED],
             Kind::CatchUp(Reading::BesideWriter) => &[RATE, P50, P99],
             Kind::CatchUp(_) => &[RATE, CPU, CLIENT],
             Kind::Failover(..) => &[GAP],
