@@ -46,7 +46,9 @@ pub(super) fn create() -> anyhow::Result<()> {
         vec!["address", "add", "198.18.128.2/30", "dev", INNER_SIDE],
         vec!["link", "set", INNER_SIDE, "up"],
         vec!["link", "set", "lo", "up"],
-        vec!["link", "add", "pods", "type", "bridge"],
+        // Without an address of its own a bridge takes that of one of its ports, and another when that pod goes: the other pods then
+        // reach neither Services nor names until they have forgotten the old one.
+        vec!["link", "add", "pods", "address", "02:00:c6:12:40:01", "type", "bridge"],
         vec!["address", "add", "198.18.64.1/18", "dev", "pods"],
         vec!["link", "set", "pods", "up"],
         // The API server refuses a network without a way out.
