@@ -17,6 +17,7 @@ mod process;
 mod profile;
 mod report;
 mod run;
+mod stages;
 mod system;
 mod turn;
 mod work;

@@ -49,7 +49,7 @@ pub(crate) fn run(
         }
         looked = Instant::now();
         // Walking the pages of a process holds it up, which would show in latencies.
-        if work.kind == Kind::Throughput {
+        if matches!(work.kind, Kind::Throughput | Kind::CatchUp(Reading::Disk | Reading::Cache)) {
             peak = peak.max(process::cost(&running.servers).memory_bytes);
         }
         files::room(&args.data, args.cap_bytes()) == 0

@@ -1,4 +1,4 @@
-//! `cargo xtask profile`: where the CPU time of the write path goes, by process and thread, and by function where `perf` is installed.
+//! `cargo xtask profile`: where the CPU time of the write path goes, by process and thread, and by stage and function where `perf` is installed.
 
 use std::{
     collections::BTreeMap,
@@ -16,6 +16,7 @@ use crate::{
     outcome::{Printed, as_f64},
     process,
     report::number,
+    stages,
     system::{self, Owners},
     work,
 };
@@ -55,13 +56,16 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     match perf {
         Some(mut perf) => {
             perf.wait()?;
+            let mut script = Command::new("perf");
+            script.args(["script", "--no-inline", "-F", "ip,sym", "-i"]).arg(&samples);
+            print!("\n{}", stages::table(&process::done(script)?));
             println!(
                 "\nFunctions with at least {SHOWN} % of the servers' samples (all of them: perf report -i {}):\n",
                 samples.display()
             );
             print!("{}", functions(&samples)?);
         }
-        None => println!("\nWith `perf` installed the functions stand here, too."),
+        None => println!("\nWith `perf` installed stages and functions stand here, too."),
     }
     Ok(())
 }
@@ -124,7 +128,7 @@ fn table(before: &Times, after: &Times, millions: f64) -> String {
 fn sampled(pids: &BTreeMap<String, u32>, to: &Path, time: Duration) -> Option<std::process::Child> {
     let pids: Vec<String> = pids.values().map(ToString::to_string).collect();
     let mut perf = Command::new("perf");
-    perf.args(["record", "--quiet", "-F", SAMPLES, "-p", &pids.join(","), "-o"]).arg(to);
+    perf.args(["record", "--quiet", "-g", "-F", SAMPLES, "-p", &pids.join(","), "-o"]).arg(to);
     perf.args(["--", "sleep", &time.as_secs().to_string()]);
     perf.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok()
 }
@@ -135,6 +139,8 @@ fn functions(samples: &Path) -> anyhow::Result<String> {
         "report",
         "--stdio",
         "--no-children",
+        "--no-inline",
+        "--call-graph=none",
         "--sort",
         "comm,symbol",
         "--percent-limit",

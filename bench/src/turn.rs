@@ -58,7 +58,8 @@ impl<'a> Turn<'a> {
         self.largest = self.largest.max(files::used(&args.data).saturating_sub(before));
         self.running = Some(running);
         match work.kind {
-            Kind::Throughput => self.to_read = system.readable(outcome.printed.all_records()),
+            // The newest third stays unread: servers have caches of their own, which emptying the page cache does not reach.
+            Kind::Throughput => self.to_read = system.readable(outcome.printed.all_records() / 3 * 2),
             // Only so much is in the caches.
             Kind::CatchUp(Reading::Disk) => self.to_read = self.to_read.min(outcome.printed.records),
             _ => {}

@@ -58,6 +58,7 @@ final class Kafka implements Peer {
     public void openWriter() {
         Properties p = properties();
         p.put("acks", "all");
+        p.put("send.buffer.bytes", "-1");
         p.put("linger.ms", String.valueOf(settings.number("lingerMs", 5)));
         p.put("batch.size", String.valueOf(settings.number("batchBytes", 16_384)));
         p.put("buffer.memory", String.valueOf(settings.number("memoryBytes", 33_554_432)));

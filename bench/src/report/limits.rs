@@ -12,6 +12,9 @@ use crate::{
 /// What is read crosses loopback from the bookie to the broker and from there to the reader.
 const CROSSINGS: f64 = 2.0;
 
+/// Passes over each byte: the client one, the broker two (batch, entry), each bookie two (entry, group).
+const CHECKSUMS: f64 = 3.0 + 2.0 * COPIES;
+
 /// A figure of ours and its limit, in the same unit.
 struct Beside {
     what: String,
@@ -56,7 +59,13 @@ fn of(results: &Results, piece: &Work) -> Vec<Beside> {
     };
     if piece.kind == Kind::Throughput {
         let why = "three writers that sync every 256 KiB, a third of their bytes";
-        return rate("write and fdatasync, 256 KiB, 3 writers", COPIES, why).into_iter().collect();
+        let mut all = vec![rate("write and fdatasync, 256 KiB, 3 writers", COPIES, why)];
+        if piece.partitions == 8 {
+            let encode = format!("encode {} B records into 256 KiB batches", piece.record_bytes);
+            all.push(rate(&encode, 1.0, "one core that only encodes"));
+            all.push(rate("CRC-32C, 256 KiB", CHECKSUMS, "one core that only computes all checksums"));
+        }
+        return all.into_iter().flatten().collect();
     }
     if matches!(piece.kind, Kind::CatchUp(_)) {
         let why = "one TCP stream on loopback, crossed twice";

@@ -93,6 +93,11 @@ pub(crate) fn table(results: &Results) -> String {
         for f in &s.failures {
             let _infallible = writeln!(out, "  - failed: {}", f.lines().next().unwrap_or_default());
         }
+        for (work, runs) in &s.runs {
+            if let Some(why) = runs.iter().find_map(|o| o.printed.first_failure.as_ref()) {
+                let _infallible = writeln!(out, "  - {work}: a send failed: {why:.120}");
+            }
+        }
         if s.runs.values().flatten().any(|o| o.cut_short) {
             out.push_str("  - a run was cut short at the disk cap\n");
         }
@@ -106,7 +111,9 @@ pub(crate) fn table(results: &Results) -> String {
 /// What the clients of all systems were told.
 fn settings(results: &Results) -> String {
     let mut out = format!(
-        "\nProducers hold at most {} MiB of undecided records and have {IN_FLIGHT} batches in flight.\n\n\
+        "\nProducers hold at most {} MiB of undecided records. In flight: {IN_FLIGHT} batches a partition for Tidemill, \
+         {IN_FLIGHT} requests a connection for Kafka. Failovers meet servers that were just started, with their default time-outs. \
+         A peer's start includes formatting its storage and starting its Java client.\n\n\
          | work | batch KiB | linger ms | warm-up s | measured s |\n| --- | ---: | ---: | ---: | ---: |\n",
         UNDECIDED >> 20
     );
@@ -119,7 +126,9 @@ fn settings(results: &Results) -> String {
 }
 
 fn row(out: &mut String, results: &Results, work: &Work, c: &Column) {
-    let runs = results.systems.first().map_or(0, |s| s.of(work).len());
+    let counts = || results.systems.iter().map(|s| s.of(work).len()).filter(|n| *n > 0);
+    let (least, most) = (counts().min().unwrap_or(0), counts().max().unwrap_or(0));
+    let runs = if least == most { most.to_string() } else { format!("{least}–{most}") };
     let cells = cells(results, |s| s.median(work, c.of), c.digits, c.more_is_better);
     let _infallible = writeln!(out, "| {} (n={runs}) | {} | {cells} |", work.name(), c.what);
 }

@@ -47,7 +47,9 @@ impl System for Kafka {
     fn settings(&self) -> String {
         let when =
             if self.flush { "flushed before each acknowledgement" } else { "acknowledged from page caches" };
-        format!("three copies, acks=all, min.insync.replicas=2, {when}, idempotent, heap 1 GiB a node")
+        format!(
+            "three copies, acks=all, min.insync.replicas=2, {when}, idempotent, heap 1 GiB a node, the kernel's socket buffers"
+        )
     }
 
     fn compiles_as_it_runs(&self) -> bool {
@@ -75,6 +77,7 @@ impl System for Kafka {
                  listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
                  controller.listener.names=CONTROLLER\nlog.dirs={}\ndefault.replication.factor=3\n\
                  min.insync.replicas=2\noffsets.topic.replication.factor=3\n\
+                 socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n\
                  transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{flush}",
                 voters.join(","),
                 dir.join("log").display()

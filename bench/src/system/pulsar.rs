@@ -61,7 +61,8 @@ impl System for Pulsar {
     }
 
     fn settings(&self) -> String {
-        "ensemble 3, write quorum 3, ack quorum 2, journal synced; its client lingers 1 ms at least"
+        "ensemble 3, write quorum 3, ack quorum 2, journal synced; its client lingers 1 ms at least and has 60 000 records \
+         a partition in flight; readers are subscriptions that acknowledge"
             .to_owned()
     }
 
