@@ -136,6 +136,33 @@ fn zeros_ahead_of_small_groups_are_read_as_never_written() {
     assert!(file.next_data(40 * BLOCK).unwrap().is_some(), "nothing was written ahead");
 }
 
+/// R19: power is lost between write and sync of a group that brings zeros (8, 25) or goes over them.
+#[test]
+fn a_group_that_is_torn_among_zeros_is_dropped_whole() {
+    let mut torn = 0;
+    for last in [8, 9, 24, 25] {
+        let bench = large(6);
+        let (engine, _) = bench.boot();
+        let numbered = |e| entry_of(1, e, 1_500, 0);
+        for e in 0..last {
+            assert_eq!(add(&engine, numbered(e), AddKind::Normal), Some(AddOutcome::Ok));
+        }
+        bench.disk.lose_power_after(1);
+        assert_ne!(add(&engine, numbered(last), AddKind::Normal), Some(AddOutcome::Ok));
+        for seed in 0..64 {
+            let cut = Bench { disk: bench.disk.fork(seed), ..large(6) };
+            cut.disk.crash(if seed % 2 == 0 { CrashPlan::Random } else { CrashPlan::Torn });
+            cut.boots.store(50, Ordering::SeqCst);
+            let (again, report) = cut.boot();
+            let whole = |e| read(&again, 1, e) == ReadOutcome::Entry(numbered(e));
+            assert!(!report.found_loss() && (0..last).all(whole), "group {last}, seed {seed}");
+            assert!(whole(last) || read(&again, 1, last) == ReadOutcome::NoSuchEntry, "{last}, {seed}");
+            torn += report.torn_groups;
+        }
+    }
+    assert!(torn > 0, "no group was torn");
+}
+
 /// The valid group that proves the damage lies many reads behind it, with holes between.
 #[test]
 fn a_later_group_is_found_behind_a_long_hole() {
