@@ -111,7 +111,7 @@ impl Client {
                 }
                 repeated |= error.outcome_unknown();
                 let pause = error.retry_after;
-                last = Some(error);
+                note(&mut last, error, deadline);
                 if let Some(pause) = pause {
                     tokio::time::sleep(pause.min(left)).await;
                 }
@@ -144,7 +144,7 @@ impl Client {
                         Err(error) if !error.retryable => return Err(error),
                         Err(error) => {
                             next = Instant::now() + error.retry_after.unwrap_or_default();
-                            last = Some(error);
+                            note(&mut last, error, deadline);
                         }
                     },
                     () = sleep_until(next.min(deadline)), if servers.len() > 0 => {
@@ -197,5 +197,27 @@ impl Client {
             Ok(Err(status)) => Err(ClientError::from_status(what, &status)),
             Err(_) => Err(ClientError::deadline(what, None)),
         }
+    }
+}
+
+/// Keeps the reason to tell at the deadline. A try that the deadline itself cut off says less than the one before it.
+fn note(last: &mut Option<ClientError>, error: ClientError, deadline: Instant) {
+    if last.is_none() || Instant::now() < deadline {
+        *last = Some(error);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::ErrorCode;
+
+    use super::*;
+
+    #[test]
+    fn a_try_that_was_cut_off_hides_no_reason() {
+        let mut last = None;
+        note(&mut last, ClientError::new(ErrorCode::NotReady, "no route"), Instant::now());
+        note(&mut last, ClientError::deadline("connect", None), Instant::now());
+        assert_eq!(last.unwrap().code, Some(ErrorCode::NotReady));
     }
 }
