@@ -140,7 +140,8 @@ fn forget(scope: &Scope, s: &mut State) {
         Msg::Write { r, bookie, entry, .. } => {
             let there = lasting(*bookie).is_some_and(|b| b.synced.get(entry.header().entry).is_some());
             let unheard = closed && !reading(*r) && !fencing(*r);
-            !(there && unheard) && (!over(*r) || !closed || scope.check_lac)
+            let is_spent = over(*r) && closed && !scope.check_lac;
+            !(is_spent || there && unheard)
         }
         Msg::Written { r, .. } => reading(*r),
         Msg::Change { .. } | Msg::WriterClose { .. } => !(closed && scope.meta_rules.conditional_close),
