@@ -17,10 +17,7 @@ use std::{
     },
 };
 
-use super::BLOCK;
-
-/// Bytes that are gathered into one write.
-const GATHER: usize = 1 << 20;
+use super::staging::Staging;
 
 /// A second descriptor of a file, for writes of blocks. Made at the first of them.
 #[derive(Debug, Default)]
@@ -31,8 +28,7 @@ pub(super) struct Direct {
 }
 
 thread_local! {
-    /// With room to find an aligned start in: at most `GATHER` bytes and one block.
-    static BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static STAGING: RefCell<Option<Staging>> = const { RefCell::new(None) };
 }
 
 impl Direct {
@@ -53,7 +49,7 @@ impl Direct {
             return Ok(false);
         }
         let Some(direct) = self.file.get_or_init(|| reopen(file)) else { return Ok(false) };
-        match BUFFER.with_borrow_mut(|buffer| gather(direct, buffer, parts, offset)) {
+        match STAGING.with_borrow_mut(|staging| gather(direct, staging, parts, offset)) {
             Ok(()) => Ok(true),
             Err(e) if e.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error()) => {
                 tracing::info!("the file system refuses direct writes: the page cache is used");
@@ -78,18 +74,18 @@ fn reopen(file: &fs::File) -> Option<fs::File> {
     }
 }
 
-fn gather(direct: &fs::File, buffer: &mut Vec<u8>, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
-    let block = usize::try_from(BLOCK).map_err(io::Error::other)?;
-    let len: usize = parts.iter().map(|p| p.len()).sum();
-    let room = len.min(GATHER);
-    if buffer.len() < room + block {
-        // Only as large as what was written so far: an idle lane holds no memory.
-        buffer.resize(room + block, 0);
-    }
-    let start = buffer.as_ptr().align_offset(block);
-    let Some(aligned) = buffer.get_mut(start..start + room) else {
-        return Err(io::ErrorKind::OutOfMemory.into());
+fn gather(
+    direct: &fs::File,
+    staging: &mut Option<Staging>,
+    parts: &[&[u8]],
+    mut offset: u64,
+) -> io::Result<()> {
+    let staging = match staging {
+        Some(staging) => staging,
+        none => none.insert(Staging::new()?),
     };
+    let aligned = staging.room(parts.iter().map(|p| p.len()).sum());
+    let room = aligned.len();
     let mut filled = 0;
     for part in parts {
         let mut rest = *part;
@@ -109,6 +105,7 @@ fn gather(direct: &fs::File, buffer: &mut Vec<u8>, parts: &[&[u8]], mut offset: 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::staging::GATHER;
 
     #[test]
     fn blocks_come_back_whatever_the_parts() {

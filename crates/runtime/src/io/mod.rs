@@ -15,6 +15,7 @@ mod direct;
 mod durable;
 mod real;
 mod sim;
+mod staging;
 #[cfg(test)]
 mod tests;
 
