@@ -152,7 +152,9 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: Budgets, t
             Some(room)
         };
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };
-        let ended = !plan.fence && !matches!(last_outcome, ReadOutcome::Entry(_));
+        // Another entry like the last would pass the limit, and cost a message of its own.
+        let full = bytes + len(last_outcome) > left;
+        let ended = !plan.fence && (full || !matches!(last_outcome, ReadOutcome::Entry(_)));
         core.counters.reads.inc_by(outcomes.len() as u64);
         core.counters.read_bytes.inc_by(bytes as u64);
         let results = outcomes.into_iter().map(result).collect();

@@ -66,7 +66,7 @@ pub const REPAIR_LEAST_SHARE: u32 = 8;
 /// Size of a segment file, bytes.
 pub const SEGMENT_BYTES: u64 = 256 << 20;
 /// A commit group closes at this size, bytes.
-pub const GROUP_BYTES: usize = 1 << 20;
+pub const GROUP_BYTES: usize = 4 << 20;
 /// An idle lane proves its last group within.
 pub const IDLE_GROUP: Duration = Duration::from_millis(100);
 /// Largest entry, bytes.

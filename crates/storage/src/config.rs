@@ -2,7 +2,7 @@
 
 use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 
-use tidemill_runtime::{Clock, SystemClock};
+use tidemill_runtime::{Clock, SystemClock, defaults};
 use uuid::Uuid;
 
 use crate::error::Poison;
@@ -51,7 +51,7 @@ impl Default for SpaceLimits {
 pub struct EngineConfig {
     /// One folder per lane, absolute.
     pub lanes: Vec<PathBuf>,
-    /// Preallocated size of a segment, bytes.
+    /// Preallocated size of a segment, bytes; large ones are made somewhat shorter, each by another amount.
     pub segment_bytes: u64,
     /// A commit group closes at this many bytes (one larger entry alone).
     pub group_bytes: usize,
@@ -90,7 +90,7 @@ impl EngineConfig {
         Self {
             lanes,
             segment_bytes: 256 << 20,
-            group_bytes: 1 << 20,
+            group_bytes: defaults::GROUP_BYTES,
             closing_delay: Duration::from_millis(50),
             max_entry_bytes: 8 << 20,
             queue_bytes: 64 << 20,

@@ -19,6 +19,8 @@ use crate::{
 const MAX_READ: u64 = 1 << 20;
 /// Entries of others between two of ours that are read along rather than skipped.
 const MAX_GAP: u64 = 16 << 10;
+/// Pieces of this mean size are worth a wait for the disk each; smaller ones share pages with entries that others will ask for.
+const BULK_FROM: u64 = 128 << 10;
 /// Entries that are looked up ahead.
 const MAX_AHEAD: usize = 1024;
 
@@ -64,6 +66,8 @@ struct Wave {
     start: u64,
     end: u64,
     entries: Vec<(EntryId, Place)>,
+    /// When it was read with others.
+    bytes: Option<Bytes>,
 }
 
 fn bounds(place: Place) -> (u64, u64) {
@@ -74,7 +78,7 @@ fn bounds(place: Place) -> (u64, u64) {
 impl Wave {
     fn new(segment: Arc<Segment>, entry: EntryId, place: Place) -> Self {
         let (start, end) = bounds(place);
-        Self { segment, start, end, entries: vec![(entry, place)] }
+        Self { segment, start, end, entries: vec![(entry, place)], bytes: None }
     }
 
     fn takes(&self, segment: &Arc<Segment>, place: Place) -> bool {
@@ -91,18 +95,23 @@ impl Wave {
     }
 
     fn read(self, shared: &Shared, id: LedgerId, out: &mut Vec<Item>) {
-        if let [(entry, place)] = self.entries[..] {
+        if let [(entry, place)] = self.entries[..]
+            && self.bytes.is_none()
+        {
             let key = Key { ledger: id, entry };
             out.push((entry, lookup::fetch(shared, &self.segment, place, key, ReadMode::Full)));
             return;
         }
-        let mut bytes = vec![0; usize::try_from(self.end - self.start).unwrap_or(0)];
-        let read = self.segment.file.read_exact_at(&mut bytes, self.start);
-        let bytes = Bytes::from(bytes);
+        let read = if let Some(bytes) = self.bytes {
+            Ok(bytes)
+        } else {
+            let mut bytes = vec![0; usize::try_from(self.end - self.start).unwrap_or(0)];
+            self.segment.file.read_exact_at(&mut bytes, self.start).map(|()| Bytes::from(bytes))
+        };
         for (entry, place) in self.entries {
             let key = Key { ledger: id, entry };
             let outcome = match &read {
-                Ok(()) => {
+                Ok(bytes) => {
                     let from = usize::try_from(u64::from(place.offset) - self.start).unwrap_or(0);
                     check(shared, &bytes.slice(from..from + place.len as usize), key, ReadMode::Full)
                 }
@@ -160,14 +169,34 @@ fn advise(steps: &[Step]) {
     }
 }
 
-/// Reads a run of entries in full. A segment holds what many ledgers wrote, so a run of one of them may lie in many pieces: the disk is told of
+/// Reads large waves past the page cache. Answers whether all were read so.
+fn read_bulk(steps: &mut [Step]) -> bool {
+    let mut waves: Vec<&mut Wave> = steps
+        .iter_mut()
+        .filter_map(|step| if let Step::Read(wave) = step { Some(wave) } else { None })
+        .collect();
+    if waves.iter().map(|w| w.end - w.start).sum::<u64>() < BULK_FROM * waves.len().max(1) as u64 {
+        return false;
+    }
+    for of_segment in waves.chunk_by_mut(|a, b| Arc::ptr_eq(&a.segment, &b.segment)) {
+        let pieces: Vec<_> = of_segment.iter().map(|w| w.start..w.end).collect();
+        let Some(read) = of_segment[0].segment.file.read_bulk(&pieces) else { return false };
+        for (wave, bytes) in of_segment.iter_mut().zip(read) {
+            wave.bytes = Some(bytes);
+        }
+    }
+    true
+}
+
+/// Reads a run of entries in full. A segment holds what many ledgers wrote, so a run of one of them may lie in many pieces: unless they are read in bulk, the disk is told of
 /// all of them before the first is waited for, and of as much again behind them, where a reader that was cut off goes on.
 pub(crate) fn read(shared: &Shared, wanted: Wanted, out: &mut Vec<Item>) {
-    let (now, behind) = steps(shared, wanted);
-    if now.len() > 1 {
+    let (mut now, behind) = steps(shared, wanted);
+    let through_cache = !read_bulk(&mut now);
+    if through_cache && now.len() > 1 {
         advise(&now);
     }
-    if let Some(first) = behind {
+    if through_cache && let Some(first) = behind {
         advise(&steps(shared, Wanted { first, ..wanted }).0);
     }
     for step in now {

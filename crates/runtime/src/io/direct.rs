@@ -2,7 +2,7 @@
 //!
 //! A log that is synced after each write gains nothing from the page cache: every byte is copied into it, to be written out at once, and on a
 //! virtual machine each fresh page of it may cost a fault of the host. `open(2)`, `O_DIRECT`: the file's offset, the length and the address
-//! in memory are multiples of the block. Reads stay ordinary; the kernel drops what the cache has of a range that is written directly.
+//! in memory are multiples of the block. The kernel drops what the cache has of a range that is written directly.
 
 use std::{
     cell::RefCell,
@@ -48,7 +48,9 @@ impl Direct {
         if self.refused.load(Ordering::Relaxed) {
             return Ok(false);
         }
-        let Some(direct) = self.file.get_or_init(|| reopen(file)) else { return Ok(false) };
+        let Some(direct) = self.file.get_or_init(|| reopen(file, fs::OpenOptions::new().write(true))) else {
+            return Ok(false);
+        };
         match STAGING.with_borrow_mut(|staging| gather(direct, staging, parts, offset)) {
             Ok(()) => Ok(true),
             Err(e) if e.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error()) => {
@@ -62,13 +64,13 @@ impl Direct {
 }
 
 /// The file behind a descriptor, wherever its name is by now.
-fn reopen(file: &fs::File) -> Option<fs::File> {
+pub(super) fn reopen(file: &fs::File, how: &mut fs::OpenOptions) -> Option<fs::File> {
     let flag = i32::try_from(rustix::fs::OFlags::DIRECT.bits()).ok()?;
     let path = format!("/proc/self/fd/{}", file.as_raw_fd());
-    match fs::OpenOptions::new().write(true).custom_flags(flag).open(path) {
+    match how.custom_flags(flag).open(path) {
         Ok(direct) => Some(direct),
         Err(error) => {
-            tracing::debug!(%error, "no direct writes: the page cache is used");
+            tracing::debug!(%error, "no direct access: the page cache is used");
             None
         }
     }

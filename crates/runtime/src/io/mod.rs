@@ -11,6 +11,7 @@
 //! - An error of `sync_data` or `sync_dir` says nothing about what is durable. The caller MUST NOT sync the same handle again and take an
 //!   `Ok` for success: the kernel may have dropped the dirty pages (R17).
 
+mod bulk;
 mod direct;
 mod durable;
 mod real;
@@ -25,6 +26,8 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+
+use bytes::Bytes;
 
 pub use durable::{DurableError, TEMP_SUFFIX, read_all, replace_durably, write_durably};
 pub use real::RealDisk;
@@ -107,6 +110,12 @@ pub trait File: Send + Sync + fmt::Debug {
     fn write_blocks_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         whole_blocks(parts, offset)?;
         self.write_parts_at(parts, offset)
+    }
+
+    /// Reads large pieces, up to 2 MiB together, in a way that costs less than [`Self::read_at`]. They share scarce memory: pass them on and
+    /// do not keep them. `None`: not here or not now; ordinary reads bring the bytes, or tell what is wrong.
+    fn read_bulk(&self, _pieces: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        None
     }
 
     /// A hint that these bytes are read soon: they may be brought in meanwhile. Never waits for the disk, and says nothing of what

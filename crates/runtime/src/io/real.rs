@@ -10,12 +10,13 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use rustix::{
     fs::{Advice, FallocateFlags, FlockOperation, SeekFrom},
     io::Errno,
 };
 
-use super::{DirItem, Disk, File, Lock, OpenMode, Space, direct::Direct, parent, whole_blocks};
+use super::{DirItem, Disk, File, Lock, OpenMode, Space, bulk::Bulk, direct::Direct, parent, whole_blocks};
 
 /// Most parts of one write that the system takes (IOV_MAX).
 const MAX_PARTS: usize = 1_024;
@@ -28,6 +29,7 @@ pub struct RealDisk;
 struct RealFile {
     file: fs::File,
     direct: Direct,
+    bulk: Bulk,
 }
 
 /// Holds the descriptor that carries the flock.
@@ -39,7 +41,7 @@ impl Lock for RealLock {}
 impl RealFile {
     fn new(file: fs::File, mode: OpenMode) -> Self {
         let direct = if mode == OpenMode::ReadWrite { Direct::default() } else { Direct::never() };
-        Self { file, direct }
+        Self { file, direct, bulk: Bulk::default() }
     }
 }
 
@@ -87,6 +89,10 @@ impl File for RealFile {
         } else {
             self.write_parts_at(parts, offset)
         }
+    }
+
+    fn read_bulk(&self, pieces: &[Range<u64>]) -> Option<Vec<Bytes>> {
+        self.bulk.read(&self.file, pieces)
     }
 
     fn will_need(&self, offset: u64, len: u64) {

@@ -1,4 +1,4 @@
-//! The memory from which blocks are written.
+//! The memory from which blocks are written, and into which they are read.
 //!
 //! A disk is handed a direct write as a list of physical ranges. A megabyte of ordinary pages is 256 of them, which is more than many devices take
 //! in one request, and each is pinned and released by itself. Within a huge page it is one.
@@ -7,12 +7,14 @@ use std::io;
 
 use memmap2::MmapMut;
 
-/// Most bytes of one write: a huge page where pages have 4 KiB.
-pub(super) const GATHER: usize = 2 << 20;
+/// Bytes of a huge page where pages have 4 KiB.
+pub(super) const HUGE: usize = 2 << 20;
+/// Most bytes of one write: a whole commit group, since a second call waits behind whatever others have asked of the disk meanwhile.
+pub(super) const GATHER: usize = 2 * HUGE;
 /// Writes of up to so many bytes use ordinary pages, so that an idle lane holds no huge one.
 const SMALL: usize = 32 << 10;
 
-/// Pages for small writes, and behind them room for an aligned huge page. What was never touched takes no memory.
+/// Pages for small writes, and behind them room for aligned huge pages. What was never touched takes no memory.
 pub(super) struct Staging {
     map: MmapMut,
     huge_at: usize,
@@ -22,11 +24,11 @@ impl Staging {
     /// # Errors
     /// The process may not map more.
     pub(super) fn new() -> io::Result<Self> {
-        let map = MmapMut::map_anon(SMALL + 2 * GATHER)?;
+        let map = MmapMut::map_anon(SMALL + HUGE + GATHER)?;
         let base = map.as_ptr().addr();
-        let huge_at = (base + SMALL).next_multiple_of(GATHER) - base;
+        let huge_at = (base + SMALL).next_multiple_of(HUGE) - base;
         if let Err(error) = map.advise_range(memmap2::Advice::HugePage, huge_at, GATHER) {
-            tracing::debug!(%error, "no huge pages: large writes are slower");
+            tracing::debug!(%error, "no huge pages: large writes and reads are slower");
         }
         Ok(Self { map, huge_at })
     }
@@ -36,6 +38,11 @@ impl Staging {
         let at = if len <= SMALL { 0 } else { self.huge_at };
         &mut self.map[at..at + len.min(GATHER)]
     }
+
+    /// What `room(HUGE)` gives.
+    pub(super) fn huge_page(&self) -> &[u8] {
+        &self.map[self.huge_at..][..HUGE]
+    }
 }
 
 #[cfg(test)]
@@ -43,11 +50,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_write_lies_in_one_huge_page_and_a_small_one_outside_of_it() {
+    fn a_large_write_lies_in_huge_pages_and_a_small_one_outside_of_them() {
         let mut staging = Staging::new().unwrap();
         let small = staging.room(SMALL).as_ptr_range();
         let large = staging.room(3 * GATHER);
-        assert_eq!((large.as_ptr().addr() % GATHER, large.len()), (0, GATHER));
+        assert_eq!((large.as_ptr().addr() % HUGE, large.len()), (0, GATHER));
         assert!(small.start.addr().is_multiple_of(4_096) && small.end <= large.as_ptr());
     }
 }

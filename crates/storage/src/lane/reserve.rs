@@ -94,9 +94,9 @@ impl Core {
         &mut self,
         shared: &Shared,
         path: &Path,
+        size: u64,
         need: Need,
     ) -> io::Result<(Arc<dyn File>, u64, bool)> {
-        let size = shared.config.segment_bytes;
         // Past the last mark nothing new is opened at full size, for whomever.
         let past = self.lane.used_ratio() >= shared.config.space.recovery_until;
         let made = if self.room_for_segment(shared) && !(past && need == Need::Urgent) {

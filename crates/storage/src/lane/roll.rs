@@ -44,6 +44,15 @@ impl From<Poison> for RollError {
     }
 }
 
+/// Bytes of a new segment: less than `most` by up to a quarter of what that has above 128 MiB, drawn from its uuid.
+///
+/// A roll takes seven syncs. The bookies of an ensemble get the same bytes, and with equal segments all would roll at the same entry; while
+/// only one does, the others make the ack quorum.
+fn staggered(most: u64, uuid: Uuid) -> u64 {
+    let blocks = most.saturating_sub(128 << 20) / 4 / BLOCK;
+    most - uuid.as_u64_pair().1 % (blocks + 1) * BLOCK
+}
+
 impl Core {
     /// Bytes that index, directory, checkpoint and footer of the active segment take, with `more` further records.
     pub(super) fn index_bytes(&self, rows: u64, more: u64) -> u64 {
@@ -124,8 +133,10 @@ impl Core {
         let number = self.lane.control.lock().allocate();
         let uuid: Uuid = (shared.config.new_uuid)();
         let path = self.lane.dir.join(segment_name(number));
-        let (file, size, is_reserve) =
-            self.segment_file(shared, &path, need).map_err(|e| self.stall(shared, "new segment", &e))?;
+        let size = staggered(shared.config.segment_bytes, uuid);
+        let (file, size, is_reserve) = self
+            .segment_file(shared, &path, size, need)
+            .map_err(|e| self.stall(shared, "new segment", &e))?;
         let header = SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group };
         if let Err(error) = file.write_blocks_at(&[&header.encode()], 0) {
             // Not listed: whether the removal gets through does not matter, boot removes it too.
@@ -167,5 +178,17 @@ impl Core {
             footer: OnceLock::new(),
         };
         Ok((Arc::new(segment), is_reserve))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_segments_differ_and_none_is_longer_than_configured() {
+        let sizes = |most| [0, 256, 8_192, 8_193].map(|n| staggered(most << 20, Uuid::from_u128(n)) >> 20);
+        assert_eq!(sizes(256), [256, 255, 224, 256]);
+        assert_eq!(sizes(32), [32; 4]);
     }
 }

@@ -122,6 +122,11 @@ fn size(entries: &[Live], group_bytes: usize) -> u64 {
     BLOCK + data + close(group) + pages * BLOCK + block_up(ledgers * index::RUN as u64) + BLOCK
 }
 
+/// Short ones: no sync is saved by a long one here, and adds wait behind each.
+fn group_bytes(shared: &Shared) -> usize {
+    shared.config.group_bytes.min(1 << 20)
+}
+
 /// Writes the new segment.
 pub(super) fn copy(
     shared: &Shared,
@@ -134,7 +139,7 @@ pub(super) fn copy(
     let mut ledgers = Handles::new();
     let entries = live(shared, lane, sources, &mut ledgers)?;
     let path = lane.dir.join(segment_name(number));
-    let size = size(&entries, shared.config.group_bytes);
+    let size = size(&entries, group_bytes(shared));
     // Nobody takes the room between the reserve's end and this file's beginning.
     let file = match shared.cores[usize::from(lane.index)].lock().copy_file(shared, &path, size) {
         Ok(f) => f,
@@ -198,7 +203,7 @@ fn fill(
     let mut group = 1;
     for l in entries {
         let bytes = read(shared, l)?;
-        if !builder.is_empty() && builder.len() + bytes.len() > shared.config.group_bytes {
+        if !builder.is_empty() && builder.len() + bytes.len() > group_bytes(shared) {
             at = write(&builder.finish(segment.uuid, group, false), at)?;
             group += 1;
             builder.clear();
