@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use tidemill_ledger::{LedgerReader, ReadError};
 use tidemill_record::batches;
 use tidemill_types::{Entry, EntryId, LedgerId, LedgerState, Offset};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     PartitionLog,
@@ -20,10 +19,6 @@ use crate::{
 
 /// Ledgers with a reader at hand.
 const READERS: usize = 4;
-
-/// Read-ahead takes at most this share of the memory that is free: many partitions that are read at once each get some, and none of
-/// them has to read again what an answer cut off because others took all of it.
-const FREE_SHARE: usize = 16;
 
 /// What a partition that is read behind its tail remembers; dropped when it is idle.
 #[derive(Default)]
@@ -59,7 +54,7 @@ impl Found {
     }
 }
 
-fn corrupt(what: impl std::fmt::Display) -> FetchError {
+pub(super) fn corrupt(what: impl std::fmt::Display) -> FetchError {
     FetchError::Corrupt(what.to_string())
 }
 
@@ -116,7 +111,7 @@ impl PartitionLog {
                 }
                 continue;
             }
-            run = self.read_run(&run, offset, max_bytes).await?;
+            run = self.read_run(run, offset, max_bytes).await?;
         }
     }
 
@@ -163,30 +158,6 @@ impl PartitionLog {
 
     fn keep_run(&self, run: Run) {
         self.catch_up.lock().get_or_insert_default().runs.keep(run, self.ctx.clock.boottime());
-    }
-
-    /// Reads the entries behind a run, more than is asked for while the budget allows it.
-    async fn read_run(&self, before: &Run, offset: Offset, max_bytes: usize) -> Result<Run, FetchError> {
-        let (ledger, from) = (before.ledger, before.next);
-        let (reader, _) = self.reader(ledger).await?;
-        if from > reader.last_entry() {
-            return Err(corrupt(format!("offset {offset} is not in ledger {ledger}, which should hold it")));
-        }
-        let ahead = self.ctx.config.read_ahead_bytes.min(self.ctx.catch_up.available_permits() / FREE_SHARE);
-        let reading = self.catch_up_memory(ahead);
-        let want = if reading.is_some() { max_bytes.max(ahead) } else { max_bytes };
-        let read =
-            reader.read_range(from, reader.last_entry(), want).await.map_err(|e| fetch_error(&e, offset))?;
-        // An answer has the bytes that it has: more than was asked for by up to an entry.
-        drop(reading);
-        let permit = self.catch_up_memory(read.iter().map(|e| e.bytes().len()).sum());
-        let entries = read.into_iter().map(|e| envelope_of(&e.envelope()).map(|envelope| (envelope, e)));
-        let entries = entries.collect::<Result<_, _>>()?;
-        Ok(before.then(entries, reader.last_entry(), permit))
-    }
-
-    fn catch_up_memory(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        u32::try_from(bytes).ok().and_then(|n| self.ctx.catch_up.clone().try_acquire_many_owned(n).ok())
     }
 
     /// An empty run in front of the entry that holds `offset`, or of the next one in compacted ledgers: chain bases, then the

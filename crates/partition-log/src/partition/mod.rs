@@ -15,6 +15,7 @@ mod offsets;
 mod op;
 mod outcome;
 mod read;
+mod read_ahead;
 mod rebuild;
 mod recover;
 mod runs;

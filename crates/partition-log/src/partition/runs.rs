@@ -6,12 +6,15 @@ use std::{collections::VecDeque, time::Duration};
 use tidemill_types::{Entry, EntryId, LedgerId, Offset};
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::read_ahead::Prefetch;
 use crate::envelope::Envelope;
 
 /// Places that readers are expected to go on from.
 const RUNS: usize = 8;
 /// A reader that did not come back for so long is at the tail, or gone.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// Beyond every entry: whether the ledger has more is seen when it is read.
+const UNKNOWN: EntryId = EntryId(i64::MAX);
 
 /// Consecutive entries of a ledger.
 pub(super) struct Run {
@@ -28,22 +31,23 @@ pub(super) struct Run {
     /// The memory of all entries. Without it those that were handed out are not kept.
     permit: Option<OwnedSemaphorePermit>,
     used: Duration,
+    /// From `next` on.
+    pub(super) prefetch: Option<Prefetch>,
 }
 
 impl Run {
     /// A run of nothing; what comes next is to be read.
     pub(super) fn at(from: Offset, ledger: LedgerId, next: EntryId) -> Self {
-        // Beyond every entry: whether the ledger has more is seen when it is read.
-        let last = EntryId(i64::MAX);
         Self {
             ledger,
             next,
-            last,
+            last: UNKNOWN,
             from,
             entries: VecDeque::new(),
             out: 0,
             permit: None,
             used: Duration::ZERO,
+            prefetch: None,
         }
     }
 
@@ -56,6 +60,11 @@ impl Run {
     ) -> Self {
         let next = entries.back().map_or(self.next, |(_, e)| e.header().entry.next());
         Self { next, last, entries, permit, ..Self::at(self.position(), self.ledger, next) }
+    }
+
+    /// Whether it came from the bookies, and is not only a place.
+    pub(super) fn was_read(&self) -> bool {
+        self.last != UNKNOWN
     }
 
     /// The first entry that was not handed out.

@@ -124,3 +124,19 @@ async fn many_readers_at_once_share_the_memory() {
     let sent = c.network.sent() - before;
     assert!(sent <= kept * 2, "{sent} bytes were read for {kept}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_next_stretch_is_fetched_meanwhile_only_for_who_reads_on() {
+    let (c, _b, log) = filled(1 << 20).await;
+    let (start, mut at, mut stretches) = (c.network.sent(), Offset(0), Vec::new());
+    for _ in 0..3 {
+        let read = log.read(at, 32 << 10).await.unwrap();
+        assert_eq!(read.batches[0].base_offset, at);
+        // With what passed the limit.
+        at = log.read(at, 64 << 10).await.unwrap().next_offset;
+        // The clock is paused: it moves when all tasks wait.
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        stretches.push((c.network.sent() - start + (16 << 10)) / (32 << 10));
+    }
+    assert_eq!(stretches, [1, 3, 4]);
+}
