@@ -45,7 +45,8 @@ pub use admin::Admin;
 pub use client::Client;
 pub use config::ClientConfig;
 pub use consumer::{
-    ConsumedBatch, ConsumedRecord, Consumer, ConsumerConfig, Event, Gap, GapKind, Start, TopicPartition,
+    ConsumedBatch, ConsumedRecord, ConsumedRecords, Consumer, ConsumerConfig, Event, Gap, GapKind, RecordRef,
+    Start, TopicPartition,
 };
 pub use control::{Control, TopicEvents};
 pub use epoch::OPERATOR_EPOCH;

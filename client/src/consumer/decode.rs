@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use tidemill_proto::v1::{self, gap::Kind};
 use tidemill_record::{BatchHeader, Limits, check_stored, records};
 
-use super::{ConsumedBatch, ConsumedRecord, Event, Gap, GapKind, TopicPartition, state::Staged};
+use super::{ConsumedBatch, ConsumedRecords, Event, Gap, GapKind, TopicPartition, state::Staged};
 
 /// What a fetched partition comes to.
 pub(super) struct Decoded {
@@ -47,7 +47,7 @@ pub(super) fn decode(
                 // What could be read before the damage comes first.
                 if let Some(records) = corrupt.before {
                     d.next = corrupt.offset;
-                    d.stage(source, generation, Some(Event::Batch(records)));
+                    d.stage(source, generation, Some(Event::Batch(*records)));
                 }
                 d.next = d.next.max(corrupt.offset);
                 let event = Event::Corrupt {
@@ -78,7 +78,7 @@ impl Decoded {
 }
 
 struct Damage {
-    before: Option<ConsumedBatch>,
+    before: Option<Box<ConsumedBatch>>,
     offset: i64,
     next: i64,
     message: String,
@@ -102,30 +102,17 @@ fn batch(
         return Ok((None, end));
     }
     let opened = records(&b.batch, limits).map_err(|e| damage(None, base.max(from), e.to_string()))?;
-    let count = usize::try_from(header.count).unwrap_or(0);
-    let mut out = ConsumedBatch {
+    // The first batch can begin before the asked offset.
+    let (records, error) = ConsumedRecords::read(opened, base, from);
+    let reached = records.last().map_or(base.max(from), |r| r.offset.saturating_add(1));
+    let out = (!records.is_empty()).then(|| ConsumedBatch {
         source: source.clone(),
         append_time: b.append_time_ms,
         high_watermark,
-        records: Vec::with_capacity(count),
-    };
-    let mut reached = base;
-    for record in opened {
-        match record {
-            Ok(r) => {
-                let offset = base.saturating_add(i64::from(r.offset_delta));
-                reached = offset + 1;
-                // The first batch can begin before the asked offset.
-                if offset >= from {
-                    let (key, value, headers) = (r.key, r.value, r.headers);
-                    out.records.push(ConsumedRecord { offset, timestamp: r.timestamp, key, value, headers });
-                }
-            }
-            Err(e) => {
-                let before = (!out.records.is_empty()).then_some(out);
-                return Err(damage(before, reached.max(from), e.to_string()));
-            }
-        }
+        records,
+    });
+    match error {
+        None => Ok((out, end)),
+        Some(e) => Err(damage(out.map(Box::new), reached, e.to_string())),
     }
-    Ok(((!out.records.is_empty()).then_some(out), end))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tidemill_record::Header;
 
+use super::ConsumedRecords;
 use crate::ClientError;
 
 /// A partition of a topic by name.
@@ -61,7 +62,7 @@ pub struct ConsumedBatch {
     /// Behind the last acknowledged record when the batch was fetched.
     pub high_watermark: i64,
     /// Rising offsets, all at or above the position asked for. Not empty.
-    pub records: Vec<ConsumedRecord>,
+    pub records: ConsumedRecords,
 }
 
 /// Why offsets are not there.

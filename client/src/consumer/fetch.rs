@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use super::{
     ConsumerConfig, Event, Gap, GapKind, TopicPartition,
     decode::{Decoded, decode},
+    records::MAX_BYTES,
     state::{LINES, Staged},
 };
 use crate::{Client, ClientError};
@@ -62,7 +63,8 @@ pub(super) async fn fetch(
         Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
         Ok(Ok(answer)) => answer,
     };
-    let limits = Limits { batch: 64 << 20, inflated: config.max_inflated_bytes, ..Limits::DEFAULT };
+    let limits =
+        Limits { batch: 64 << 20, inflated: config.max_inflated_bytes.min(MAX_BYTES), ..Limits::DEFAULT };
     let by_name: HashMap<(&str, u32), &Asked> =
         asked.iter().map(|a| ((&*a.source.topic, a.source.partition), a)).collect();
     let mut out = Vec::with_capacity(answer.partitions.len());

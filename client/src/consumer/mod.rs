@@ -9,6 +9,7 @@ mod decode;
 mod driver;
 mod event;
 mod fetch;
+mod records;
 mod state;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -29,6 +30,7 @@ use crate::{At, Client, ClientError, OffsetQuery, OffsetResult};
 
 pub use config::ConsumerConfig;
 pub use event::{ConsumedBatch, ConsumedRecord, Event, Gap, GapKind, Start, TopicPartition};
+pub use records::{ConsumedRecords, RecordRef};
 
 /// Most partitions of one consumer.
 const MAX_ASSIGNED: usize = 100_000;

@@ -140,7 +140,8 @@ impl Accumulator {
             }
         }
         if self.builder.is_empty() && self.last_size > 0 {
-            self.builder.reserve(self.last_size);
+            // A byte too few would double the buffer and copy it.
+            self.builder.reserve((self.last_size + self.last_size / 8).min(max_bytes));
         }
         let index = self.builder.append(timestamp, record.key, record.value, record.headers);
         let index = match index {

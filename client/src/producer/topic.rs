@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU32, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
 };
 
 use arc_swap::ArcSwap;
@@ -44,6 +44,7 @@ pub(super) struct TopicState {
 pub(super) struct Sticky {
     current: AtomicU32,
     count: AtomicU32,
+    has_moved: AtomicBool,
 }
 
 impl Sticky {
@@ -55,11 +56,14 @@ impl Sticky {
         self.count.store(count, Ordering::Relaxed);
     }
 
-    /// The batch of this partition was closed: another one is next.
+    /// The batch of this partition was closed: another one is next. The first step is by chance, so that producers spread; then it goes
+    /// round, since by chance batches pile up before one partition while others have nothing in flight.
     pub(super) fn leave(&self, index: u32) {
         let count = self.count.load(Ordering::Relaxed);
         if count > 1 && self.current() == index {
-            let other = (index + rand::random_range(1..count)) % count;
+            let step =
+                if self.has_moved.swap(true, Ordering::Relaxed) { 1 } else { rand::random_range(1..count) };
+            let other = (index + step) % count;
             self.current.store(other, Ordering::Relaxed);
         }
     }
@@ -77,6 +81,11 @@ mod tests {
         assert_eq!(s.current(), 0);
         s.leave(0);
         assert_ne!(s.current(), 0);
-        assert!(s.current() < 4);
+        let mut turns = [0; 4];
+        for _ in 0..400 {
+            turns[s.current() as usize] += 1;
+            s.leave(s.current());
+        }
+        assert_eq!(turns, [100; 4]);
     }
 }

@@ -43,5 +43,5 @@ pub use limits::Limits;
 pub use murmur2::{murmur2, partition_for_key};
 pub use producer::ProducerFields;
 pub use reader::{Records, records};
-pub use record::{Header, Record};
+pub use record::{Header, PlacedRecord, Record};
 pub use stamp::{assign_offset, set_append_time};

@@ -1,12 +1,17 @@
 //! Opening a batch.
 
+#![expect(
+    clippy::inline_always,
+    reason = "as calls, each record goes through memory with the size of an error"
+)]
+
 use std::iter::FusedIterator;
 
 use bytes::Bytes;
 
 use crate::check::{check_count, create_time, framing};
 use crate::compression::inflate;
-use crate::record::RawRecord;
+use crate::record::{Header, Layout, PlacedRecord};
 use crate::{BatchError, BatchHeader, Compression, HEADER_BYTES, Limits, Record, TimestampType};
 
 /// Opens one whole batch. Uncompressed records are slices of `batch`; others are inflated first, up to
@@ -58,9 +63,30 @@ impl Records {
         self.data.len()
     }
 
-    #[inline]
-    fn read(&mut self) -> Result<Record, BatchError> {
-        let (raw, end) = RawRecord::read(&self.data, self.at, &self.limits)?;
+    /// The records after decompression.
+    #[must_use]
+    pub fn data(&self) -> &Bytes {
+        &self.data
+    }
+
+    /// As [`Iterator::next`], without a counted reference for key and value. The record's headers are appended to `headers`.
+    #[inline(always)]
+    pub fn next_placed(&mut self, headers: &mut Vec<Header>) -> Option<Result<PlacedRecord, BatchError>> {
+        if self.left == 0 {
+            return None;
+        }
+        let record = self.read(headers);
+        self.left = if record.is_ok() { self.left - 1 } else { 0 };
+        Some(record)
+    }
+
+    #[inline(always)]
+    fn read(&mut self, headers: &mut Vec<Header>) -> Result<PlacedRecord, BatchError> {
+        let data = &self.data;
+        let raw = Layout::read(data, self.at, &self.limits, headers, Vec::reserve, |headers, key, value| {
+            headers.push(Header { key: data.slice(key), value: value.map(|v| data.slice(v)) });
+        })?;
+        let end = raw.end;
         let delta = i64::from(raw.offset_delta);
         let last = i64::from(self.header.last_offset_delta);
         if !(self.next_delta..=last).contains(&delta) {
@@ -77,8 +103,7 @@ impl Records {
         if self.left == 1 && end < self.data.len() {
             return Err(BatchError::Trailing { field: "last record", bytes: (self.data.len() - end) as u64 });
         }
-        let RawRecord { offset_delta, key, value, headers, .. } = raw;
-        Ok(Record { offset_delta, timestamp, key, value, headers })
+        Ok(PlacedRecord { offset_delta: raw.offset_delta, timestamp, key: raw.key, value: raw.value })
     }
 
     #[inline]
@@ -95,12 +120,11 @@ impl Iterator for Records {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        if self.left == 0 {
-            return None;
-        }
-        let record = self.read();
-        self.left = if record.is_ok() { self.left - 1 } else { 0 };
-        Some(record)
+        let mut headers = Vec::new();
+        Some(self.next_placed(&mut headers)?.map(|PlacedRecord { offset_delta, timestamp, key, value }| {
+            let (key, value) = (key.map(|k| self.data.slice(k)), value.map(|v| self.data.slice(v)));
+            Record { offset_delta, timestamp, key, value, headers }
+        }))
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {

@@ -51,21 +51,25 @@ impl Header {
     }
 }
 
-/// A record before its timestamp is resolved.
-pub(crate) struct RawRecord {
-    pub(crate) offset_delta: i32,
-    pub(crate) timestamp_delta: i64,
-    pub(crate) key: Option<Bytes>,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) headers: Vec<Header>,
+/// A record whose key and value are told by where they lie in [`crate::Records::data`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlacedRecord {
+    /// As [`Record::offset_delta`].
+    pub offset_delta: i32,
+    /// As [`Record::timestamp`].
+    pub timestamp: i64,
+    /// Bytes of the key.
+    pub key: Option<Range<usize>>,
+    /// Bytes of the value.
+    pub value: Option<Range<usize>>,
 }
 
 /// The fixed fields of a record, and where its bytes lie.
 pub(crate) struct Layout {
     pub(crate) offset_delta: i32,
     pub(crate) timestamp_delta: i64,
-    key: Option<Range<usize>>,
-    value: Option<Range<usize>>,
+    pub(crate) key: Option<Range<usize>>,
+    pub(crate) value: Option<Range<usize>>,
     /// Position behind the record.
     pub(crate) end: usize,
 }
@@ -108,22 +112,6 @@ impl Layout {
     #[inline(always)]
     pub(crate) fn check(data: &[u8], at: usize, limits: &Limits) -> Result<Self, BatchError> {
         Self::read(data, at, limits, &mut (), |(), _| {}, |(), _, _| {})
-    }
-}
-
-impl RawRecord {
-    /// Reads the record at `at` of `data` and gives the position behind it.
-    #[inline(always)]
-    pub(crate) fn read(data: &Bytes, at: usize, limits: &Limits) -> Result<(Self, usize), BatchError> {
-        let slice = |range: Range<usize>| data.slice(range);
-        let mut headers = Vec::new();
-        let layout =
-            Layout::read(data, at, limits, &mut headers, Vec::reserve_exact, |headers, key, value| {
-                headers.push(Header { key: slice(key), value: value.map(slice) });
-            })?;
-        let Layout { offset_delta, timestamp_delta, key, value, end } = layout;
-        let (key, value) = (key.map(slice), value.map(slice));
-        Ok((Self { offset_delta, timestamp_delta, key, value, headers }, end))
     }
 }
 

@@ -107,7 +107,8 @@ async fn a_topic_keeps_its_bytes_and_the_disks_shrink() -> Result<()> {
     }
     let [Event::Gap(gap), Event::Batch(batch), ..] = &events[..] else { bail!("{events:?}") };
     ensure!((gap.kind, gap.from) == (GapKind::Trimmed, 0) && gap.to >= start, "{gap:?}");
-    ensure!(batch.records[0].offset == gap.to, "{gap:?}, then {}", batch.records[0].offset);
+    let first = batch.records.get(0).map(|r| r.offset);
+    ensure!(first == Some(gap.to), "{gap:?}, then {first:?}");
     drop(consumer);
 
     // The same after everything was killed.

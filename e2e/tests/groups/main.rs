@@ -288,7 +288,7 @@ async fn numbers(consumer: &mut GroupConsumer, seen: &mut BTreeMap<u64, u32>) ->
     for event in consumer.poll(Duration::from_millis(200)).await? {
         match event {
             GroupEvent::Read(tidemill_client::Event::Batch(b)) => {
-                for r in &b.records {
+                for r in b.records {
                     let text = std::str::from_utf8(r.value.as_deref().unwrap_or_default())?;
                     *seen.entry(text.trim().parse()?).or_default() += 1;
                 }

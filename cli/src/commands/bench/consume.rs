@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_client::{Client, ConsumedRecord, ErrorCode, Event, Start, TopicPartition};
+use tidemill_client::{Client, ConsumedRecords, ErrorCode, Event, RecordRef, Start, TopicPartition};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -136,7 +136,7 @@ async fn read(client: Client, all: Vec<TopicPartition>, shared: Arc<Shared>) -> 
 }
 
 /// Counts as many as are still wanted of all readers, and answers their bytes.
-fn take(batch: &[ConsumedRecord], records: &AtomicU64, most: u64) -> u64 {
+fn take(batch: &ConsumedRecords, records: &AtomicU64, most: u64) -> u64 {
     let wanted = |had: u64| (batch.len() as u64).min(most.saturating_sub(had));
     // Always some: an addition never fails.
     let had = records.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |had| Some(had + wanted(had)));
@@ -144,10 +144,10 @@ fn take(batch: &[ConsumedRecord], records: &AtomicU64, most: u64) -> u64 {
     batch.iter().take(taken).map(size).sum()
 }
 
-fn size(record: &ConsumedRecord) -> u64 {
-    let parts = [&record.key, &record.value];
+fn size(record: RecordRef<'_>) -> u64 {
+    let parts = [record.key, record.value];
     let headers = record.headers.iter().map(|h| h.key.len() + h.value.as_ref().map_or(0, bytes::Bytes::len));
-    let all = parts.into_iter().flatten().map(bytes::Bytes::len).sum::<usize>() + headers.sum::<usize>();
+    let all = parts.into_iter().flatten().map(<[u8]>::len).sum::<usize>() + headers.sum::<usize>();
     all as u64
 }
 
@@ -157,14 +157,14 @@ mod tests {
 
     #[test]
     fn readers_together_take_no_more_than_was_asked_for() {
-        let record = ConsumedRecord {
+        let record = tidemill_client::ConsumedRecord {
             offset: 0,
             timestamp: 0,
             key: None,
             value: Some("12345".into()),
             headers: Vec::new(),
         };
-        let (batch, records) = (vec![record; 4], AtomicU64::new(0));
+        let (batch, records) = (std::iter::repeat_n(record, 4).collect(), AtomicU64::new(0));
         assert_eq!(take(&batch, &records, 6), 20);
         assert_eq!(take(&batch, &records, 6), 10);
         assert_eq!(take(&batch, &records, 6), 0);

@@ -103,7 +103,7 @@ async fn read(
         for event in events {
             match event {
                 Event::Batch(batch) => {
-                    let due = batch.records.iter().filter_map(|r| stamp.read(r.value.as_ref()));
+                    let due = batch.records.iter().filter_map(|r| stamp.read(r.value));
                     let due = due.map(|due| stamp.begin + due).filter(|due| *due >= warm);
                     due.for_each(|due| tally.record(due, now));
                     quiet = now;

@@ -27,6 +27,10 @@ use crate::{commands::connect::failed, error::CliError, progress::Pace};
 const LOOK: u64 = 256;
 /// A sender that waits looks at the signals so often.
 const LONGEST_SLEEP: Duration = Duration::from_millis(100);
+/// Above so many records a second a sleep for each would cost more than the record.
+const DENSE: u64 = 20_000;
+/// Then a sender sleeps at least so long. What falls due meanwhile is late, and that counts in its latency.
+const DENSE_SLEEP: Duration = Duration::from_micros(200);
 
 /// What a load came to.
 #[derive(Debug)]
@@ -67,7 +71,9 @@ pub(super) async fn run(
             producer,
             topic,
             begin,
-            measured,
+            warmup: args.warmup,
+            now: Duration::ZERO,
+            least_sleep: if rate > DENSE { DENSE_SLEEP } else { Duration::ZERO },
             pace: Pace::new(begin, rate).share(index, of),
             bound: args.bound,
             most: args.bound.share(index, of),
@@ -78,7 +84,7 @@ pub(super) async fn run(
             tally: Arc::new(Mutex::new(Tally::new(measured)?)),
             stop: stop.clone(),
             runtime: Handle::current(),
-            clock: WallClock::new(),
+            since_1970: (SystemTime::now() - begin.elapsed()).duration_since(UNIX_EPOCH).unwrap_or_default(),
         };
         let (tx, rx) = oneshot::channel();
         let work = move || {
@@ -109,7 +115,10 @@ struct Sender {
     topic: TopicHandle,
     begin: Instant,
     /// What is due before is not measured.
-    measured: Instant,
+    warmup: Duration,
+    /// What the clock last said. All times of a sender count from `begin`: sums of instants are slow beside a small record.
+    now: Duration,
+    least_sleep: Duration,
     pace: Pace,
     bound: BoundArgs,
     most: u64,
@@ -119,27 +128,8 @@ struct Sender {
     tally: Arc<Mutex<Tally>>,
     stop: CancellationToken,
     runtime: Handle,
-    clock: WallClock,
-}
-
-/// Timestamps of records out of the times at which they are due: one clock is read per record.
-#[derive(Clone, Copy, Debug)]
-struct WallClock {
-    at: Instant,
-    ms: i64,
-}
-
-impl WallClock {
-    fn new() -> Self {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Self { at: Instant::now(), ms: i64::try_from(since.as_millis()).unwrap_or(i64::MAX) }
-    }
-
-    /// Milliseconds since 1970.
-    fn ms(&self, at: Instant) -> i64 {
-        let since = at.saturating_duration_since(self.at).as_millis();
-        self.ms.saturating_add(i64::try_from(since).unwrap_or(i64::MAX))
-    }
+    /// Of `begin`: timestamps are made of the times at which records are due.
+    since_1970: Duration,
 }
 
 /// A batch and when its records were due: whatever is noted, is noted once per batch.
@@ -152,7 +142,8 @@ struct Group {
 
 #[derive(Debug, Default)]
 struct Due {
-    times: Vec<Instant>,
+    /// Microseconds from the beginning, of those that are measured.
+    times: Vec<u64>,
     /// The batch was acknowledged before its last record was noted.
     acked: Option<Instant>,
 }
@@ -181,11 +172,11 @@ impl Sender {
             }
             let value = self.payload.value(n, due);
             let record = SendRecord {
-                timestamp: Some(self.clock.ms(due)),
+                timestamp: i64::try_from((self.since_1970 + due).as_millis()).ok(),
                 ..SendRecord::new((self.keys > 0).then_some(&key[..]), Some(value))
             };
             n += 1;
-            measured += u64::from(due >= self.measured);
+            measured += u64::from(due >= self.warmup);
             let sent = match self.producer.try_send(&self.topic, &record) {
                 Err(ProducerError::Full { .. } | ProducerError::UnknownPartition { .. }) => {
                     let stopped = self.stop.cancelled();
@@ -214,22 +205,23 @@ impl Sender {
             if partitions.len() <= at {
                 partitions.resize_with(at + 1, || None);
             }
-            match &mut partitions[at] {
-                Some(p) if p.open.delivery.same_batch(&delivery) => {
-                    p.open.note(due, &self.tally, self.measured);
-                }
+            let partition = match &mut partitions[at] {
+                Some(p) if p.open.delivery.same_batch(&delivery) => p,
                 Some(p) => {
-                    p.open = Group::new(delivery, due);
+                    p.open = Group::new(delivery);
                     let _the_collector_ends_last = p.waiting.send(p.open.clone());
+                    p
                 }
                 none => {
                     let (waiting, groups) = mpsc::unbounded_channel();
-                    let collect = collect(groups, self.tally.clone(), self.measured);
-                    collectors.spawn_on(collect, &self.runtime);
-                    let open = Group::new(delivery, due);
+                    collectors.spawn_on(collect(groups, self.tally.clone(), self.begin), &self.runtime);
+                    let open = Group::new(delivery);
                     let _the_collector_ends_last = waiting.send(open.clone());
-                    *none = Some(Partition { open, waiting });
+                    none.insert(Partition { open, waiting })
                 }
+            };
+            if due >= self.warmup {
+                partition.open.note(due, &self.tally, self.begin);
             }
         }
         drop(partitions);
@@ -242,53 +234,55 @@ impl Sender {
     }
 
     /// When record `n` is due, not before it is; `None` when the run is over.
-    fn due(&self, n: u64) -> Option<Instant> {
-        let due = match self.pace.due(n).and_then(|d| self.begin.checked_add(d)) {
+    fn due(&mut self, n: u64) -> Option<Duration> {
+        let due = match self.pace.due(n) {
             Some(due) => {
-                // Short sleeps, so that a signal is seen.
-                while let Some(left) = due.checked_duration_since(Instant::now()).filter(|d| !d.is_zero()) {
+                while self.now < due {
+                    self.now = self.begin.elapsed();
                     if self.stop.is_cancelled() {
                         return None;
                     }
-                    std::thread::sleep(left.min(LONGEST_SLEEP));
+                    if let Some(left) = due.checked_sub(self.now) {
+                        // Short sleeps, so that a signal is seen.
+                        std::thread::sleep(left.clamp(self.least_sleep, LONGEST_SLEEP));
+                    }
                 }
                 due
             }
-            None => Instant::now(),
+            None => self.begin.elapsed(),
         };
         if n.is_multiple_of(LOOK) {
             // A sender that is late ends in time as well; what was due and not sent is not counted. Clocks are slow
             // beside a small record, so they are not read for each.
-            if self.stop.is_cancelled() || self.bound.over(self.measured.elapsed()) {
+            if self.stop.is_cancelled() || self.bound.over(self.begin.elapsed().saturating_sub(self.warmup)) {
                 return None;
             }
         }
-        (!self.bound.over(due.saturating_duration_since(self.measured))).then_some(due)
+        (!self.bound.over(due.saturating_sub(self.warmup))).then_some(due)
     }
 }
 
 impl Group {
-    fn new(delivery: Delivery, due: Instant) -> Arc<Self> {
-        Arc::new(Self { delivery, due: Mutex::new(Due { times: vec![due], acked: None }) })
+    fn new(delivery: Delivery) -> Arc<Self> {
+        Arc::new(Self { delivery, due: Mutex::default() })
     }
 
     /// One more record of the batch.
-    fn note(&self, at: Instant, tally: &Mutex<Tally>, measured: Instant) {
+    fn note(&self, at: Duration, tally: &Mutex<Tally>, begin: Instant) {
         let mut due = self.due.lock();
         match due.acked {
-            None => due.times.push(at),
-            Some(acked) if at >= measured => tally.lock().record(at, acked),
-            Some(_) => {}
+            None => due.times.push(micros(at)),
+            Some(acked) => tally.lock().record(begin + at, acked),
         }
     }
 }
 
+fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}
+
 /// Notes when each batch of a partition is acknowledged; within a partition that is in order.
-async fn collect(
-    mut groups: mpsc::UnboundedReceiver<Arc<Group>>,
-    tally: Arc<Mutex<Tally>>,
-    measured: Instant,
-) {
+async fn collect(mut groups: mpsc::UnboundedReceiver<Arc<Group>>, tally: Arc<Mutex<Tally>>, begin: Instant) {
     while let Some(group) = groups.recv().await {
         let done = group.delivery.another().await;
         let now = Instant::now();
@@ -298,8 +292,8 @@ async fn collect(
                 due.acked = Some(now);
                 let times = std::mem::take(&mut due.times);
                 drop(due);
-                let mut tally = tally.lock();
-                times.into_iter().filter(|at| *at >= measured).for_each(|at| tally.record(at, now));
+                let acked = micros(now.saturating_duration_since(begin));
+                tally.lock().record_all(times.into_iter().map(|at| acked.saturating_sub(at)), now);
             }
             Err(e) => {
                 tally.lock().first_failure.get_or_insert_with(|| e.to_string());

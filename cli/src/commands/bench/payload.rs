@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-
 /// Bytes that values are cut from.
 const POOL: usize = 1 << 20;
 /// Run and intended send time.
@@ -41,26 +39,25 @@ impl Payload {
         Self { pool, value: vec![0; bytes], stamp }
     }
 
-    /// The value of record `n`, which is due at `due`.
-    pub(super) fn value(&mut self, n: u64, due: Instant) -> &[u8] {
+    /// The value of record `n`, which is due so long after the beginning.
+    pub(super) fn value(&mut self, n: u64, due: Duration) -> &[u8] {
         let bytes = self.value.len();
         let at = usize::try_from(n.wrapping_mul(bytes as u64 + 7) % POOL as u64).unwrap_or(0);
+        let Some(stamp) = self.stamp else { return &self.pool[at..at + bytes] };
         self.value.copy_from_slice(&self.pool[at..at + bytes]);
-        if let Some(stamp) = self.stamp {
-            self.value[..STAMP].copy_from_slice(&stamp.bytes(due));
-        }
+        self.value[..STAMP].copy_from_slice(&stamp.bytes(due));
         &self.value
     }
 }
 
 impl Stamp {
-    fn bytes(&self, due: Instant) -> [u8; STAMP] {
-        let ns = u64::try_from(due.saturating_duration_since(self.begin).as_nanos()).unwrap_or(u64::MAX);
+    fn bytes(&self, due: Duration) -> [u8; STAMP] {
+        let ns = u64::try_from(due.as_nanos()).unwrap_or(u64::MAX);
         (u128::from(self.run) << 64 | u128::from(ns)).to_be_bytes()
     }
 
     /// When the record was due, from the beginning on; `None` for another run's.
-    pub(super) fn read(&self, value: Option<&Bytes>) -> Option<Duration> {
+    pub(super) fn read(&self, value: Option<&[u8]>) -> Option<Duration> {
         let stamp: [u8; STAMP] = value?.get(..STAMP)?.try_into().ok()?;
         let both = u128::from_be_bytes(stamp);
         let ns = u64::try_from(both & u128::from(u64::MAX)).ok()?;
@@ -78,10 +75,10 @@ mod tests {
         let stamp = Stamp { run: u64::MAX - 1, begin };
         let due = Duration::from_nanos(1_234_567_890_123);
         let mut payload = Payload::new(16, Some(stamp));
-        let value = Bytes::copy_from_slice(payload.value(9, begin + due));
+        let value = payload.value(9, due).to_vec();
         assert_eq!(stamp.read(Some(&value)), Some(due));
         assert_eq!(Stamp { run: 1, begin }.read(Some(&value)), None);
-        assert_eq!(stamp.read(Some(&value.slice(..15))), None);
+        assert_eq!(stamp.read(Some(&value[..15])), None);
         assert_eq!(stamp.read(None), None);
     }
 
@@ -89,10 +86,10 @@ mod tests {
     fn values_have_their_size_and_differ() {
         for bytes in [16, 100, 1 << 20] {
             let mut payload = Payload::new(bytes, None);
-            let one = payload.value(1, Instant::now()).to_vec();
+            let one = payload.value(1, Duration::ZERO).to_vec();
             assert_eq!(one.len(), bytes);
-            assert_ne!(one, payload.value(2, Instant::now()));
-            assert_eq!(payload.value(u64::MAX, Instant::now()).len(), bytes);
+            assert_ne!(one, payload.value(2, Duration::ZERO));
+            assert_eq!(payload.value(u64::MAX, Duration::ZERO).len(), bytes);
         }
     }
 }

@@ -45,9 +45,21 @@ impl Tally {
     /// A record that was due at `due` is done at `now`.
     pub(super) fn record(&mut self, due: Instant, now: Instant) {
         let us = u64::try_from(now.saturating_duration_since(due).as_micros()).unwrap_or(u64::MAX);
-        // The histogram grows by itself; what it cannot hold counts as its largest value.
-        if self.histogram.record(us).is_err() {
-            self.histogram.saturating_record(us);
+        self.record_all([us], now);
+    }
+
+    /// Records that took so many microseconds are done at `now`.
+    pub(super) fn record_all(&mut self, latencies: impl IntoIterator<Item = u64>, now: Instant) {
+        let (mut records, mut longest) = (0, 0);
+        for us in latencies {
+            // The histogram grows by itself; what it cannot hold counts as its largest value.
+            if self.histogram.record(us).is_err() {
+                self.histogram.saturating_record(us);
+            }
+            (records, longest) = (records + 1, longest.max(us));
+        }
+        if records == 0 {
+            return;
         }
         self.last = Some(now);
         let slot = now.saturating_duration_since(self.begin).as_micros() / SLOT.as_micros();
@@ -56,8 +68,8 @@ impl Tally {
             self.slots.resize(slot + 1, Slot::default());
         }
         let slot = &mut self.slots[slot];
-        slot.records += 1;
-        slot.longest_us = slot.longest_us.max(us);
+        slot.records += records;
+        slot.longest_us = slot.longest_us.max(longest);
     }
 
     /// What was done when.

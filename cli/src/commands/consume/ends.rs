@@ -48,7 +48,7 @@ impl Ends {
                 let next = batch.records.last().map_or(0, |r| r.offset.saturating_add(1));
                 let ended = self.reached(&batch.source, next).then(|| batch.source.clone());
                 let mut records = batch.records;
-                records.truncate(records.partition_point(|r| r.offset < end));
+                records.keep_below(end);
                 let some = !records.is_empty();
                 (some.then(|| Event::Batch(ConsumedBatch { records, ..batch })), ended)
             }

@@ -1,6 +1,6 @@
 //! `-o`: how a record is printed.
 
-use tidemill_client::{ConsumedBatch, ConsumedRecord};
+use tidemill_client::{ConsumedBatch, RecordRef};
 
 use super::json;
 
@@ -96,10 +96,10 @@ fn unknown(mark: char, next: Option<char>) -> String {
 
 impl Format {
     /// Appends a record.
-    pub(super) fn write(&self, out: &mut Vec<u8>, batch: &ConsumedBatch, record: &ConsumedRecord) {
+    pub(super) fn write(&self, out: &mut Vec<u8>, batch: &ConsumedBatch, record: &RecordRef<'_>) {
         match self {
             Self::Value => {
-                out.extend_from_slice(record.value.as_deref().unwrap_or_default());
+                out.extend_from_slice(record.value.unwrap_or_default());
                 out.push(b'\n');
             }
             Self::Json => {
@@ -112,15 +112,15 @@ impl Format {
 }
 
 impl Piece {
-    fn write(&self, out: &mut Vec<u8>, batch: &ConsumedBatch, record: &ConsumedRecord) {
+    fn write(&self, out: &mut Vec<u8>, batch: &ConsumedBatch, record: &RecordRef<'_>) {
         let number = |out: &mut Vec<u8>, n: i64| out.extend_from_slice(n.to_string().as_bytes());
         match self {
             Self::Text(text) => out.extend_from_slice(text),
             Self::Topic => out.extend_from_slice(batch.source.topic.as_bytes()),
             Self::Partition => number(out, i64::from(batch.source.partition)),
             Self::Offset => number(out, record.offset),
-            Self::Key => out.extend_from_slice(record.key.as_deref().unwrap_or_default()),
-            Self::Value => out.extend_from_slice(record.value.as_deref().unwrap_or_default()),
+            Self::Key => out.extend_from_slice(record.key.unwrap_or_default()),
+            Self::Value => out.extend_from_slice(record.value.unwrap_or_default()),
             Self::Timestamp => number(out, record.timestamp),
             Self::Headers => {
                 for (i, h) in record.headers.iter().enumerate() {
@@ -139,7 +139,7 @@ impl Piece {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use tidemill_client::{Header, TopicPartition};
+    use tidemill_client::{ConsumedRecord, Header, TopicPartition};
 
     use super::*;
 
@@ -159,10 +159,10 @@ mod tests {
             source: TopicPartition { topic: "orders".into(), partition: 3 },
             append_time: 2_000,
             high_watermark: 8,
-            records: Vec::new(),
+            records: [record].into_iter().collect(),
         };
         let mut out = Vec::new();
-        parse(format).unwrap().write(&mut out, &batch, &record);
+        parse(format).unwrap().write(&mut out, &batch, &batch.records.get(0).unwrap());
         String::from_utf8(out).unwrap()
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Serialize, Serializer, ser::SerializeMap};
-use tidemill_client::{ConsumedBatch, ConsumedRecord};
+use tidemill_client::{ConsumedBatch, RecordRef};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,15 +44,15 @@ impl Serialize for Text<'_> {
 }
 
 /// Appends the object, without a line's end.
-pub(super) fn write(out: &mut Vec<u8>, batch: &ConsumedBatch, record: &ConsumedRecord) {
+pub(super) fn write(out: &mut Vec<u8>, batch: &ConsumedBatch, record: &RecordRef<'_>) {
     let object = Object {
         topic: &batch.source.topic,
         partition: batch.source.partition,
         offset: record.offset,
         timestamp: (record.timestamp >= 0).then_some(record.timestamp),
         append_time: batch.append_time,
-        key: record.key.as_deref().map(Text),
-        value: record.value.as_deref().map(Text),
+        key: record.key.map(Text),
+        value: record.value.map(Text),
         headers: record
             .headers
             .iter()

@@ -51,11 +51,11 @@ impl Printer {
 
     fn batch(&mut self, batch: &ConsumedBatch) -> Result<bool, CliError> {
         let mut n = 0u64;
-        for record in &batch.records {
+        for record in batch.records.iter() {
             if self.left.is_some_and(|left| n >= left) {
                 break;
             }
-            self.form.write(&mut self.out, batch, record);
+            self.form.write(&mut self.out, batch, &record);
             n += 1;
             self.held += 1;
             if self.out.len() >= OUT_BYTES {

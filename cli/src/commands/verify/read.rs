@@ -132,9 +132,9 @@ fn take(views: &mut Views, event: Event, values: Values) -> Result<(), CliError>
         Event::Batch(batch) => {
             let view = views.entry(batch.source.partition).or_default();
             let mut scratch = Vec::new();
-            for record in &batch.records {
-                let body = values.recognise(record, &mut scratch);
-                let digest = digest(record, batch.append_time);
+            for record in batch.records {
+                let body = values.recognise(&record, &mut scratch);
+                let digest = digest(&record, batch.append_time);
                 view.seen.push(Seen { offset: record.offset, body, digest });
                 view.end = view.end.max(record.offset.saturating_add(1));
             }
