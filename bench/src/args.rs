@@ -22,6 +22,7 @@ pub(crate) enum PeerName {
 /// Compare Tidemill with other systems on this machine.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "cargo xtask bench")]
+#[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(crate) struct Args {
     /// Systems to compare with, separated by commas; none: Tidemill alone.
     #[arg(long, value_enum, value_delimiter = ',')]
@@ -55,7 +56,7 @@ pub(crate) struct Args {
     #[arg(long, default_value = "target/bench/results", value_name = "DIR")]
     pub(crate) out: PathBuf,
     /// The tidemill binary.
-    #[arg(long, default_value = "target/release/tidemill", value_name = "FILE")]
+    #[arg(long, env = "BENCH_BINARY", default_value = "target/release/tidemill", value_name = "FILE")]
     pub(crate) binary: PathBuf,
     /// The folder with the peers' clients.
     #[arg(long, default_value = "bench/peers", value_name = "DIR")]
@@ -70,6 +71,10 @@ pub(crate) struct Args {
     /// Instead of a comparison: where the CPU time of our write path goes (`cargo xtask profile`).
     #[arg(long)]
     pub(crate) profile: bool,
+    /// Instead of a comparison: many partitions, clients and interleaved ledgers; --only and --skip choose among `metadata`, `take-over`,
+    /// `clients` and `interleaved`.
+    #[arg(long, conflicts_with_all = ["profile", "peers"])]
+    pub(crate) scaling: bool,
     /// Leave out the limits of the machine.
     #[arg(long)]
     pub(crate) no_limits: bool,
@@ -89,6 +94,12 @@ impl Args {
     /// Length of the load that comes first.
     pub(crate) fn run_in(&self) -> Duration {
         Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { 60 }))
+    }
+
+    /// Whether work of this name is done.
+    pub(crate) fn wants(&self, name: &str) -> bool {
+        let named = |texts: &[String]| texts.iter().any(|text| name.contains(text.as_str()));
+        (self.only.is_empty() || named(&self.only)) && !named(&self.skip)
     }
 
     pub(crate) fn cap_bytes(&self) -> u64 {

@@ -102,8 +102,9 @@ impl Job {
             let why = child.stderr.take().map(io::read_to_string).transpose()?.unwrap_or_default();
             let status = child.wait()?;
             ensure!(status.success() || self.stopped, "the load client ended with {status}: {why}");
+        } else {
+            ensure!(json.starts_with('{'), "the load client says: {json}");
         }
-        ensure!(json.starts_with('{'), "the load client says: {json}");
         Ok(Done { json, cpu_seconds, stopped: self.stopped })
     }
 }

@@ -17,6 +17,7 @@ mod process;
 mod profile;
 mod report;
 mod run;
+mod scaling;
 mod stages;
 mod system;
 mod turn;
@@ -28,7 +29,14 @@ use clap::Parser;
 
 fn main() -> ExitCode {
     let args = args::Args::parse();
-    match if args.profile { profile::run(&args) } else { run::run(&args) } {
+    let run = if args.profile {
+        profile::run
+    } else if args.scaling {
+        scaling::run
+    } else {
+        run::run
+    };
+    match run(&args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -1,6 +1,7 @@
 //! One piece of work on a running system, and what it cost.
 
 use std::{
+    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
@@ -9,10 +10,11 @@ use crate::{
     args::Args,
     files,
     job::Job,
+    limits,
     outcome::{Outcome, as_f64},
     process::{self, Server, Strike},
     system::{Running, System},
-    work::{Kind, Reading, STRUCK_AFTER, Work},
+    work::{Kind, Load, Reading, STRUCK_AFTER, Work},
 };
 
 /// Between two looks at memory and disk.
@@ -33,11 +35,15 @@ pub(crate) fn run(
         Kind::CatchUp(Reading::Disk | Reading::BesideWriter) => files::uncached(&args.data)?,
         _ => system.create(running, work)?,
     }
+    if work.rate() > 0 || work.writer_beside().is_some() {
+        limits::settle(&args.data)?;
+    }
     let writer = work.writer_beside().map(|w| warm_writer(system, running, &w)).transpose()?;
     let mut strike = match work.kind {
         Kind::Failover(blow, _) => Some(Strike { pids: system.owner(running, work)?, blow }),
         _ => None,
     };
+    let _loops = matches!(work.kind, Kind::Latency(Load::BesideLoops, _)).then(busy_loops);
     let (before, synced) = (process::cost(&running.servers), system.syncs()?);
     let (begin, mut looked, mut peak) = (Instant::now(), Instant::now(), 0.0_f64);
     let done = system.load(running, work, records)?.finish(|| {
@@ -83,4 +89,14 @@ fn warm_writer(system: &dyn System, running: &Running, work: &Work) -> anyhow::R
     let writer = system.load(running, work, 0)?;
     thread::sleep(work.warmup);
     Ok(writer)
+}
+
+/// Keeps each core busy until the answer is dropped.
+fn busy_loops() -> Arc<()> {
+    let wanted = Arc::new(());
+    for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+        let wanted = Arc::downgrade(&wanted);
+        thread::spawn(move || while wanted.strong_count() > 0 {});
+    }
+    wanted
 }

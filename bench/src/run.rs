@@ -13,7 +13,7 @@ use crate::{
     report::{self, Results, SystemResults},
     system::{self, System},
     turn::Turn,
-    work::{self, Work},
+    work::{self, Kind, Load, Work},
 };
 
 /// Does everything.
@@ -34,11 +34,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
             Err(e) => run.results.missing.push((system.name(), format!("{e:#}"))),
         }
     }
-    if !args.no_limits {
-        println!("limits of the machine");
-        files::emptied(&args.data)?;
-        run.results.limits = limits::measure(&args.data, args.quick)?;
-    }
     // The paced work follows from the rates of the first round, so it has its own last round behind the others.
     run.round("round 1", &work::all(args, &[]))?;
     let rates = run.results.rates(&work::reference(args));
@@ -46,7 +41,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let paced = work::paced(args, weakest, rates.first().copied().flatten());
     let all = work::all(args, &paced);
     run.results.work.clone_from(&all);
-    run.streams(&paced)?;
     for round in 2..=args.rounds() {
         run.round(&format!("round {round}"), &all)?;
     }
@@ -64,19 +58,20 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// What the disk alone takes to sync the bytes of such work.
-    fn streams(&mut self, paced: &[Work]) -> anyhow::Result<()> {
-        if self.args.no_limits {
-            return Ok(());
+    /// What the machine alone does with such work. In each round, since a virtual disk is another one from minute to minute.
+    fn limits(&mut self, all: &[Work]) -> anyhow::Result<()> {
+        let (dir, runs) = (&self.args.data, &mut self.results.limit_runs);
+        files::emptied(dir)?;
+        files::synced(dir)?;
+        for work in
+            all.iter().filter(|w| matches!(w.kind, Kind::Latency(load, _) if load != Load::BesideLoops))
+        {
+            runs.push(limits::steady(dir, work.bytes_per_second(), work.time)?);
         }
-        files::emptied(&self.args.data)?;
-        files::synced(&self.args.data)?;
-        for rate in paced.iter().map(Work::bytes_per_second) {
-            match limits::steady(&self.args.data, rate, self.args.quick) {
-                Ok(limit) => self.results.limits.push(limit),
-                Err(e) => self.results.missing.push((format!("the limit at {rate} B/s"), format!("{e:#}"))),
-            }
+        if all.iter().any(|w| w.kind == Kind::Throughput) {
+            runs.extend(limits::measure(dir)?);
         }
+        self.results.limits = limits::medians(runs);
         Ok(())
     }
 
@@ -86,6 +81,12 @@ impl Run<'_> {
             self.results.work = all.to_vec();
         }
         let within = Duration::from_secs(self.args.within.saturating_mul(60));
+        if !self.args.no_limits && self.begin.elapsed() < within {
+            println!("{name}: limits of the machine");
+            if let Err(e) = self.limits(all) {
+                self.results.missing.push((format!("limits of {name}"), format!("{e:#}")));
+            }
+        }
         for (at, system) in self.systems.iter().enumerate() {
             println!("{name}, minute {}: {}", self.begin.elapsed().as_secs() / 60, system.name());
             let results = &mut self.results.systems[at];

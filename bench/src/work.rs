@@ -58,6 +58,8 @@ pub(crate) enum Kind {
 pub(crate) enum Load {
     /// [`TRICKLE`].
     Trickle,
+    /// The same beside an empty loop on each core: what a writer loses to any neighbour that takes all processor time, as a reader does.
+    BesideLoops,
     /// Half of the highest rate of the weakest peer.
     HalfOfWeakest,
     /// So many percent of our highest rate.
@@ -100,6 +102,7 @@ impl Work {
             Kind::CatchUp(Reading::Cache) => format!("read {size} from cache"),
             Kind::CatchUp(Reading::BesideWriter) => format!("read {size} from disk beside a writer"),
             Kind::Latency(Load::Trickle, rate) => format!("acknowledge {rate}/s, {size}"),
+            Kind::Latency(Load::BesideLoops, rate) => format!("acknowledge {rate}/s beside busy loops"),
             Kind::Latency(Load::HalfOfWeakest, rate) => format!("acknowledge {rate}/s, half of the weakest"),
             Kind::Latency(Load::OfOurs(share), rate) => format!("acknowledge {rate}/s, {share} % of ours"),
             Kind::EndToEnd(rate) => format!("end to end {rate}/s, {size}"),
@@ -132,7 +135,7 @@ impl Work {
     }
 
     pub(crate) fn is_for_peers(&self) -> bool {
-        !matches!(self.kind, Kind::Latency(Load::OfOurs(_), _))
+        !matches!(self.kind, Kind::Latency(Load::OfOurs(_) | Load::BesideLoops, _))
     }
 
     /// What is written meanwhile, until it is stopped.
@@ -152,6 +155,7 @@ impl Work {
             Kind::Throughput | Kind::CatchUp(_) => "write",
             Kind::Beside(_) => "beside",
             Kind::Latency(Load::Trickle, _) => "ack",
+            Kind::Latency(Load::BesideLoops, _) => "loops",
             Kind::Latency(..) => "paced",
             Kind::EndToEnd(_) => "e2e",
             Kind::Failover(..) => "failover",
@@ -192,17 +196,12 @@ pub(crate) fn reference(args: &Args) -> Work {
     writing(args.time(), 100, 8)
 }
 
-fn is_wanted(work: &Work, args: &Args) -> bool {
-    let named = |texts: &[String]| texts.iter().any(|text| work.name().contains(text.as_str()));
-    (args.only.is_empty() || named(&args.only)) && !named(&args.skip)
-}
-
 /// Latencies at shares of the highest rates, which are those of the weakest peer and our own.
 pub(crate) fn paced(args: &Args, weakest: Option<f64>, ours: Option<f64>) -> Vec<Work> {
     let at = |(load, highest, share): (Load, Option<f64>, f64)| {
         let kind = Kind::Latency(load, round(highest? * share));
         let work = Work { kind, linger: Duration::from_millis(1), ..reference(args) };
-        (work.rate() > 0 && is_wanted(&work, args)).then_some(work)
+        (work.rate() > 0 && args.wants(&work.name())).then_some(work)
     };
     let loads =
         [(Load::HalfOfWeakest, weakest, 0.5), (Load::OfOurs(50), ours, 0.5), (Load::OfOurs(80), ours, 0.8)];
@@ -232,9 +231,13 @@ pub(crate) fn all(args: &Args, paced: &[Work]) -> Vec<Work> {
     let read = |reading| Work { kind: Kind::CatchUp(reading), ..reference(args) };
     // The client waits for late answers beyond its time.
     let failover = |blow| at_once(Kind::Failover(blow, TRICKLE), args.time() + STRUCK_AFTER);
-    let mut all = [Kind::EndToEnd(TRICKLE), Kind::Latency(Load::Trickle, TRICKLE)]
-        .map(|k| at_once(k, args.time()))
-        .to_vec();
+    let mut all = [
+        Kind::EndToEnd(TRICKLE),
+        Kind::Latency(Load::Trickle, TRICKLE),
+        Kind::Latency(Load::BesideLoops, TRICKLE),
+    ]
+    .map(|k| at_once(k, args.time()))
+    .to_vec();
     all.extend_from_slice(paced);
     all.push(reference(args));
     all.extend([Reading::Disk, Reading::Cache, Reading::BesideWriter].map(read));
@@ -243,8 +246,8 @@ pub(crate) fn all(args: &Args, paced: &[Work]) -> Vec<Work> {
         all.extend([write(64 << 10, 8), write(100, 1), write(100, 64), write(100, 1_000)]);
     }
     all.extend([Blow::Kill, Blow::Freeze].map(failover));
-    let reads = all.iter().any(|w| matches!(w.kind, Kind::CatchUp(_)) && is_wanted(w, args));
-    all.retain(|w| is_wanted(w, args) || reads && [reference(args), read(Reading::Disk)].contains(w));
+    let reads = all.iter().any(|w| matches!(w.kind, Kind::CatchUp(_)) && args.wants(&w.name()));
+    all.retain(|w| args.wants(&w.name()) || reads && [reference(args), read(Reading::Disk)].contains(w));
     all
 }
 

@@ -20,9 +20,10 @@ pub(crate) fn measure(workspace: &Workspace, args: &[String]) -> anyhow::Result<
     if !workspace.cargo(&build).status()?.success() {
         return Ok(false);
     }
-    let mut bench = workspace.cargo(&["run", "--release", "--quiet", "-p", "tidemill-bench", "--"]);
-    if let Some(target) = std::env::var_os("CARGO_TARGET_DIR") {
-        bench.arg("--binary").arg(std::path::Path::new(&target).join("release/tidemill"));
-    }
+    // Not by `cargo run`, which would build the dependencies again with the features of one package alone.
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    let release = workspace.root().join(target).join("release");
+    let mut bench = std::process::Command::new(release.join("tidemill-bench"));
+    bench.current_dir(workspace.root()).env("BENCH_BINARY", release.join("tidemill"));
     Ok(bench.args(args).status()?.success())
 }

@@ -50,8 +50,9 @@ final class Kafka implements Peer {
         // The controller has answered; the copies are there only when each partition has acknowledged something.
         if (partitions <= MADE_IN_WARM_UP) return;
         openWriter();
-        for (int i = 0; i < partitions; i++) producer.send(new ProducerRecord<>(topic, i, null, new byte[100]));
-        producer.flush();
+        List<java.util.concurrent.Future<?>> sent = new java.util.ArrayList<>();
+        for (int i = 0; i < partitions; i++) sent.add(producer.send(new ProducerRecord<>(topic, i, null, new byte[100])));
+        for (var each : sent) each.get();
     }
 
     @Override

@@ -8,6 +8,9 @@ use std::{path::Path, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::disk::settle;
+use crate::outcome::median;
+
 /// One figure.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Limit {
@@ -30,8 +33,8 @@ impl Limit {
 const STEADY: &str = "synced as it comes";
 
 /// All of them; `dir` lies on the disk that the systems use.
-pub(crate) fn measure(dir: &Path, quick: bool) -> anyhow::Result<Vec<Limit>> {
-    let seconds = if quick { 1 } else { 4 };
+pub(crate) fn measure(dir: &Path) -> anyhow::Result<Vec<Limit>> {
+    let seconds = 1;
     let mut all = disk::measure(dir, seconds)?;
     all.push(loopback::measure(seconds)?);
     all.extend(cpu::measure());
@@ -40,10 +43,30 @@ pub(crate) fn measure(dir: &Path, quick: bool) -> anyhow::Result<Vec<Limit>> {
 }
 
 /// Three writers that sync a stream of so many bytes a second each.
-pub(crate) fn steady(dir: &Path, bytes_per_second: u64, quick: bool) -> anyhow::Result<Limit> {
-    let limit = disk::steady(dir, bytes_per_second, Duration::from_secs(if quick { 4 } else { 8 }))?;
+pub(crate) fn steady(dir: &Path, bytes_per_second: u64, time: Duration) -> anyhow::Result<Limit> {
+    let limit = disk::steady(dir, bytes_per_second, time)?;
     show(&limit);
     Ok(limit)
+}
+
+/// One of each name, with the medians of its figures.
+pub(crate) fn medians(all: &[Limit]) -> Vec<Limit> {
+    let mut out: Vec<Limit> = Vec::new();
+    for Limit { name, .. } in all {
+        if out.iter().all(|l| l.name != *name) {
+            let of = |figure: fn(&Limit) -> Option<f64>| {
+                median(all.iter().filter(|l| l.name == *name).filter_map(figure))
+            };
+            let bytes_per_second = of(|l| Some(l.bytes_per_second)).unwrap_or(f64::NAN);
+            out.push(Limit {
+                name: name.clone(),
+                bytes_per_second,
+                p50_us: of(|l| l.p50_us),
+                p99_us: of(|l| l.p99_us),
+            });
+        }
+    }
+    out
 }
 
 fn show(l: &Limit) {

@@ -58,8 +58,8 @@ fn of(results: &Results, piece: &Work) -> Vec<Beside> {
         Some(Beside { what: format!("{work}, records/s"), limit: why, ours, at_most, digits: 0 })
     };
     if piece.kind == Kind::Throughput {
-        let why = "three writers that sync every 256 KiB, a third of their bytes";
-        let mut all = vec![rate("write and fdatasync, 256 KiB, 3 writers", COPIES, why)];
+        let why = "three writers that sync every 4 MiB, a third of their bytes";
+        let mut all = vec![rate("write and fdatasync, 4096 KiB, 3 writers", COPIES, why)];
         if piece.partitions == 8 {
             let encode = format!("encode {} B records into 256 KiB batches", piece.record_bytes);
             all.push(rate(&encode, 1.0, "one core that only encodes"));

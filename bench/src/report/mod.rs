@@ -30,7 +30,9 @@ pub(crate) struct Results {
     pub(crate) systems: Vec<SystemResults>,
     /// Systems that could not be had, and why.
     pub(crate) missing: Vec<(String, String)>,
+    /// Medians of `limit_runs`.
     pub(crate) limits: Vec<Limit>,
+    pub(crate) limit_runs: Vec<Limit>,
 }
 
 impl Results {

@@ -9,6 +9,7 @@ mod tidemill;
 
 use std::path::PathBuf;
 
+pub(crate) use self::tidemill::Tidemill;
 use crate::{
     args::{Args, PeerName},
     job::Job,
@@ -95,19 +96,22 @@ pub(crate) struct Place {
     pub(crate) clients: PathBuf,
 }
 
-/// Tidemill first, then the peers.
-pub(crate) fn all(args: &Args) -> anyhow::Result<Vec<Box<dyn System>>> {
-    let place = |name: &str| -> anyhow::Result<Place> {
+impl Place {
+    fn new(args: &Args, name: &str) -> anyhow::Result<Self> {
         let whole = |p: &PathBuf| std::path::absolute(p);
-        Ok(Place {
+        Ok(Self {
             data: whole(&args.data)?.join(name),
             logs: whole(&args.out)?.join("logs"),
             packages: whole(&args.packages)?,
             clients: whole(&args.clients)?,
         })
-    };
-    let binary = std::path::absolute(&args.binary)?;
-    let mut all: Vec<Box<dyn System>> = vec![Box::new(tidemill::Tidemill::new(place("tidemill")?, binary))];
+    }
+}
+
+/// Tidemill first, then the peers.
+pub(crate) fn all(args: &Args) -> anyhow::Result<Vec<Box<dyn System>>> {
+    let place = |name| Place::new(args, name);
+    let mut all: Vec<Box<dyn System>> = vec![Box::new(Tidemill::new(args)?)];
     for peer in &args.peers {
         match peer {
             PeerName::Kafka => all.push(Box::new(kafka::Kafka::new(place("kafka")?, false))),

@@ -11,6 +11,7 @@ use anyhow::{Context, ensure};
 
 use super::{Owners, Place, Running, System};
 use crate::{
+    args::Args,
     files,
     job::Job,
     process::{self, Server},
@@ -18,23 +19,22 @@ use crate::{
     work::{IN_FLIGHT, Kind, Work},
 };
 
-pub(super) struct Tidemill {
+pub(crate) struct Tidemill {
     place: Place,
     binary: PathBuf,
 }
 
 impl Tidemill {
-    pub(super) fn new(place: Place, binary: PathBuf) -> Self {
-        Self { place, binary }
+    pub(crate) fn new(args: &Args) -> anyhow::Result<Self> {
+        Ok(Self { place: Place::new(args, "tidemill")?, binary: std::path::absolute(&args.binary)? })
     }
 
-    fn command(&self) -> Command {
+    pub(crate) fn command(&self) -> Command {
         Command::new(&self.binary)
     }
 
-    /// Starts `tidemill up` on an empty folder and waits until it listens; its ports for gRPC and for HTTP.
+    /// Starts `tidemill up` and waits until it listens; its ports for gRPC and for HTTP.
     fn up(&self, flags: &[&str]) -> anyhow::Result<(Vec<Server>, Vec<u16>)> {
-        files::emptied(&self.place.data)?;
         fs::create_dir_all(&self.place.logs)?;
         let ports = process::ports(2)?;
         let mut up = self.command();
@@ -46,6 +46,48 @@ impl Tidemill {
         let mut servers = vec![Server::start(up, self.place.logs.join("tidemill.log"))?];
         process::wait_for(ports[0], &mut servers, Duration::from_secs(60))?;
         Ok((servers, ports))
+    }
+
+    /// As [`System::start`], with what its directory holds.
+    pub(crate) fn resume(&self, owners: Owners) -> anyhow::Result<Running> {
+        let more: &[&str] = if owners == Owners::Several { &["--brokers=2"] } else { &[] };
+        let (mut servers, ports) = self.up(&[&["--processes", "--restart=never"], more].concat())?;
+        if owners == Owners::Several {
+            let end = Instant::now() + Duration::from_secs(60);
+            while !matches!(process::get(ports[1], "/readyz"), Ok((200, _))) {
+                servers.iter_mut().try_for_each(Server::check)?;
+                ensure!(Instant::now() < end, "the second broker is not ready");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        }
+        let address = format!("127.0.0.1:{}", ports[0]);
+        let mut first = self.command();
+        first.args(["--server", &address, "bench", "produce"]);
+        first.args(["--topic=first", "--partitions=1", "--records=1", "--linger=0ms"]);
+        process::done(first)?;
+        Ok(Running { servers, address, client: None })
+    }
+
+    /// The process of a member such as `broker-1`.
+    pub(crate) fn pid(&self, member: &str) -> anyhow::Result<u32> {
+        let file = self.place.data.join(format!("pids/{member}.pid"));
+        let text = fs::read_to_string(&file).with_context(|| format!("no {}", file.display()))?;
+        let pid = text.split_whitespace().next().context("an empty file of a process id")?;
+        Ok(pid.parse()?)
+    }
+
+    /// The sum of a metric over the members whose names begin so.
+    pub(crate) fn metric(&self, members: &str, name: &str) -> anyhow::Result<f64> {
+        let state: serde_json::Value =
+            serde_json::from_str(&fs::read_to_string(self.place.data.join("up.json"))?)?;
+        let ports = state["ports"].as_object().context("up.json without ports")?;
+        let mut pages = String::new();
+        for (_, port) in ports.iter().filter(|(name, _)| name.starts_with(members) && name.ends_with("-http"))
+        {
+            let port = port.as_u64().and_then(|p| u16::try_from(p).ok()).context("a port")?;
+            pages += &process::get(port, "/metrics")?.1;
+        }
+        metric(&pages, name)
     }
 }
 
@@ -65,28 +107,15 @@ impl System for Tidemill {
     }
 
     fn in_one_process(&self) -> anyhow::Result<Option<f64>> {
+        files::emptied(&self.place.data)?;
         let (servers, _) = self.up(&["--restart=never"])?;
         std::thread::sleep(IDLE);
         Ok(Some(process::cost(&servers).memory_bytes))
     }
 
     fn start(&self, owners: Owners) -> anyhow::Result<Running> {
-        let more: &[&str] = if owners == Owners::Several { &["--brokers=2"] } else { &[] };
-        let (mut servers, ports) = self.up(&[&["--processes", "--restart=never"], more].concat())?;
-        if owners == Owners::Several {
-            let end = Instant::now() + Duration::from_secs(60);
-            while !matches!(process::get(ports[1], "/readyz"), Ok((200, _))) {
-                servers.iter_mut().try_for_each(Server::check)?;
-                ensure!(Instant::now() < end, "the second broker is not ready");
-                std::thread::sleep(Duration::from_millis(10));
-            }
-        }
-        let address = format!("127.0.0.1:{}", ports[0]);
-        let mut first = self.command();
-        first.args(["--server", &address, "bench", "produce"]);
-        first.args(["--topic=first", "--partitions=1", "--records=1", "--linger=0ms"]);
-        process::done(first)?;
-        Ok(Running { servers, address, client: None })
+        files::emptied(&self.place.data)?;
+        self.resume(owners)
     }
 
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
@@ -98,19 +127,8 @@ impl System for Tidemill {
     }
 
     fn syncs(&self) -> anyhow::Result<Option<(f64, f64)>> {
-        let text = fs::read_to_string(self.place.data.join("up.json"))?;
-        let state: serde_json::Value = serde_json::from_str(&text)?;
-        let ports = state["ports"].as_object().context("up.json without ports")?;
-        let mut sum = (0.0, 0.0);
-        for (_, port) in
-            ports.iter().filter(|(name, _)| name.starts_with("bookie-") && name.ends_with("-http"))
-        {
-            let port = port.as_u64().and_then(|p| u16::try_from(p).ok()).context("a port")?;
-            let (_, page) = process::get(port, "/metrics")?;
-            sum.0 += metric(&page, "tidemill_bookie_entries_total")?;
-            sum.1 += metric(&page, "tidemill_bookie_groups_total")?;
-        }
-        Ok(Some(sum))
+        let of = |name| self.metric("bookie-", name);
+        Ok(Some((of("tidemill_bookie_entries_total")?, of("tidemill_bookie_groups_total")?)))
     }
 
     fn owner(&self, running: &Running, work: &Work) -> anyhow::Result<Vec<u32>> {
@@ -120,10 +138,7 @@ impl System for Tidemill {
         let partitions = topic["partitions"].as_array().context("a topic without partitions")?;
         // The last one by name: the client begins at the first.
         let owner = partitions.iter().filter_map(|p| p["ownerName"].as_str()).max().unwrap_or_default();
-        let file = self.place.data.join(format!("pids/{owner}.pid"));
-        let text = fs::read_to_string(&file).with_context(|| format!("no {}", file.display()))?;
-        let pid = text.split_whitespace().next().context("an empty file of a process id")?;
-        Ok(vec![pid.parse()?])
+        Ok(vec![self.pid(owner)?])
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
@@ -150,7 +165,7 @@ fn metric(page: &str, name: &str) -> anyhow::Result<f64> {
     let lines =
         page.lines().filter(|l| l.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' '])));
     let values: Vec<f64> = lines.filter_map(|l| l.rsplit(' ').next()?.parse().ok()).collect();
-    anyhow::ensure!(!values.is_empty(), "no {name} on a bookie's page of metrics");
+    anyhow::ensure!(!values.is_empty(), "no {name} on a page of metrics");
     Ok(values.iter().sum())
 }
 
