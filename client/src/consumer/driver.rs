@@ -76,7 +76,9 @@ impl Driver {
                 () = shared.stop.cancelled() => return,
                 () = shared.changed.notified() => self.drop_outdated(),
                 Some(done) = self.tasks.join_next() => {
-                    if let Ok(done) = done {
+                    // All that have ended: a plan looks at every partition, and each partition may have a task.
+                    let more: Vec<_> = std::iter::from_fn(|| self.tasks.try_join_next()).collect();
+                    for done in [done].into_iter().chain(more).flatten() {
                         self.done(done);
                     }
                 }

@@ -64,6 +64,17 @@ struct Open {
     state: Arc<BatchState>,
     reserved: usize,
     born: Instant,
+    due: Due,
+}
+
+/// Whether an open batch should have been closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Due {
+    No,
+    /// It could not be sent yet, and grows meanwhile.
+    Held,
+    /// The same, and records without key have come to it since then: they have to be led on, as from any batch.
+    Visited(Instant),
 }
 
 /// A batch that gets no more records.
@@ -157,21 +168,51 @@ impl Accumulator {
             state: BatchState::new(partition),
             reserved: 0,
             born: Instant::now(),
+            due: Due::No,
         });
         open.reserved += reserved;
+        let visited = open.due == Due::Held && record.key.is_none();
+        if visited {
+            open.due = Due::Visited(Instant::now());
+        }
         let state = open.state.clone();
         // No further record of a usual size fits: no need to wait for it.
         if self.builder.size() + HEADER_BYTES >= max_bytes {
             self.close();
             closed = true;
         }
-        let announce = (opened || closed) && !std::mem::replace(&mut self.announced, true);
+        let announce = (opened || closed || visited) && !std::mem::replace(&mut self.announced, true);
         Ok(Appended { state, index, announce, closed })
     }
 
     /// When the open batch was begun.
     pub(super) fn open_since(&self) -> Option<Instant> {
         self.open.as_ref().map(|o| o.born)
+    }
+
+    /// From when the linger time counts; `None` when no time is waited for.
+    pub(super) fn lingers_since(&self) -> Option<Instant> {
+        self.open.as_ref().and_then(|o| match o.due {
+            Due::No => Some(o.born),
+            Due::Held => None,
+            Due::Visited(at) => Some(at),
+        })
+    }
+
+    /// The open batch is due, but stays open until [`Self::close_held`] or until it is full.
+    pub(super) fn hold(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.due = Due::Held;
+        }
+    }
+
+    /// Answers whether there was such a batch.
+    pub(super) fn close_held(&mut self) -> bool {
+        let held = self.open.as_ref().is_some_and(|o| o.due != Due::No);
+        if held {
+            self.close();
+        }
+        held
     }
 
     /// Closes the open batch, if there is one.

@@ -299,3 +299,35 @@ async fn bug_8_librdkafka_4953_a_failure_on_one_partition_leaves_the_others_alon
     assert_eq!(ids(1), one, "the other partition goes on with its id");
     assert_eq!(cluster.world.lock().values("t", 1), ["a", "b", "b", "b", "b", "b"]);
 }
+
+/// Records that come one by one, further apart than the linger time, while nothing can be written; then it goes on.
+async fn trickle_into_a_jam(partition: Option<u32>) -> Vec<(usize, i64)> {
+    let cluster = Cluster::start(1, 4, 1).await;
+    let config = ProducerConfig { linger: Duration::ZERO, ..ProducerConfig::default() };
+    let producer = cluster.client().await.producer(config).await.unwrap();
+    let topic = producer.topic("t").await.unwrap();
+    cluster.world.lock().always = Fault::NoOwner;
+    let mut deliveries = Vec::new();
+    for _ in 0..100 {
+        let record = SendRecord { partition, ..SendRecord::new(None, Some(b"v")) };
+        deliveries.push(producer.send(&topic, record).await.unwrap());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    cluster.world.lock().always = Fault::None;
+    // Without a flush.
+    within("the acknowledgements", futures::future::try_join_all(deliveries)).await.unwrap();
+    let world = cluster.world.lock();
+    world.topics["t"].iter().map(|p| (p.entries.len(), p.end)).collect()
+}
+
+#[tokio::test]
+async fn a_batch_that_could_not_be_sent_grows() {
+    let (batches, records) = trickle_into_a_jam(Some(0)).await[0];
+    assert!(batches <= 6 && records == 100, "{records} records in {batches} batches");
+}
+
+#[tokio::test]
+async fn records_without_key_do_not_stay_with_a_batch_that_waits() {
+    let all = trickle_into_a_jam(None).await;
+    assert!(all.iter().all(|(_, records)| *records < 50), "{all:?}");
+}

@@ -17,16 +17,18 @@ use crate::{
 };
 
 impl Driver {
-    /// Looks at the partitions that were announced, and at all under memory pressure.
+    /// Looks at the partitions that were announced, and at all open batches under memory pressure.
     pub(super) fn take_announced(&mut self) {
+        // First: whoever ran out of memory has announced its batches before.
+        let pressure = self.shared.pressure.swap(false, Ordering::AcqRel);
         let announced = std::mem::take(&mut *self.shared.announced.lock());
         for lane in announced {
             self.seat(lane);
             self.seats[lane].partition.acc.lock().announced = false;
             self.collect(lane);
         }
-        if self.shared.pressure.swap(false, Ordering::AcqRel) {
-            self.close_all();
+        if pressure {
+            self.end_lingering();
         }
     }
 
@@ -55,11 +57,11 @@ impl Driver {
     }
 
     /// Takes what is closed and sees to the linger timer of what is open.
-    fn collect(&mut self, lane: usize) {
+    pub(super) fn collect(&mut self, lane: usize) {
         let seat = &mut self.seats[lane];
-        let (closed, open_since) = {
+        let (closed, since) = {
             let mut acc = seat.partition.acc.lock();
-            (std::mem::take(&mut acc.closed), acc.open_since())
+            (std::mem::take(&mut acc.closed), acc.lingers_since())
         };
         for batch in closed {
             let deadline = batch.born + self.shared.config.delivery_timeout;
@@ -68,30 +70,12 @@ impl Driver {
             }
             seat.lane.push(batch, deadline);
         }
-        if let Some(born) = open_since
-            && !std::mem::replace(&mut seat.linger_armed, true)
-        {
-            self.timers.at(born + self.shared.config.linger, Timer::Linger(lane));
+        if let Some(since) = since {
+            self.linger(lane, since);
         }
         self.want_identity(lane);
         self.report(lane);
         self.offer(lane);
-    }
-
-    /// Closes the open batch when it has waited long enough.
-    pub(super) fn linger_over(&mut self, lane: usize, now: Instant) {
-        let seat = &mut self.seats[lane];
-        seat.linger_armed = false;
-        let mut acc = seat.partition.acc.lock();
-        let old = acc.open_since().is_some_and(|born| born + self.shared.config.linger <= now);
-        if old {
-            acc.close();
-        }
-        drop(acc);
-        if old {
-            seat.partition.sticky.leave(seat.partition.index);
-        }
-        self.collect(lane);
     }
 
     /// Closes every open batch.
@@ -142,6 +126,8 @@ impl Driver {
     }
 
     pub(super) fn deadline(&mut self, lane: usize, now: Instant) {
+        // From here on it has a time-out of its own.
+        self.close_held(lane);
         let seat = &mut self.seats[lane];
         let (todo, next) = seat.lane.expire(now);
         seat.deadline_armed = next.is_some();
@@ -161,6 +147,8 @@ impl Driver {
         let seat = &mut self.seats[lane];
         if let Some(why) = &todo.spent {
             let mut acc = seat.partition.acc.lock();
+            // It shares the fate of those that it waited behind.
+            acc.close_held();
             acc.identity = Identity::Wanted;
             let closed = std::mem::take(&mut acc.closed);
             drop(acc);
@@ -185,6 +173,7 @@ impl Driver {
         } else {
             self.offer(lane);
         }
+        self.release(lane);
     }
 
     /// Asks what became of batches that were given up in doubt.
@@ -204,6 +193,7 @@ impl Driver {
             found.inspect_err(|error| tracing::debug!(%error, "the outcome of a batch stays unknown")).ok();
         self.seats[lane].lane.found(ordinal, fate);
         self.report(lane);
+        self.release(lane);
     }
 
     /// Tells the handles and gives the memory back.

@@ -191,6 +191,11 @@ impl Lane {
         }
     }
 
+    /// Whether one more batch would have to wait for those before it.
+    pub(super) fn is_backed_up(&self) -> bool {
+        self.items.len() >= self.max_in_flight || self.next < self.items.len()
+    }
+
     /// The batch of [`Self::peek`] goes.
     pub(super) fn send(&mut self) -> Option<Sending> {
         let number = self.first + self.next as u64;

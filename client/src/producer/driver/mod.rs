@@ -5,6 +5,7 @@ mod batches;
 mod lane;
 #[cfg(test)]
 mod lane_tests;
+mod linger;
 mod link;
 mod route;
 mod send;
@@ -12,7 +13,7 @@ mod timers;
 mod verdict;
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeSet, HashMap, HashSet},
     sync::{Arc, atomic::Ordering},
 };
 
@@ -93,6 +94,8 @@ pub(super) struct Driver {
     client: Client,
     shared: Arc<Shared>,
     seats: Vec<Seat>,
+    /// Lanes that may have an open batch which is not due yet.
+    lingering: BTreeSet<usize>,
     links: Vec<Link>,
     by_address: HashMap<Arc<str>, usize>,
     timers: Timers,
@@ -113,6 +116,7 @@ impl Driver {
             client,
             shared,
             seats: Vec::new(),
+            lingering: BTreeSet::new(),
             links: Vec::new(),
             by_address: HashMap::new(),
             timers: Timers::default(),
