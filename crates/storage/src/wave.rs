@@ -20,7 +20,7 @@ const MAX_READ: u64 = 1 << 20;
 /// Entries of others between two of ours that are read along rather than skipped.
 const MAX_GAP: u64 = 16 << 10;
 /// Pieces of this mean size are worth a wait for the disk each; smaller ones share pages with entries that others will ask for.
-const BULK_FROM: u64 = 128 << 10;
+const BULK_FROM: u64 = 64 << 10;
 /// Entries that are looked up ahead.
 const MAX_AHEAD: usize = 1024;
 

@@ -1,6 +1,6 @@
 //! Reads with fallback over the replicas.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
@@ -19,6 +19,8 @@ use crate::{
 
 /// Most bytes asked for in one call.
 const MAX_READ: usize = 32 << 20;
+/// A bookie that sends at 50 MB/s is not slow.
+const SLOW_BYTES_PER_US: u32 = 50;
 
 /// Reads one ledger up to a fixed bound. Cheap to clone.
 #[derive(Clone)]
@@ -203,7 +205,10 @@ impl LedgerReader {
         let mut answers: Answers<T> = FuturesUnordered::new();
         core.start(&mut out);
         let start = tokio::time::Instant::now();
-        let slow = self.shared.read_times.slow(self.shared.config.speculative_read);
+        // One in twenty is slower than the estimate whatever the bookies do: a long read is not made twice for that alone.
+        let bytes = if want.header_only { 0 } else { want.max_bytes };
+        let transfer = Duration::from_micros((bytes / SLOW_BYTES_PER_US).into());
+        let slow = self.shared.read_times.slow(self.shared.config.speculative_read) + transfer;
         loop {
             for o in std::mem::take(&mut out) {
                 match o {
