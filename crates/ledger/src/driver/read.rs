@@ -206,7 +206,8 @@ impl LedgerReader {
         core.start(&mut out);
         let start = tokio::time::Instant::now();
         // One in twenty is slower than the estimate whatever the bookies do: a long read is not made twice for that alone.
-        let bytes = if want.header_only { 0 } else { want.max_bytes };
+        // What is asked for may be far more than there is.
+        let bytes = if want.header_only { 0 } else { want.max_bytes.min(1 << 20) };
         let transfer = Duration::from_micros((bytes / SLOW_BYTES_PER_US).into());
         let slow = self.shared.read_times.slow(self.shared.config.speculative_read) + transfer;
         loop {

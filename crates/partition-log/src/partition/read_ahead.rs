@@ -58,14 +58,20 @@ impl PartitionLog {
         let mut run = before.then(entries.collect::<Result<_, _>>()?, last, self.catch_up_memory(bytes));
         // Only for who came back for more: a look at one record stays one read.
         if before.was_read() && run.next <= last {
-            run.prefetch = self.prefetch(reader, run.next, bytes);
+            run.prefetch = self.prefetch(reader, run.next, max_bytes, bytes);
         }
         Ok(run)
     }
 
     /// Only while memory is plenty. `last_bytes` came the last time: large entries pass what is asked for.
-    fn prefetch(&self, reader: LedgerReader, from: EntryId, last_bytes: usize) -> Option<Prefetch> {
-        let want = self.ctx.config.read_ahead_bytes;
+    fn prefetch(
+        &self,
+        reader: LedgerReader,
+        from: EntryId,
+        max_bytes: usize,
+        last_bytes: usize,
+    ) -> Option<Prefetch> {
+        let want = self.ctx.config.read_ahead_bytes.max(max_bytes);
         let expected = want.max(last_bytes);
         if expected > self.free_share() {
             return None;

@@ -125,6 +125,10 @@ impl Runs {
         self.0.push_back(Run { used: now, ..run });
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Drops those whose readers did not come back.
     pub(super) fn expire(&mut self, now: Duration) {
         self.0.retain(|r| now.saturating_sub(r.used) < PATIENCE);

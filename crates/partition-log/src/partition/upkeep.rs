@@ -35,8 +35,8 @@ impl PartitionLog {
             core.unjudged.shrink_to_fit();
             core.chain.shrink_to_fit();
             self.shared.shrink();
-            // Read-ahead and readers come back with the next catch-up read.
-            self.catch_up.lock().take();
+            // Nobody writes; whether somebody still reads, the runs tell.
+            self.catch_up.lock().take_if(|c| c.runs.is_empty());
         }
         if let Some(c) = self.catch_up.lock().as_mut() {
             c.runs.expire(now);

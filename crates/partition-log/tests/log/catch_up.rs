@@ -140,3 +140,14 @@ async fn the_next_stretch_is_fetched_meanwhile_only_for_who_reads_on() {
     }
     assert_eq!(stretches, [1, 3, 4]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_that_is_only_read_is_not_idle() {
+    let (c, b, log) = filled(1 << 20).await;
+    assert_eq!(log.describe().open_ledger, None);
+    log.read(Offset(0), 1_000).await.unwrap();
+    let sent = c.network.sent();
+    b.tick(&log, std::time::Duration::from_secs(1));
+    log.read(Offset(1), 1_000).await.unwrap();
+    assert_eq!(c.network.sent(), sent);
+}
