@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// What a client may take beyond its own time.
-const PATIENCE: Duration = Duration::from_secs(120);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// It ends when this is dropped.
 pub(crate) struct Job {

@@ -9,7 +9,9 @@ use anyhow::Context;
 
 use crate::{
     args::Args,
-    files, limits,
+    files,
+    job::PATIENCE,
+    limits,
     report::{self, Results, SystemResults},
     system::{self, System},
     turn::Turn,
@@ -19,7 +21,8 @@ use crate::{
 /// Does everything.
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     fs::create_dir_all(&args.out).with_context(|| format!("cannot make {}", args.out.display()))?;
-    let mut run = Run { args, systems: Vec::new(), results: Results::new(), begin: Instant::now() };
+    let mut run =
+        Run { args, systems: Vec::new(), results: Results::new(), begin: Instant::now(), hung: Vec::new() };
     for (at, system) in system::all(args)?.into_iter().enumerate() {
         println!("fetching {}", system.name());
         match system.fetch() {
@@ -55,6 +58,8 @@ struct Run<'a> {
     systems: Vec<Box<dyn System>>,
     results: Results,
     begin: Instant,
+    /// Systems and work that they took minutes to fail at: it is said once and not tried again.
+    hung: Vec<(usize, String)>,
 }
 
 impl Run<'_> {
@@ -96,12 +101,17 @@ impl Run<'_> {
                     results.failures.push(format!("{name}: --within was over before {}", work.name()));
                     break;
                 }
+                if self.hung.contains(&(at, work.name())) {
+                    continue;
+                }
+                let begin = Instant::now();
                 match turn.work(work, results) {
                     Ok(outcome) => {
                         println!("  {:<44} {}", work.name(), report::short(work, &outcome));
                         results.runs.entry(work.name()).or_default().push(outcome);
                     }
                     Err(e) => {
+                        self.hung.extend((begin.elapsed() > PATIENCE).then(|| (at, work.name())));
                         eprintln!("  {}: {e:#}", work.name());
                         results.failures.push(format!("{name}: {}: {e:#}", work.name()));
                     }

@@ -1,3 +1,4 @@
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
 import java.util.Properties;
@@ -10,7 +11,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.TopicExistsException;
-import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Kafka through its own client: acks=all and idempotence, as its defaults are. */
@@ -75,13 +76,14 @@ final class Kafka implements Peer {
     }
 
     @Override
-    public void read(boolean fromStart, Consumer<byte[]> each) {
+    public void read(boolean fromStart, Consumer<ByteBuffer> each) {
         Properties p = properties();
         p.put("max.poll.records", "5000");
         // The kernel's own sizes, which ours has too: the default of 64 KiB holds a reader back.
         p.put("receive.buffer.bytes", "-1");
-        KafkaConsumer<byte[], byte[]> c =
-                new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        // Slices of what was fetched, as our reader gets them.
+        KafkaConsumer<ByteBuffer, ByteBuffer> c =
+                new KafkaConsumer<>(p, new ByteBufferDeserializer(), new ByteBufferDeserializer());
         List<TopicPartition> all = c.partitionsFor(topic).stream()
                 .map(i -> new TopicPartition(topic, i.partition())).collect(Collectors.toList());
         c.assign(all);

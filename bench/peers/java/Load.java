@@ -1,4 +1,3 @@
-import java.nio.ByteBuffer;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -76,7 +75,7 @@ final class Load {
             Latencies received = new Latencies();
             CompletableFuture<Long> measured = new CompletableFuture<>();
             reader.read(false, value -> {
-                long due = ByteBuffer.wrap(value).getLong();
+                long due = value.getLong();
                 if (due >= measured.join()) received.record(due, System.nanoTime());
             });
             writer.openWriter();

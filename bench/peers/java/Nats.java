@@ -9,6 +9,7 @@ import io.nats.client.api.DeliverPolicy;
 import io.nats.client.api.OrderedConsumerConfiguration;
 import io.nats.client.api.StorageType;
 import io.nats.client.api.StreamConfiguration;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.function.Consumer;
 
@@ -55,12 +56,12 @@ final class Nats implements Peer {
     }
 
     @Override
-    public void read(boolean fromStart, Consumer<byte[]> each) throws Exception {
+    public void read(boolean fromStart, Consumer<ByteBuffer> each) throws Exception {
         for (int i = 0; i < partitions; i++) {
             connection.getStreamContext(topic + "-" + i)
                     .createOrderedConsumer(new OrderedConsumerConfiguration()
                             .deliverPolicy(fromStart ? DeliverPolicy.All : DeliverPolicy.New))
-                    .consume(ConsumeOptions.builder().batchSize(2_000).build(), m -> each.accept(m.getData()));
+                    .consume(ConsumeOptions.builder().batchSize(2_000).build(), m -> each.accept(ByteBuffer.wrap(m.getData())));
         }
     }
 

@@ -1,3 +1,4 @@
+import java.nio.ByteBuffer;
 import java.util.function.Consumer;
 
 /** What a system has to offer to be measured by {@link Load}. One class per system. */
@@ -15,7 +16,7 @@ interface Peer extends AutoCloseable {
     void write(byte[] value, Consumer<Throwable> done) throws Exception;
 
     /** Delivers every record, of the whole topic or only those to come, on any thread; returns once it is subscribed. */
-    void read(boolean fromStart, Consumer<byte[]> each) throws Exception;
+    void read(boolean fromStart, Consumer<ByteBuffer> each) throws Exception;
 
     @Override
     void close();

@@ -1,3 +1,4 @@
+import java.nio.ByteBuffer;
 import java.net.HttpURLConnection;
 import java.net.URI;
 import java.util.concurrent.TimeUnit;
@@ -55,13 +56,13 @@ final class Pulsar implements Peer {
     }
 
     @Override
-    public void read(boolean fromStart, Consumer<byte[]> each) throws Exception {
+    public void read(boolean fromStart, Consumer<ByteBuffer> each) throws Exception {
         var from = fromStart ? SubscriptionInitialPosition.Earliest : SubscriptionInitialPosition.Latest;
         client.newConsumer().topic("persistent://public/default/" + topic).subscriptionName("s" + System.nanoTime())
                 .subscriptionInitialPosition(from).receiverQueueSize(5_000)
                 .maxTotalReceiverQueueSizeAcrossPartitions(50_000).acknowledgmentGroupTime(100, TimeUnit.MILLISECONDS)
                 .messageListener((c, m) -> {
-                    each.accept(m.getData());
+                    each.accept(ByteBuffer.wrap(m.getData()));
                     c.acknowledgeAsync(m);
                 }).subscribe();
     }

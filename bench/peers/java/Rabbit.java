@@ -3,6 +3,7 @@ import com.rabbitmq.client.Channel;
 import com.rabbitmq.client.Connection;
 import com.rabbitmq.client.ConnectionFactory;
 import com.rabbitmq.client.MessageProperties;
+import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -66,13 +67,13 @@ final class Rabbit implements Peer {
     }
 
     @Override
-    public void read(boolean fromStart, Consumer<byte[]> each) throws Exception {
+    public void read(boolean fromStart, Consumer<ByteBuffer> each) throws Exception {
         for (int i = 0; i < partitions; i++) {
             Channel c = connection.createChannel();
             channels.add(c);
             c.basicQos(1_000);
             c.basicConsume(topic + "-" + i, false, (tag, m) -> {
-                each.accept(m.getBody());
+                each.accept(ByteBuffer.wrap(m.getBody()));
                 c.basicAck(m.getEnvelope().getDeliveryTag(), false);
             }, tag -> {});
         }

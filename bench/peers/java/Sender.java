@@ -31,43 +31,50 @@ final class Sender {
     private final long begin = System.nanoTime();
     private final Peer peer;
     private final Settings settings;
+    /** Null where the client has a bound of its own. */
     private final Semaphore room;
+    /** 0 = as fast as it goes: then only counts are kept and values are used again, so that the cores go to the system. */
+    private final long rate;
     private final Queue<Retry> retries = new ConcurrentLinkedQueue<>();
-    private final AtomicLong acked = new AtomicLong();
-    private volatile long lastAck;
+    private final AtomicLong acked = new AtomicLong(), warmup = new AtomicLong();
+    private long lastAck;
     private volatile Throwable firstFailure;
 
     Sender(Peer peer, Settings settings) {
         this.peer = peer;
         this.settings = settings;
-        room = new Semaphore(settings.size("inFlightRecords", Integer.MAX_VALUE));
+        int bound = settings.size("inFlightRecords", 0);
+        room = bound == 0 ? null : new Semaphore(bound);
+        rate = settings.number("rate", 0);
         measured = lastAck = begin + settings.number("warmupMs", 0) * 1_000_000;
         acks.begin(measured);
     }
 
     /** Returns when all is acknowledged; throws when something never is. */
     void run(BooleanSupplier stopped) throws Exception {
-        long rate = settings.number("rate", 0), end = measured + settings.number("ms", 10_000) * 1_000_000, sent = 0;
+        long end = measured + settings.number("ms", 10_000) * 1_000_000, sent = 0;
         int bytes = settings.size("bytes", 100);
+        byte[][] values = new byte[POOL.length / bytes][bytes];
+        for (int i = 0; i < values.length; i++) System.arraycopy(POOL, i * bytes, values[i], 0, bytes);
         for (long now; (now = System.nanoTime()) < end && !stopped.getAsBoolean(); ) {
             retry(now);
             long due = rate == 0 ? now : begin + (long) (sent * (1e9 / rate));
             if (due > now) {
                 LockSupport.parkNanos(due - now);
-            } else if (room.tryAcquire(10, TimeUnit.MILLISECONDS)) {
-                byte[] value = new byte[bytes];
-                System.arraycopy(POOL, (int) (sent++ * 131 % (POOL.length - bytes)), value, 0, bytes);
-                ByteBuffer.wrap(value).putLong(due);
+            } else if (room == null || room.tryAcquire(10, TimeUnit.MILLISECONDS)) {
+                byte[] value = values[(int) (sent++ % values.length)];
+                if (rate > 0) value = ByteBuffer.wrap(value.clone()).putLong(due).array();
                 send(value, due);
             }
         }
-        for (long ended = System.nanoTime(); acked.get() < sent; Thread.sleep(5)) {
+        for (long ended = System.nanoTime(); acked.get() < sent; Thread.sleep(1)) {
             if (System.nanoTime() - ended > PATIENCE_NANOS) {
                 String why = "%d records were not acknowledged %d s after the last was sent";
                 throw new Exception(why.formatted(sent - acked.get(), PATIENCE_NANOS / 1_000_000_000), firstFailure);
             }
             retry(System.nanoTime());
         }
+        lastAck = System.nanoTime();
     }
 
     private void retry(long now) {
@@ -83,17 +90,14 @@ final class Sender {
     }
 
     private void told(byte[] value, long due, Throwable failure) {
-        long now = System.nanoTime();
         if (failure != null) {
             if (firstFailure == null) firstFailure = failure;
-            retries.add(new Retry(value, due, now + RETRY_NANOS));
+            retries.add(new Retry(value, due, System.nanoTime() + RETRY_NANOS));
             return;
         }
-        room.release();
-        if (due >= measured) {
-            acks.record(due, now);
-            lastAck = now;
-        }
+        if (room != null) room.release();
+        if (due < measured) warmup.incrementAndGet();
+        else if (rate > 0) acks.record(due, System.nanoTime());
         acked.incrementAndGet();
     }
 
@@ -101,7 +105,7 @@ final class Sender {
     String report(Latencies shown) {
         String why = firstFailure == null ? "null" : '"' + firstFailure.toString().replaceAll("[\\\\\"\\p{Cntrl}]", " ") + '"';
         return String.format("{\"records\":%d,\"warmupRecords\":%d,\"seconds\":%.6f,\"latencyUs\":%s,\"ackLatencyUs\":%s,"
-                + "\"slotSeconds\":0.1,\"slots\":%s,\"firstFailure\":%s}", shown.total(), acked.get() - acks.total(),
+                + "\"slotSeconds\":0.1,\"slots\":%s,\"firstFailure\":%s}", rate == 0 ? acked.get() - warmup.get() : shown.total(), warmup.get(),
                 (lastAck - measured) / 1e9, shown.latencyJson(), acks.latencyJson(), shown.slotsJson(), why);
     }
 }

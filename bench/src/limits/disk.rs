@@ -88,9 +88,10 @@ pub(crate) fn settle(dir: &Path) -> anyhow::Result<()> {
     let file = nameless(dir, 0)?;
     for _ in 0..20 {
         if stream(&*file, 1_000, Duration::from_millis(500))?.iter().all(|us| *us < STALL_US) {
-            break;
+            return Ok(());
         }
     }
+    eprintln!("  the disk still stalls; it is measured as it is");
     Ok(())
 }
 

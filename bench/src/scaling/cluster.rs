@@ -63,7 +63,7 @@ impl<'a> Cluster<'a> {
     /// Runs `tidemill` with these words to its end.
     pub(super) fn call(&mut self, words: &str) -> anyhow::Result<Done> {
         let mut command = self.ours.command();
-        command.args(["--server", &self.running.address]).args(words.split_whitespace());
+        command.args(["--server", &self.running.address, "--timeout=3m"]).args(words.split_whitespace());
         let mut looked = Instant::now();
         Job::spawn(command, TIME)?.finish(|| {
             if looked.elapsed() > Duration::from_millis(500) {

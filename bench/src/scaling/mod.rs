@@ -96,9 +96,11 @@ fn interleaved(c: &mut Cluster<'_>, ledgers: u32) -> anyhow::Result<()> {
     let write =
         format!("produce --partitions={ledgers} --keys={RECORDS} --records={RECORDS} --batch-bytes=16KiB");
     c.load("two million records of 100 B are written", &write)?;
-    // No cache of the servers has them any more, and reading does not bring them back there.
+    // No cache of the servers has them any more.
     c.restart()?;
-    c.read("read while the partitions are recovered", "", RECORDS)?;
+    c.step("until all partitions are recovered", |c| {
+        c.call("consume tidemill-bench --from=latest --until-end").map(|_| String::new())
+    })?;
     files::uncached(&c.args.data)?;
     c.read("read from disk", "", RECORDS)
 }

@@ -65,6 +65,7 @@ pub(super) async fn run(
 ) -> Result<Loaded, CliError> {
     let of = producers.len() as u64;
     let measured = begin + args.warmup;
+    let payload = Payload::new(args.value_bytes(), stamp);
     let mut senders = Vec::new();
     for (index, (producer, topic)) in (0u64..).zip(producers) {
         let sender = Sender {
@@ -80,7 +81,7 @@ pub(super) async fn run(
             keys: args.keys,
             // Senders begin with different keys.
             first_key: index.wrapping_mul(args.keys / of.max(1)),
-            payload: Payload::new(args.value_bytes(), stamp),
+            payload: payload.clone(),
             tally: Arc::new(Mutex::new(Tally::new(measured)?)),
             stop: stop.clone(),
             runtime: Handle::current(),

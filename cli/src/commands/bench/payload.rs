@@ -1,6 +1,9 @@
 //! Values and keys of a load.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Bytes that values are cut from.
 const POOL: usize = 1 << 20;
@@ -8,9 +11,9 @@ const POOL: usize = 1 << 20;
 const STAMP: usize = 16;
 
 /// Makes the values of one sender.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Payload {
-    pool: Vec<u8>,
+    pool: Arc<[u8]>,
     value: Vec<u8>,
     stamp: Option<Stamp>,
 }
