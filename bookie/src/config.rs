@@ -105,6 +105,12 @@ impl Default for BookieConfig {
 const MESSAGE_EXTRA: usize = 2 << 20;
 
 impl BookieConfig {
+    /// `group-bytes`, or less where a segment would not hold two such groups with a largest entry each.
+    pub(crate) fn fitting_group_bytes(&self) -> usize {
+        let half = usize::try_from(self.segment_bytes / 2).unwrap_or(usize::MAX);
+        self.group_bytes.min(half.saturating_sub(self.max_entry_bytes))
+    }
+
     /// Largest gRPC message, bytes.
     pub(crate) fn max_message_bytes(&self) -> usize {
         self.max_entry_bytes + MESSAGE_EXTRA
@@ -169,12 +175,12 @@ impl BookieConfig {
                     .to_owned(),
             );
         }
-        let least = (entry as u64 + self.group_bytes as u64).saturating_mul(2);
+        let least = (entry as u64 + self.group_bytes.min(1 << 20) as u64).saturating_mul(2);
         if self.segment_bytes < least {
             return refuse(
                 "segment-bytes",
                 format!(
-                    "{} is given, allowed: from {least}, twice the sum of group-bytes and max-entry-bytes",
+                    "{} is given, allowed: from {least}, twice the sum of max-entry-bytes and group-bytes (of which 1 MiB count at most)",
                     self.segment_bytes
                 ),
             );
@@ -282,5 +288,12 @@ mod tests {
                 && parse_endpoint("a:0").is_none()
                 && parse_endpoint("a").is_none()
         );
+    }
+
+    #[test]
+    fn groups_give_way_to_small_segments() {
+        let c = BookieConfig { segment_bytes: 20 << 20, ..BookieConfig::default() };
+        c.check().unwrap();
+        assert_eq!(c.fitting_group_bytes(), 2 << 20);
     }
 }

@@ -36,7 +36,7 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
     let share = |percent: u8| f64::from(percent) / 100.0;
     Ok(EngineConfig {
         segment_bytes: config.segment_bytes,
-        group_bytes: config.group_bytes,
+        group_bytes: config.fitting_group_bytes(),
         max_entry_bytes: config.max_entry_bytes,
         queue_bytes: config.add_queue_bytes,
         index_cache_bytes: config.index_cache_bytes as u64,

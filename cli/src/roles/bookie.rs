@@ -20,7 +20,7 @@ impl Role for Bookie {
         ("name", "Name for people, such as bookie-0"),
         ("zone", "Failure zone"),
         ("meta", "host:port of the metadata quorum's members, comma-separated"),
-        ("segment-bytes", "Size of a segment file"),
+        ("segment-bytes", "Largest size of a segment file"),
         ("group-bytes", "A commit group closes at this size"),
         ("max-entry-bytes", "Largest entry"),
         ("add-queue-bytes", "Adds waiting for a disk, per lane"),

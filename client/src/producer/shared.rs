@@ -30,7 +30,7 @@ pub(super) struct Shared {
     pub(super) memory: Semaphore,
     pub(super) counting: Counting,
     pub(super) state: AtomicU8,
-    /// A sender waits for memory: open batches go now.
+    /// A sender waits for memory: open batches are due now.
     pub(super) pressure: AtomicBool,
     /// Partitions that the driver has to look at; each at most once.
     pub(super) announced: Mutex<Vec<usize>>,

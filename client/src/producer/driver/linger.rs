@@ -1,4 +1,4 @@
-//! When an open batch is closed: once it is due and could be sent.
+//! When an open batch is closed: once it is due, or else with the first answer after which it can be sent.
 //!
 //! One that would only stand in line stays open and grows. Closed on time, the batches of a producer that is ahead of its cluster get smaller the
 //! longer the line is, down to one record each with many partitions, and the cluster gets slower with them.
