@@ -206,6 +206,7 @@ mod tests {
     #[test]
     fn ratios_say_how_much_better_we_are() {
         let results = Results {
+            limit_runs: Vec::new(),
             machine: "m".into(),
             date: "d".into(),
             load: "0".into(),

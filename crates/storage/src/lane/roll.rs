@@ -187,7 +187,8 @@ mod tests {
 
     #[test]
     fn large_segments_differ_and_none_is_longer_than_configured() {
-        let sizes = |most| [0, 256, 8_192, 8_193].map(|n| staggered(most << 20, Uuid::from_u128(n)) >> 20);
+        let sizes =
+            |most: u64| [0, 256, 8_192, 8_193].map(|n| staggered(most << 20, Uuid::from_u128(n)) >> 20);
         assert_eq!(sizes(256), [256, 255, 224, 256]);
         assert_eq!(sizes(32), [32; 4]);
     }
