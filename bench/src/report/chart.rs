@@ -68,7 +68,7 @@ mod tests {
             ..Printed::default()
         };
         let outcome = Outcome { printed, ..Outcome::default() };
-        let only = ["--only=write 100 B, 8", "--only=acknowledge", "--only=kill"];
+        let only = ["--only=write 100 B, 8", "--only=acknowledge 1000/s, 100", "--only=kill"];
         let work = work::all(&Args::of(&only), &[]);
         let mut system = SystemResults::new("Tidemill".into(), String::new());
         for w in &work {

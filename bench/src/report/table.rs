@@ -219,7 +219,7 @@ mod tests {
             ],
             missing: vec![("Other".into(), "not there".into())],
             limits: vec![Limit {
-                name: "write and fdatasync, 256 KiB, 3 writers".into(),
+                name: "write and fdatasync, 4096 KiB, 3 writers".into(),
                 bytes_per_second: 1.2e9,
                 p50_us: Some(300.0),
                 p99_us: Some(900.0),
