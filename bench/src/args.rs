@@ -36,8 +36,8 @@ pub(crate) struct Args {
     /// Measured time of each piece of work; a third as much comes first as a warm-up. Otherwise 12 seconds, with --quick 6.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: Option<u64>,
-    /// Load on servers on a Java virtual machine before anything is measured: they get faster while they run. Otherwise 60 seconds, with
-    /// --quick 30.
+    /// Load on servers on a Java virtual machine before anything is measured: they get faster while they run. Otherwise 150 seconds, with
+    /// --quick 30, which on two cores leaves Kafka at a fraction of its speed.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     run_in: Option<u64>,
     /// Only work whose name contains this, such as `100 B` or `1000/s`; may be given several times.
@@ -93,7 +93,7 @@ impl Args {
 
     /// Length of the load that comes first.
     pub(crate) fn run_in(&self) -> Duration {
-        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { 60 }))
+        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { 150 }))
     }
 
     /// Whether work of this name is done.
