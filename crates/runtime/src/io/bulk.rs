@@ -97,7 +97,7 @@ fn blocks(piece: &Range<u64>) -> Range<u64> {
 
 /// The pieces, and whether one of them came fast.
 fn fill(mut page: Lent, file: &fs::File, pieces: &[Range<u64>]) -> Option<(Vec<Bytes>, bool)> {
-    // Not kept: a disk has thousands of segments, and opening is nothing beside a megabyte.
+    // Not kept: a disk has thousands of segments, and each would hold a descriptor. Opening is up to a tenth of a reading bookie's time.
     let direct = reopen(file, fs::OpenOptions::new().read(true))?;
     let room = page.0.as_mut()?.room(HUGE);
     let (mut used, mut fast, mut places) = (0, false, Vec::with_capacity(pieces.len()));
