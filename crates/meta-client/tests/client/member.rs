@@ -38,8 +38,6 @@ pub(crate) enum Fault {
     LoseAnswer,
     /// Not applied, and said so.
     NotReady,
-    /// Sent to this address.
-    Hint(String),
 }
 
 #[derive(Default)]
@@ -47,6 +45,8 @@ pub(crate) struct Inner {
     pub(crate) state: State,
     pub(crate) revision: u64,
     pub(crate) faults: VecDeque<Fault>,
+    /// Makes it a follower, which knows of no session and sends everybody there.
+    pub(crate) leader: Option<LeaderHint>,
     /// Proposals as they came.
     pub(crate) proposals: Vec<Sent>,
     events: Vec<Watched>,
@@ -95,24 +95,20 @@ impl Meta for Member {
         let request = codec::decode_request(&r.into_inner().request).unwrap();
         let mut s = self.inner.lock().unwrap();
         s.proposals.push(request.clone());
+        if let Some(hint) = s.leader.clone() {
+            let outcome = Some(propose_response::Outcome::Leader(hint));
+            return Ok(Response::new(ProposeResponse { outcome, revision: 0 }));
+        }
         let fault = s.faults.pop_front();
-        let (outcome, revision) = match fault {
-            Some(Fault::Hint(address)) => {
-                (propose_response::Outcome::Leader(LeaderHint { node: 1, address }), 0)
-            }
-            Some(Fault::NotReady) => return Err(status(ErrorCode::NotReady, "later", Details::default())),
-            other => {
-                let applied = s.apply(&request);
-                if other.is_some() {
-                    return Err(Status::unavailable("the connection broke"));
-                }
-                (
-                    propose_response::Outcome::Result(codec::encode_result(&applied.result).unwrap()),
-                    s.revision,
-                )
-            }
-        };
-        Ok(Response::new(ProposeResponse { outcome: Some(outcome), revision }))
+        if matches!(fault, Some(Fault::NotReady)) {
+            return Err(status(ErrorCode::NotReady, "later", Details::default()));
+        }
+        let result = codec::encode_result(&s.apply(&request).result).unwrap();
+        if fault.is_some() {
+            return Err(Status::unavailable("the connection broke"));
+        }
+        let outcome = Some(propose_response::Outcome::Result(result));
+        Ok(Response::new(ProposeResponse { outcome, revision: s.revision }))
     }
 
     async fn read(&self, r: Request<ReadRequest>) -> Result<Response<ReadResponse>, Status> {
@@ -143,7 +139,9 @@ impl Meta for Member {
 
     async fn renew(&self, r: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
         let s = self.inner.lock().unwrap();
-        let outcome = if s.state.is_live(SessionId(r.into_inner().session)) {
+        let outcome = if let Some(hint) = s.leader.clone() {
+            renew_response::Outcome::Leader(hint)
+        } else if s.state.is_live(SessionId(r.into_inner().session)) {
             renew_response::Outcome::TtlMs(3_000)
         } else {
             renew_response::Outcome::Expired(true)
@@ -215,13 +213,13 @@ pub(crate) async fn serve() -> (Member, SocketAddr) {
     (member, addr)
 }
 
-/// A client of these addresses that gives up soon.
+/// A client of these addresses that renews often. A busy machine may let some renewals time out.
 pub(crate) fn client(addresses: &[String]) -> MetaClient {
-    let config = MetaClientConfig {
-        give_up_after: std::time::Duration::from_millis(600),
-        session_renewal: std::time::Duration::from_millis(20),
-        ..MetaClientConfig::new(addresses.to_vec())
-    };
+    let session_renewal = std::time::Duration::from_millis(20);
+    connect(MetaClientConfig { session_renewal, ..MetaClientConfig::new(addresses.to_vec()) })
+}
+
+pub(crate) fn connect(config: MetaClientConfig) -> MetaClient {
     MetaClient::connect(config, &Supervisor::new(Health::new()))
 }
 

@@ -1,17 +1,25 @@
 //! Proposals: one request id over all tries, and what each error means.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use tidemill_meta_client::{MetaError, Session};
+use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaError, Session};
+use tidemill_proto::meta::LeaderHint;
 use tidemill_types::{
     TopicConfig, TopicName,
     meta::{Command, Rejection},
 };
 
-use crate::member::{Fault, broker, client, serve};
+use crate::member::{Fault, broker, client, connect, serve};
 
-async fn session(addresses: &[String]) -> Session {
-    client(addresses).open_session(broker(1), Arc::new(Default::default)).await.unwrap()
+/// No renewal but the first comes within a test: one that fails makes the client forget its leader.
+fn config(addresses: &[String]) -> MetaClientConfig {
+    MetaClientConfig { session_renewal: Duration::from_hours(1), ..MetaClientConfig::new(addresses.to_vec()) }
+}
+
+async fn session(config: MetaClientConfig) -> (MetaClient, Session) {
+    let client = connect(config);
+    let session = client.open_session(broker(1), Arc::new(Default::default)).await.unwrap();
+    (client, session)
 }
 
 fn name(n: &str) -> TopicName {
@@ -21,7 +29,7 @@ fn name(n: &str) -> TopicName {
 #[tokio::test]
 async fn a_retry_carries_the_same_request_and_is_executed_once() {
     let (member, addr) = serve().await;
-    let session = session(&[addr.to_string()]).await;
+    let (_client, session) = session(config(&[addr.to_string()])).await;
     {
         let mut s = member.inner.lock().unwrap();
         s.proposals.clear();
@@ -37,7 +45,8 @@ async fn a_retry_carries_the_same_request_and_is_executed_once() {
 #[tokio::test]
 async fn only_a_command_that_was_never_sent_is_unavailable() {
     let (member, addr) = serve().await;
-    let session = session(&[addr.to_string()]).await;
+    let impatient = MetaClientConfig { give_up_after: Duration::from_secs(2), ..config(&[addr.to_string()]) };
+    let (_client, session) = session(impatient).await;
     let lost = std::iter::repeat_n(Fault::LoseAnswer, 1_000);
     member.inner.lock().unwrap().faults.extend(lost);
     let e = session.create_topic(name("a"), 1, TopicConfig::default()).await.unwrap_err();
@@ -64,11 +73,14 @@ async fn only_a_command_that_was_never_sent_is_unavailable() {
 async fn hints_are_followed_and_a_dead_member_is_passed_by() {
     let (_leader, leader_addr) = serve().await;
     let (follower, addr) = serve().await;
-    let hints = std::iter::repeat_n(Fault::Hint(leader_addr.to_string()), 1_000);
-    follower.inner.lock().unwrap().faults.extend(hints);
-    // Nobody listens there any more.
-    let dead = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let session = session(&[dead.to_string(), addr.to_string()]).await;
+    follower.inner.lock().unwrap().leader = Some(LeaderHint { node: 1, address: leader_addr.to_string() });
+    // Nobody listens there, and no other test gets the port.
+    let dead = tokio::net::TcpSocket::new_v4().unwrap();
+    dead.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    // The second address is tried first.
+    let addresses = [addr.to_string(), dead.local_addr().unwrap().to_string()];
+    let patient = MetaClientConfig { attempt_timeout: Duration::from_secs(15), ..config(&addresses) };
+    let (_client, session) = session(patient).await;
     session.create_topic(name("a"), 1, TopicConfig::default()).await.unwrap().unwrap();
     assert_eq!(follower.inner.lock().unwrap().state.topics().count(), 0);
     assert_eq!(follower.inner.lock().unwrap().proposals.len(), 1, "the leader is remembered");
