@@ -87,11 +87,15 @@ impl Acks {
         self.shared.open.fetch_add(adds, Ordering::AcqRel);
     }
 
-    /// Answers to adds that were announced by [`Self::open`].
+    /// Answers to adds that were announced by [`Self::open`]. They may wait for [`Self::flush`].
     pub(crate) fn put_opened(&self, results: Vec<AddResult>) {
         let n = results.len();
-        self.put(results);
+        self.shared.waiting.lock().results.extend(results);
         self.shared.open.fetch_sub(n, Ordering::AcqRel);
+    }
+
+    /// What was put goes out.
+    pub(crate) fn flush(&self) {
         self.shared.waker.wake();
     }
 
@@ -188,6 +192,24 @@ mod tests {
         let second = stream.next().await.unwrap().unwrap();
         assert_eq!(second.results.iter().map(|r| r.request_id).collect::<Vec<_>>(), [2, 3]);
         assert!(stream.next().await.is_none());
+    }
+
+    #[test]
+    fn the_answers_of_a_group_wake_the_stream_once() {
+        struct Wakes(AtomicUsize);
+        impl std::task::Wake for Wakes {
+            fn wake(self: Arc<Self>) {
+                self.0.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        let (wakes, (acks, mut stream)) = (Arc::new(Wakes(AtomicUsize::new(0))), acks());
+        acks.open(2);
+        assert!(stream.poll_next_unpin(&mut Context::from_waker(&wakes.clone().into())).is_pending());
+        acks.put_opened(vec![result(1)]);
+        acks.put_opened(vec![result(2)]);
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 0);
+        acks.flush();
+        assert_eq!(wakes.0.load(Ordering::Relaxed), 1);
     }
 
     #[tokio::test]

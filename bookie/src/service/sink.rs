@@ -48,6 +48,15 @@ impl MessageSink {
 
 impl AckSink for MessageSink {
     fn acked(&self, acks: Vec<(u64, AddOutcome)>) {
+        self.put(acks);
+        self.flush();
+    }
+
+    fn flush(&self) {
+        self.parts.acks.flush();
+    }
+
+    fn put(&self, acks: Vec<(u64, AddOutcome)>) {
         let mut results = Vec::with_capacity(acks.len());
         let mut stored = false;
         for (request, outcome) in acks {

@@ -72,7 +72,7 @@ async fn answers_are_ordered_within_a_partition_and_each_frame_has_one() {
     let b = c.broker("broker-0").await;
     b.create("t", 3, &[]).await;
     let mut s = Stream::open(&b).await;
-    assert_eq!(s.credit, (8 << 20, 2 << 20));
+    assert_eq!(s.credit, (16 << 20, 2 << 20));
     let n = 300u64;
     let mut broken = batch(&values("bad", 1), None).to_vec();
     let last = broken.len() - 1;

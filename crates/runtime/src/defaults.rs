@@ -115,8 +115,8 @@ pub const PORT_HTTP: u16 = 7451;
 pub const BROKER_MEMORY: u64 = 1 << 30;
 /// Wait at the in-flight bound, then RESOURCE_EXHAUSTED.
 pub const PRODUCE_WAIT: Duration = Duration::from_secs(5);
-/// Produce credit per stream, bytes.
-pub const STREAM_CREDIT: u64 = 8 << 20;
+/// Produce credit per stream, bytes: a commit group on the disk, the next one whole behind it, and two on their way.
+pub const STREAM_CREDIT: u64 = 16 << 20;
 /// Produce credit per partition on a stream, bytes.
 pub const PARTITION_CREDIT: u64 = 2 << 20;
 /// Largest batch, bytes.

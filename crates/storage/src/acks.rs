@@ -22,9 +22,12 @@ impl Acks {
         self.batches[i].1.push((ack.request, outcome));
     }
 
-    pub(crate) fn send(self) {
-        for (sink, acks) in self.batches {
-            sink.acked(acks);
+    pub(crate) fn send(mut self) {
+        for (sink, acks) in &mut self.batches {
+            sink.put(std::mem::take(acks));
+        }
+        for (sink, _) in &self.batches {
+            sink.flush();
         }
     }
 }

@@ -109,6 +109,15 @@ pub trait AckSink: Send + Sync {
     /// Called with `(request, answer)` pairs in the order of their acceptance. Must not block. May be called from within
     /// [`crate::Engine::add_batch`].
     fn acked(&self, acks: Vec<(u64, AddOutcome)>);
+
+    /// As [`Self::acked`], but nobody has to be woken before [`Self::flush`], which follows once all sinks of the group have their
+    /// answers. Sinks that share a connection then share a message, and the lane is not pushed off its processor by each of them.
+    fn put(&self, acks: Vec<(u64, AddOutcome)>) {
+        self.acked(acks);
+    }
+
+    /// See [`Self::put`].
+    fn flush(&self) {}
 }
 
 /// Where an answer goes.

@@ -30,8 +30,12 @@ fn entry(ledger: u64, id: i64) -> Bytes {
 }
 
 fn boot(dirs: &[PathBuf], incarnation: u64) -> Engine {
+    boot_with(dirs, incarnation, 1 << 20)
+}
+
+fn boot_with(dirs: &[PathBuf], incarnation: u64, segment_bytes: u64) -> Engine {
     let mut config = EngineConfig::new(dirs.to_vec());
-    config.segment_bytes = 1 << 20;
+    config.segment_bytes = segment_bytes;
     let mut scanned = Engine::open_scan(Arc::new(RealDisk), config).unwrap();
     assert!(!scanned.report().found_loss(), "{:?}", scanned.report().losses);
     scanned.write_pending(ClusterId(Uuid::from_u128(1)), Incarnation(incarnation)).unwrap();
@@ -137,4 +141,27 @@ fn a_second_process_is_refused_and_dropping_the_engine_frees_the_lanes() {
     drop(engine);
     let engine = boot(&dirs, 2);
     assert_eq!(engine.read(LedgerId(1), EntryId(0), ReadMode::Full), ReadOutcome::Entry(entry(1, 0)));
+}
+
+/// Behind a backlog groups are prepared while the one before is written. A boot of the files as they are checks the digest of each.
+#[test]
+fn groups_of_a_backlog_are_whole_after_a_crash() {
+    let dir = tempfile::tempdir().unwrap();
+    let (live, copy) = (dir.path().join("live"), dir.path().join("copy"));
+    let engine = boot_with(std::slice::from_ref(&live), 1, 32 << 20);
+    let sized = |id: i64| {
+        let body = Bytes::from(vec![id.to_le_bytes()[0]; if id % 5 == 0 { 100 } else { 300_000 }]);
+        Entry::encode(LedgerId(1), EntryId(id), EntryId(-1), 0, b"e", &[body]).unwrap().bytes().clone()
+    };
+    // Into a second segment: a guess across the roll is wrong.
+    let entries: Vec<_> = (0..220).map(sized).collect();
+    let waiting: Vec<_> = entries.iter().map(|e| add(&engine, e.clone(), AddKind::Normal)).collect();
+    assert!(waiting.iter().all(|w| w.recv().unwrap() == AddOutcome::Ok));
+    assert!(std::process::Command::new("cp").arg("-r").args([&live, &copy]).status().unwrap().success());
+    engine.shutdown();
+    let engine = boot(&[copy], 2);
+    for (id, bytes) in (0..).zip(entries) {
+        assert!(engine.read(LedgerId(1), EntryId(id), ReadMode::Full) == ReadOutcome::Entry(bytes), "{id}");
+    }
+    engine.shutdown();
 }

@@ -4,10 +4,14 @@
 //! For a slow disk the cache and its read-ahead are worth that, so a file that is slow to read goes back to them.
 
 use std::{
+    collections::VecDeque,
     fs,
     ops::Range,
     os::unix::fs::FileExt,
-    sync::atomic::{AtomicU32, Ordering},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU32, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -27,6 +31,11 @@ const SLOW_CALLS: u32 = 32;
 
 /// 32 MiB for a process at most.
 static PAGES: Pool = Pool::new(16);
+
+/// The descriptors that were opened last. A disk has thousands of segments, so not each keeps its own; opening one for each read was up
+/// to a tenth of a reading bookie's time.
+static OPEN: Mutex<VecDeque<Arc<fs::File>>> = Mutex::new(VecDeque::new());
+const KEPT_OPEN: usize = 16;
 
 /// Huge pages, made when first needed and kept: clearing a new one costs as much as the copy that it saves.
 struct Pool(Mutex<Free>);
@@ -72,6 +81,17 @@ impl Drop for Lent {
 #[derive(Debug, Default)]
 pub(super) struct Bulk {
     slow_in_a_row: AtomicU32,
+    /// Lives while it is in [`OPEN`].
+    direct: Mutex<Weak<fs::File>>,
+}
+
+/// A file that was removed gives its room back with its last descriptor.
+impl Drop for Bulk {
+    fn drop(&mut self) {
+        if let Some(direct) = self.direct.get_mut().upgrade() {
+            OPEN.lock().retain(|kept| !Arc::ptr_eq(kept, &direct));
+        }
+    }
 }
 
 impl Bulk {
@@ -81,13 +101,26 @@ impl Bulk {
         if len > HUGE as u64 || self.slow_in_a_row.load(Ordering::Relaxed) >= SLOW_CALLS {
             return None;
         }
-        let read = fill(PAGES.lend()?, file, pieces);
+        let page = PAGES.lend()?;
+        let read = self.direct(file).and_then(|direct| fill(page, &direct, pieces));
         if matches!(read, Some((_, true))) {
             self.slow_in_a_row.store(0, Ordering::Relaxed);
         } else {
             self.slow_in_a_row.fetch_add(1, Ordering::Relaxed);
         }
         read.map(|(pieces, _)| pieces)
+    }
+
+    fn direct(&self, file: &fs::File) -> Option<Arc<fs::File>> {
+        let mut known = self.direct.lock();
+        known.upgrade().or_else(|| {
+            let direct = Arc::new(reopen(file, fs::OpenOptions::new().read(true))?);
+            *known = Arc::downgrade(&direct);
+            let mut open = OPEN.lock();
+            open.push_front(direct.clone());
+            open.truncate(KEPT_OPEN);
+            Some(direct)
+        })
     }
 }
 
@@ -96,9 +129,7 @@ fn blocks(piece: &Range<u64>) -> Range<u64> {
 }
 
 /// The pieces, and whether one of them came fast.
-fn fill(mut page: Lent, file: &fs::File, pieces: &[Range<u64>]) -> Option<(Vec<Bytes>, bool)> {
-    // Not kept: a disk has thousands of segments, and each would hold a descriptor. Opening is up to a tenth of a reading bookie's time.
-    let direct = reopen(file, fs::OpenOptions::new().read(true))?;
+fn fill(mut page: Lent, direct: &fs::File, pieces: &[Range<u64>]) -> Option<(Vec<Bytes>, bool)> {
     let room = page.0.as_mut()?.room(HUGE);
     let (mut used, mut fast, mut places) = (0, false, Vec::with_capacity(pieces.len()));
     for piece in pieces {
@@ -138,6 +169,16 @@ mod tests {
         assert!(ONE.lend().is_none());
         drop(read);
         assert!(ONE.lend().is_some());
+    }
+
+    #[test]
+    fn few_descriptors_are_kept_and_none_outlives_its_file() {
+        let (file, _) = written();
+        let all: Vec<Bulk> = std::iter::repeat_with(Bulk::default).take(KEPT_OPEN + 1).collect();
+        let kept: Vec<_> = all.iter().map(|bulk| Arc::downgrade(&bulk.direct(&file).unwrap())).collect();
+        assert!(kept[0].upgrade().is_none() && kept[KEPT_OPEN].upgrade().is_some());
+        drop(all);
+        assert!(kept.iter().all(|direct| direct.upgrade().is_none()));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use std::{
     },
 };
 
-use super::staging::Staging;
+use super::staging::{HUGE, Staging};
 
 /// A second descriptor of a file, for writes of blocks. Made at the first of them.
 #[derive(Debug, Default)]
@@ -51,7 +51,13 @@ impl Direct {
         let Some(direct) = self.file.get_or_init(|| reopen(file, fs::OpenOptions::new().write(true))) else {
             return Ok(false);
         };
-        match STAGING.with_borrow_mut(|staging| gather(direct, staging, parts, offset)) {
+        let written = match parts {
+            [gathered] if gathered.as_ptr().addr().is_multiple_of(HUGE) => {
+                direct.write_all_at(gathered, offset)
+            }
+            _ => STAGING.with_borrow_mut(|staging| gather(direct, staging, parts, offset)),
+        };
+        match written {
             Ok(()) => Ok(true),
             Err(e) if e.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error()) => {
                 tracing::info!("the file system refuses direct writes: the page cache is used");

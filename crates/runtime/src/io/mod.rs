@@ -32,6 +32,7 @@ use bytes::Bytes;
 pub use durable::{DurableError, TEMP_SUFFIX, read_all, replace_durably, write_durably};
 pub use real::RealDisk;
 pub use sim::{CrashPlan, Fault, OpKind, SimDisk};
+pub use staging::Gathered;
 
 /// Bytes of a block, of which [`File::write_blocks_at`] writes whole ones: no disk in use has larger logical blocks.
 pub const BLOCK: u64 = 4_096;

@@ -45,9 +45,62 @@ impl Staging {
     }
 }
 
+/// Blocks that were put together ahead of their write: [`super::File::write_blocks_at`] takes them without another copy.
+pub struct Gathered {
+    staging: Staging,
+    len: usize,
+}
+
+impl Gathered {
+    /// Most bytes.
+    pub const MAX: usize = GATHER;
+
+    /// Empty.
+    ///
+    /// # Errors
+    /// The process may not map more.
+    pub fn new() -> io::Result<Self> {
+        Ok(Self { staging: Staging::new()?, len: 0 })
+    }
+
+    /// Replaces what it has. `false`: more than [`Self::MAX`], it is empty.
+    pub fn fill(&mut self, parts: &[&[u8]]) -> bool {
+        self.len = 0;
+        if parts.iter().map(|p| p.len()).sum::<usize>() > GATHER {
+            return false;
+        }
+        let room = self.staging.room(GATHER);
+        for part in parts {
+            room[self.len..][..part.len()].copy_from_slice(part);
+            self.len += part.len();
+        }
+        true
+    }
+
+    /// The parts, one behind the other.
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        &self.staging.map[self.staging.huge_at..][..self.len]
+    }
+}
+
+impl std::fmt::Debug for Gathered {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Gathered({} bytes)", self.len)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn gathered_parts_begin_at_a_huge_page() {
+        let mut gathered = Gathered::new().unwrap();
+        assert!(gathered.fill(&[b"ab", b"", b"c"]));
+        assert_eq!((gathered.bytes(), gathered.bytes().as_ptr().addr() % HUGE), (&b"abc"[..], 0));
+        assert!(!gathered.fill(&[&vec![0; GATHER], b"c"]) && gathered.bytes().is_empty());
+    }
 
     #[test]
     fn a_large_write_lies_in_huge_pages_and_a_small_one_outside_of_them() {

@@ -138,6 +138,15 @@ impl GroupBuilder {
         self.parts()
     }
 
+    /// Whether `finished` was built of the very records of this one, which is not finished.
+    pub(crate) fn has_records_of(&self, finished: &Self) -> bool {
+        // Both hold their entries, which never change: the same memory is the same bytes.
+        let place = |(at, entry): &(usize, Bytes)| (*at, entry.as_ptr_range());
+        self.records == finished.records
+            && self.shared.iter().map(place).eq(finished.shared.iter().map(place))
+            && finished.own[GROUP_HEAD..].starts_with(&self.own[GROUP_HEAD..])
+    }
+
     /// All bytes in order; the first part is never shorter than the header.
     fn parts(&self) -> Vec<&[u8]> {
         let mut parts = Vec::with_capacity(2 * self.shared.len() + 1);

@@ -8,7 +8,7 @@ use std::{
 
 use tidemill_types::LedgerId;
 
-use super::{Lane, queue::Op, roll::RollError, runway::Runway};
+use super::{Lane, ahead::Ahead, queue::Op, roll::RollError, runway::Runway};
 use crate::{
     counters::add,
     error::Poison,
@@ -55,6 +55,7 @@ pub(crate) struct Core {
     /// Ledgers with rows in the active segment.
     pub(crate) touched: BTreeMap<LedgerId, Arc<Ledger>>,
     pub(crate) builder: GroupBuilder,
+    pub(crate) ahead: Ahead,
     pub(crate) next_group: u64,
     /// When the closing group is due (R19).
     pub(crate) closing_at: Option<Duration>,
@@ -75,6 +76,7 @@ impl Core {
             active,
             touched: BTreeMap::new(),
             builder: GroupBuilder::default(),
+            ahead: Ahead::default(),
             next_group,
             closing_at: None,
             space_at: Duration::ZERO,

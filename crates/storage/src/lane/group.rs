@@ -23,6 +23,14 @@ pub(super) struct Placed {
     pub(super) deletion: Option<Deletion>,
 }
 
+/// The kind of record that an add is stored as.
+pub(super) fn record_kind(kind: AddKind) -> u8 {
+    match kind {
+        AddKind::Normal => record::ADD,
+        AddKind::Recovery => record::RECOVERY_ADD,
+    }
+}
+
 impl Core {
     /// Writes what was taken from the queue.
     pub(super) fn commit(&mut self, shared: &Shared, mut ops: Vec<Op>) -> Result<(), Poison> {
@@ -85,13 +93,7 @@ impl Core {
         for op in ops {
             let mut deletion = None;
             let at = match &op {
-                Op::Add { bytes, kind, .. } => {
-                    let kind = match kind {
-                        AddKind::Normal => record::ADD,
-                        AddKind::Recovery => record::RECOVERY_ADD,
-                    };
-                    Some(self.builder.push_entry(kind, bytes))
-                }
+                Op::Add { bytes, kind, .. } => Some(self.builder.push_entry(record_kind(*kind), bytes)),
                 Op::Fence { ledger, .. } if Self::has_record(&op) => {
                     Some(self.builder.push(|b| record::put_fence(b, ledger.id)))
                 }
@@ -121,7 +123,11 @@ impl Core {
         let Some(active) = &mut self.active else { return Ok(None) };
         let segment = Arc::clone(&active.segment);
         let at = active.data_end;
-        let mut parts = self.builder.finish(segment.uuid, number, closing);
+        let prepared = self.ahead.take((segment.uuid, number), &self.builder);
+        let mut parts = match &prepared {
+            Some(group) => vec![group.bytes()],
+            None => self.builder.finish(segment.uuid, number, closing),
+        };
         let len = parts.iter().map(|p| p.len() as u64).sum();
         // Where a file system copies on write, zeros would take room that the reserve is there to keep.
         let room = if active.is_reserve { 0 } else { segment.len.load(Ordering::Relaxed) };
@@ -129,22 +135,26 @@ impl Core {
         if !zeros.is_empty() {
             parts.push(zeros);
         }
-        let written = segment.file.write_blocks_at(&parts, at);
+        let (clock, queued) = (&shared.config.clock, (&self.lane.queue, shared.config.group_bytes));
+        let written = self.ahead.beside(queued, (segment.uuid, number + 1), len, || {
+            segment.file.write_blocks_at(&parts, at)?;
+            io::Result::Ok((clock.boottime(), segment.file.sync_data(), clock.boottime()))
+        });
         self.builder.release();
-        if let Err(error) = written {
-            tracing::error!(%error, path = %segment.path.display(), "a write failed, the segment is given up");
-            active.must_seal = true;
-            add(&shared.counters.failed_writes, 1);
-            if error.kind() == io::ErrorKind::StorageFull {
-                self.out_of_space(shared);
+        self.ahead.give_back(prepared);
+        let (before, now) = match written {
+            Ok((before, Ok(()), now)) => (before, now),
+            Ok((_, Err(error), _)) => return Err(shared.poison("sync", &segment.path, &error)),
+            Err(error) => {
+                tracing::error!(%error, path = %segment.path.display(), "a write failed, the segment is given up");
+                active.must_seal = true;
+                add(&shared.counters.failed_writes, 1);
+                if error.kind() == io::ErrorKind::StorageFull {
+                    self.out_of_space(shared);
+                }
+                return Ok(None);
             }
-            return Ok(None);
-        }
-        let before = shared.config.clock.boottime();
-        if let Err(error) = segment.file.sync_data() {
-            return Err(shared.poison("sync", &segment.path, &error));
-        }
-        let now = shared.config.clock.boottime();
+        };
         let took = u64::try_from(now.saturating_sub(before).as_micros()).unwrap_or(u64::MAX);
         shared.counters.sync.lock().record(took);
         active.data_end = at + len;

@@ -1,6 +1,7 @@
 //! A lane: one disk, one order of commit groups, one who syncs.
 
 mod acting;
+mod ahead;
 mod apply;
 pub(crate) mod control;
 mod core;

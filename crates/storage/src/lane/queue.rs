@@ -62,6 +62,20 @@ struct Inner {
     bytes: usize,
     stopping: bool,
     stopped: bool,
+    /// Between [`Queue::look_ahead`] with `true` and with `false`.
+    looking: bool,
+}
+
+impl Inner {
+    /// How many operations go into a group of `max` bytes, at least one when there is any.
+    fn fitting(&self, max: usize) -> usize {
+        let mut sum = 0;
+        let fitting = self.ops.iter().take_while(|op| {
+            sum += op.weight();
+            sum <= max
+        });
+        fitting.count().max(1).min(self.ops.len())
+    }
 }
 
 #[derive(Debug)]
@@ -103,17 +117,29 @@ impl Queue {
     /// Takes what fits into a group of `max` bytes, at least one operation when there is any.
     pub(crate) fn take(&self, max: usize, into: &mut Vec<Op>) {
         let mut q = self.inner.lock();
-        let mut sum = 0;
-        while let Some(op) = q.ops.front() {
-            sum += op.weight();
-            if sum > max && !into.is_empty() {
-                break;
-            }
-            if let Some(op) = q.ops.pop_front() {
-                q.bytes -= op.weight();
-                into.push(op);
-            }
+        let n = q.fitting(max);
+        q.bytes -= q.ops.iter().take(n).map(Op::weight).sum::<usize>();
+        into.extend(q.ops.drain(..n));
+    }
+
+    /// Lets [`Self::next_adds`] wait, or ends its wait.
+    pub(crate) fn look_ahead(&self, looking: bool) {
+        self.inner.lock().looking = looking;
+        self.wake.notify_all();
+    }
+
+    /// Waits until more than a group of `max` bytes is queued, and tells what [`Self::take`] will then give if all of that is adds.
+    /// Only while the lane's runner is busy: one waiter is woken.
+    pub(crate) fn next_adds(&self, max: usize) -> Option<Vec<(AddKind, Bytes)>> {
+        let mut q = self.inner.lock();
+        while q.looking && q.bytes <= max {
+            self.wake.wait(&mut q);
         }
+        let add = |op: &Op| match op {
+            Op::Add { kind, bytes, .. } => Some((*kind, bytes.clone())),
+            _ => None,
+        };
+        q.looking.then(|| q.ops.iter().take(q.fitting(max)).map(add).collect())?
     }
 
     pub(crate) fn bytes(&self) -> usize {
