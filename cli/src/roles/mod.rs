@@ -52,6 +52,8 @@ pub(crate) trait Role {
     const NAME: &'static str;
     /// Key and help of each flag.
     const KEYS: &'static [(&'static str, &'static str)];
+    /// Processors for each thread of its runtime.
+    const CORES_PER_WORKER: usize = 1;
     /// Whether it can work with this configuration.
     fn check(config: &Self::Config) -> Result<(), CliError>;
     /// Starts it. What it needs may come later: it waits.
@@ -113,7 +115,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
     }
     let config: R::Config = layers.build().map_err(config_error)?;
     logs::start(global, logs::level(global, logs::SERVER))?;
-    let runtime = runtime()?;
+    let runtime = runtime_on(R::CORES_PER_WORKER)?;
     let done = runtime.block_on(serve::<R>(&flags, config));
     // The thread that reads standard input for `--exit-with-parent` waits for ever: a role that did not start must end all
     // the same, so that its parent sees it and starts it again.
@@ -172,9 +174,19 @@ pub(crate) fn bind_error(e: &tidemill_runtime::net::BindError) -> CliError {
     CliError::usage("start", e.to_string())
 }
 
-/// The tokio runtime of a server process.
+/// A tokio runtime with a thread for each processor.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CliError> {
-    tokio::runtime::Builder::new_multi_thread()
+    runtime_on(1)
+}
+
+fn runtime_on(cores_per_worker: usize) -> Result<tokio::runtime::Runtime, CliError> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    // The variable is tokio's own way to set the number.
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cores.div_ceil(cores_per_worker));
+    }
+    builder
         .enable_all()
         .thread_name("tidemill")
         .build()

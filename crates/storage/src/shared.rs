@@ -44,6 +44,8 @@ pub(crate) struct Shared {
     pub(crate) read_only: AtomicBool,
     /// One cookie per lane, in the order of the lanes.
     pub(crate) cookies: Mutex<Vec<Cookie>>,
+    /// One change of them at a time. Who only looks at them does not wait for its syncs.
+    changing_cookies: Mutex<()>,
     /// One maintenance round at a time.
     pub(crate) maintenance: Mutex<()>,
     poison: OnceLock<Poison>,
@@ -68,6 +70,7 @@ impl Shared {
             counters: Counters::default(),
             damage: Damage::default(),
             cookies: Mutex::new(cookies),
+            changing_cookies: Mutex::new(()),
             maintenance: Mutex::new(()),
             poison: OnceLock::new(),
             _locks: locks,
@@ -127,13 +130,13 @@ impl Shared {
     /// # Errors
     /// The reason; the engine is poisoned by it unless the old cookie is still whole.
     pub(crate) fn change_cookies(&self, change: impl Fn(&mut Cookie)) -> Result<(), Poison> {
-        let mut cookies = self.cookies.lock();
-        for (lane, cookie) in self.lanes.iter().zip(cookies.iter_mut()) {
-            let mut new = cookie.clone();
+        let _alone = self.changing_cookies.lock();
+        let cookies = self.cookies.lock().clone();
+        for (i, (lane, mut new)) in self.lanes.iter().zip(cookies).enumerate() {
             change(&mut new);
             let path = lane.dir.join(cookie::NAME);
             match replace_durably(&*self.disk, &path, &new.encode()) {
-                Ok(()) => *cookie = new,
+                Ok(()) => self.cookies.lock()[i] = new,
                 Err(DurableError::Untouched(e)) => {
                     return Err(Poison { what: "writing the cookie", path, why: e.to_string() });
                 }
