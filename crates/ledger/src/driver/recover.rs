@@ -40,8 +40,8 @@ pub enum Recovered {
 pub struct RecoveredEnd {
     /// Everything but `records`, which is 0: set it to the records in the `data` entries up to `close.last_entry`.
     pub close: CloseLedger,
-    /// The last entry, when recovery read it: its envelope tells where the records end. `None` for an empty ledger, and when
-    /// the end is the LAC that a bookie told: read it with `reader`.
+    /// The last entry: its envelope tells where the records end. `None` for an empty ledger, and when the end is the LAC that a
+    /// bookie told and only the head of that entry could be read.
     pub last: Option<Entry>,
     /// Reads the entries up to the end (to count records and to rebuild state).
     pub reader: LedgerReader,
@@ -60,12 +60,10 @@ impl Recovered {
 
 type Calls = FuturesUnordered<BoxFuture<'static, Vec<Input>>>;
 
-/// Reads and write-backs of one step, gathered per bookie.
-#[derive(Default)]
-struct Gathered {
-    reads: BTreeMap<(BookieId, u8, bool), Vec<EntryId>>,
-    writes: BTreeMap<(BookieId, u8, u32), Vec<Entry>>,
-}
+/// Reads that were not sent yet, per bookie.
+type Reads = BTreeMap<(BookieId, u8, bool), Vec<EntryId>>;
+/// Write-backs of one step, per bookie.
+type Writes = BTreeMap<(BookieId, u8, u32), Vec<Entry>>;
 
 /// `known`: the record as a linearizable read just gave it. It spares the first read: `StartRecovery` is conditional on its
 /// version, so one that has changed since is read again.
@@ -90,16 +88,17 @@ async fn run(
     let mut out = Vec::new();
     let mut restarts = 0u32;
     let mut reads = false;
+    let mut unsent = Reads::new();
     let mut copies = Copies::default();
     core.start(&mut out);
     loop {
-        let mut gathered = Gathered::default();
+        let mut writes = Writes::new();
         for o in std::mem::take(&mut out) {
             match o {
                 Output::ReadRecord => {
                     // What an earlier round asked for is not heard any more.
                     calls = FuturesUnordered::new();
-                    gathered = Gathered::default();
+                    (unsent, writes) = Default::default();
                     if restarts > 0 {
                         tokio::time::sleep(PAUSE).await;
                     }
@@ -125,10 +124,10 @@ async fn run(
                 }
                 Output::Fence { index, bookie } => calls.push(fence(shared, ledger, index, bookie)),
                 Output::Read { index, bookie, entry, fence } => {
-                    gathered.reads.entry((bookie, index, fence)).or_default().push(entry);
+                    unsent.entry((bookie, index, fence)).or_default().push(entry);
                 }
                 Output::WriteBack { index, bookie, attempt, entry } => {
-                    gathered.writes.entry((bookie, index, attempt)).or_default().push(entry);
+                    writes.entry((bookie, index, attempt)).or_default().push(entry);
                 }
                 Output::NeedSpare { index, bookie, attempt, ensemble } => {
                     let spare = shared
@@ -153,10 +152,16 @@ async fn run(
         if core.is_reading() && !std::mem::replace(&mut reads, true) {
             tracing::debug!(target: "tidemill_rare", "recovery begins to read");
         }
-        for ((bookie, index, fence), entries) in gathered.reads {
-            calls.push(read(shared, ledger, (bookie, index), fence, &entries));
+        // Each entry that is found moves the window by one. Most ledgers end long before the window does, so its far end is asked for
+        // only once half of it is used up; the oldest undecided entry has always been asked for.
+        unsent.retain(|_, entries| entries.last().is_some_and(|e| core.is_undecided(*e)));
+        let (first, last) = (unsent.values().flatten().min(), unsent.values().flatten().max());
+        if first.zip(last).is_some_and(|(first, last)| last.0.abs_diff(first.0) >= WINDOW as u64 / 2) {
+            for ((bookie, index, fence), entries) in std::mem::take(&mut unsent) {
+                calls.push(read(shared, ledger, (bookie, index), fence, &entries));
+            }
         }
-        for ((bookie, index, attempt), entries) in gathered.writes {
+        for ((bookie, index, attempt), entries) in writes {
             calls.push(write(shared, (bookie, index), attempt, entries));
         }
         if out.is_empty() {
@@ -214,7 +219,7 @@ async fn decided(
     shared: &Arc<Shared>,
     mut record: LedgerRecord,
     mut close: CloseLedger,
-    last: Option<Entry>,
+    mut last: Option<Entry>,
 ) -> Result<Recovered, RecoverError> {
     if !close.fragments.is_empty() {
         record.fragments.clone_from(&close.fragments);
@@ -223,8 +228,15 @@ async fn decided(
     let ledger = record.id;
     let reader = LedgerReader::new(shared.clone(), record, end);
     if last.is_none() && end >= EntryId::FIRST {
-        let head = reader.read_head(end).await.map_err(|_| RecoverError::Undecided { ledger, entry: end })?;
-        close.length = head.header.cumulative_length;
+        // Whole, since the next owner needs it; for the close its head is enough.
+        let header = match reader.read(end).await {
+            Ok(entry) => *last.insert(entry).header(),
+            Err(_) => {
+                let head = reader.read_head(end).await;
+                head.map_err(|_| RecoverError::Undecided { ledger, entry: end })?.header
+            }
+        };
+        close.length = header.cumulative_length;
     }
     Ok(Recovered::Decided(Box::new(RecoveredEnd { close, last, reader })))
 }

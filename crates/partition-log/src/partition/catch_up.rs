@@ -1,11 +1,12 @@
 //! Catch-up reads: offset to (ledger, entry), entries from bookies, read-ahead within its own budget (broker page,
 //! Partition log). The tail cache is neither asked to make room nor filled.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 use tidemill_ledger::{LedgerReader, ReadError};
 use tidemill_record::batches;
 use tidemill_types::{Entry, EntryId, LedgerId, LedgerState, Offset};
+use tokio::sync::OnceCell;
 
 use super::{
     PartitionLog,
@@ -23,8 +24,16 @@ const READERS: usize = 4;
 /// What a partition that is read behind its tail remembers; dropped when it is idle.
 #[derive(Default)]
 pub(super) struct CatchUp {
-    readers: VecDeque<(LedgerReader, Option<Index>)>,
+    readers: VecDeque<Known>,
     pub(super) runs: Runs,
+}
+
+/// A ledger that can be read.
+#[derive(Clone)]
+struct Known {
+    reader: LedgerReader,
+    /// Read for the first search: who reads a ledger from its beginning needs none.
+    index: Arc<OnceCell<Option<Index>>>,
 }
 
 /// Where to read on.
@@ -81,7 +90,7 @@ impl PartitionLog {
         let mut lost = false;
         let mut run = match self.take_run(offset) {
             Some(run) => run,
-            None => match self.locate(offset).await? {
+            None => match self.locate(offset, max_bytes).await? {
                 Place::At(run) => run,
                 Place::NothingUpTo(to) => return Ok(Found::nothing(to, lost)),
             },
@@ -120,7 +129,7 @@ impl PartitionLog {
         if self.core.lock().open.as_ref().is_some_and(|o| o.ledger == ledger) {
             return Ok(false);
         }
-        let (reader, _) = self.reader(ledger).await?;
+        let reader = self.reader(ledger).await?;
         if reader.last_entry() < EntryId::FIRST {
             return Ok(false);
         }
@@ -160,12 +169,20 @@ impl PartitionLog {
         self.catch_up.lock().get_or_insert_default().runs.keep(run, self.ctx.clock.boottime());
     }
 
-    /// An empty run in front of the entry that holds `offset`, or of the next one in compacted ledgers: chain bases, then the
-    /// index, then heads.
-    async fn locate(&self, offset: Offset) -> Result<Place, FetchError> {
-        let (ledger, _) =
+    /// A run in front of the entry that holds `offset`, or of the next one in compacted ledgers: chain bases, then the index, then
+    /// heads.
+    async fn locate(&self, offset: Offset, max_bytes: usize) -> Result<Place, FetchError> {
+        let (ledger, base) =
             self.ledger_of(offset).ok_or_else(|| corrupt(format!("no ledger holds offset {offset}")))?;
-        let (reader, index) = self.reader(ledger).await?;
+        // The producers' state stands before the first record. Where it is long or cannot be read, the search passes it by, and tells
+        // what else is wrong.
+        if offset == base
+            && let Ok(run) = self.read_run(Run::at(offset, ledger, EntryId::FIRST), offset, max_bytes).await
+            && run.has_records()
+        {
+            return Ok(Place::At(run));
+        }
+        let (reader, index) = self.indexed_reader(ledger).await?;
         let bounds = index.map_or((EntryId::FIRST, None), |i| i.around_offset(offset));
         let found =
             search(&reader, bounds, |e| e.next_offset() > offset).await.map_err(|e| e.into_fetch(offset))?;
@@ -183,8 +200,22 @@ impl PartitionLog {
         core.chain.get(behind.checked_sub(1)?).map(|e| (e.ledger, e.base_offset))
     }
 
-    /// A reader of a ledger of the chain, with its index if it has one.
-    pub(super) async fn reader(&self, ledger: LedgerId) -> Result<(LedgerReader, Option<Index>), FetchError> {
+    /// A reader of a ledger of the chain.
+    pub(super) async fn reader(&self, ledger: LedgerId) -> Result<LedgerReader, FetchError> {
+        Ok(self.known(ledger).await?.reader)
+    }
+
+    /// The same with the ledger's index, if it has one.
+    pub(super) async fn indexed_reader(
+        &self,
+        ledger: LedgerId,
+    ) -> Result<(LedgerReader, Option<Index>), FetchError> {
+        let Known { reader, index } = self.known(ledger).await?;
+        let index = index.get_or_init(|| read_index(&reader)).await.clone();
+        Ok((reader, index))
+    }
+
+    async fn known(&self, ledger: LedgerId) -> Result<Known, FetchError> {
         // The own open ledger: up to the LAC, with the fragments as the writer knows them.
         let own = {
             let core = self.core.lock();
@@ -192,7 +223,8 @@ impl PartitionLog {
         };
         if let Some(writer) = own {
             let last = self.shared.lac().min(writer.lac());
-            return Ok((self.ctx.ledgers.reader_up_to(writer.record(), last), None));
+            let reader = self.ctx.ledgers.reader_up_to(writer.record(), last);
+            return Ok(Known { reader, index: Arc::new(OnceCell::from(None)) });
         }
         if let Some(found) = self.known_reader(ledger) {
             return Ok(found);
@@ -208,20 +240,19 @@ impl PartitionLog {
             // Being recovered after a fence: it is readable again once its end is stored.
             return Err(FetchError::Unavailable(format!("ledger {ledger} is not closed")));
         }
-        let reader = self.ctx.ledgers.reader(record);
-        let index = read_index(&reader).await;
+        let known = Known { reader: self.ctx.ledgers.reader(record), index: Arc::default() };
         let mut c = self.catch_up.lock();
         let readers = &mut c.get_or_insert_default().readers;
         if readers.len() == READERS {
             readers.pop_front();
         }
-        readers.push_back((reader.clone(), index.clone()));
-        Ok((reader, index))
+        readers.push_back(known.clone());
+        Ok(known)
     }
 
-    fn known_reader(&self, ledger: LedgerId) -> Option<(LedgerReader, Option<Index>)> {
+    fn known_reader(&self, ledger: LedgerId) -> Option<Known> {
         let c = self.catch_up.lock();
-        c.as_ref()?.readers.iter().find(|(r, _)| r.ledger() == ledger).cloned()
+        c.as_ref()?.readers.iter().find(|k| k.reader.ledger() == ledger).cloned()
     }
 }
 

@@ -48,7 +48,7 @@ impl PartitionLog {
         let (mut low, mut high) = (0, chain.len());
         while low < high {
             let middle = low + (high - low) / 2;
-            let (reader, _) = self.reader(chain[middle]).await?;
+            let reader = self.reader(chain[middle]).await?;
             // What came before the ledger stands in its first entry. An empty one says nothing and ends nothing.
             let before = if reader.last_entry() < EntryId::FIRST {
                 i64::MAX
@@ -63,7 +63,7 @@ impl PartitionLog {
             }
         }
         for ledger in &chain[low.saturating_sub(1)..] {
-            let (reader, index) = self.reader(*ledger).await?;
+            let (reader, index) = self.indexed_reader(*ledger).await?;
             if reader.last_entry() < EntryId::FIRST {
                 continue;
             }

@@ -36,7 +36,7 @@ impl PartitionLog {
         max_bytes: usize,
     ) -> Result<Run, FetchError> {
         let (ledger, from) = (before.ledger, before.next);
-        let (reader, _) = self.reader(ledger).await?;
+        let reader = self.reader(ledger).await?;
         let last = reader.last_entry();
         if from > last {
             return Err(corrupt(format!("offset {offset} is not in ledger {ledger}, which should hold it")));

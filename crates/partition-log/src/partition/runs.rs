@@ -7,7 +7,7 @@ use tidemill_types::{Entry, EntryId, LedgerId, Offset};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::read_ahead::Prefetch;
-use crate::envelope::Envelope;
+use crate::envelope::{Envelope, Kind};
 
 /// Places that readers are expected to go on from.
 const RUNS: usize = 8;
@@ -65,6 +65,10 @@ impl Run {
     /// Whether it came from the bookies, and is not only a place.
     pub(super) fn was_read(&self) -> bool {
         self.last != UNKNOWN
+    }
+
+    pub(super) fn has_records(&self) -> bool {
+        self.entries.iter().any(|(envelope, _)| envelope.kind == Kind::Data)
     }
 
     /// The first entry that was not handed out.

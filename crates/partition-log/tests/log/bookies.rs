@@ -44,6 +44,8 @@ pub(crate) struct Bookie {
     gone: AtomicBool,
     /// Bytes of entries that readers were sent.
     sent: AtomicUsize,
+    /// Calls of readers.
+    reads: AtomicUsize,
 }
 
 impl Bookie {
@@ -54,6 +56,7 @@ impl Bookie {
             held: watch::Sender::new(false),
             gone: AtomicBool::new(false),
             sent: AtomicUsize::new(0),
+            reads: AtomicUsize::new(0),
         })
     }
 
@@ -129,6 +132,7 @@ impl Bookie {
             }
         }
         self.sent.fetch_add(bytes, Ordering::SeqCst);
+        self.reads.fetch_add(1, Ordering::SeqCst);
         out
     }
 }
@@ -141,6 +145,11 @@ impl Network {
     /// Bytes of entries that all bookies sent to readers so far.
     pub(crate) fn sent(&self) -> usize {
         self.bookies.iter().map(|b| b.sent.load(Ordering::SeqCst)).sum()
+    }
+
+    /// Calls of readers to all bookies so far.
+    pub(crate) fn reads(&self) -> usize {
+        self.bookies.iter().map(|b| b.reads.load(Ordering::SeqCst)).sum()
     }
 
     fn bookie(&self, t: &Target) -> Arc<Bookie> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_partition_log::{LogState, PartitionLog};
-use tidemill_types::Offset;
+use tidemill_types::{EntryId, Offset};
 
 use crate::cluster::{Broker, Cluster, batch, produce};
 
@@ -150,4 +150,21 @@ async fn a_partition_that_is_only_read_is_not_idle() {
     b.tick(&log, std::time::Duration::from_secs(1));
     log.read(Offset(1), 1_000).await.unwrap();
     assert_eq!(c.network.sent(), sent);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_beginning_of_a_ledger_is_not_searched_for() {
+    let (c, _b, log) = filled(1 << 20).await;
+    let before = c.network.reads();
+    assert_eq!(log.read(Offset(0), 1_000).await.unwrap().batches[0].base_offset, Offset(0));
+    assert_eq!(c.network.reads() - before, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_state_entry_hides_no_record() {
+    let (c, _b, log) = filled(1 << 20).await;
+    let ledger = c.quorum.view(c.partition).ledgers[0].clone();
+    let holders = c.network.bookies.iter().filter(|b| b.entries(ledger.id) > 0);
+    holders.for_each(|b| b.forget(ledger.id, EntryId::FIRST));
+    assert_eq!(log.read(Offset(0), 1_000).await.unwrap().batches[0].base_offset, Offset(0));
 }

@@ -163,3 +163,30 @@ async fn an_owner_whose_session_ended_drops_the_partition() {
     assert!(matches!(e, ProduceError::Unknown | ProduceError::NotWritten | ProduceError::NotOwner));
     assert_eq!(old.state(), LogState::Dropped);
 }
+
+/// So many entries that no bookie knows to be confirmed; how many reads their take-over cost.
+async fn reads_to_recover(entries: usize) -> usize {
+    let c = Cluster::with(|c| c.coalesce_after = usize::MAX);
+    let (a, b) = (c.broker(1), c.broker(2));
+    let old = c.serve(&a).await;
+    produce(&old, "x").await;
+    c.hold_adds(true);
+    let mut waiting = Vec::new();
+    for _ in 0..entries {
+        waiting.push(submit(&old, batch(&["y"], None)).await);
+    }
+    c.hold_adds(false);
+    futures::future::try_join_all(waiting).await.unwrap();
+    let new = c.serve(&b).await;
+    let reads = c.network.reads();
+    assert_eq!(c.dump(&new).await.len(), entries + 1);
+    reads
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_asks_each_bookie_once_for_a_short_tail_and_finds_all_of_a_long_one() {
+    assert_eq!(reads_to_recover(2).await, 3 + 1, "and one for the producers' state");
+    for entries in [15, 16, 17, 31, 32, 33, 48, 49, 100] {
+        assert!(reads_to_recover(entries).await <= 3 * (2 + entries / 16) + 1, "{entries}");
+    }
+}
