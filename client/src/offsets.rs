@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::{Client, ClientError, topology::Route};
 
 /// Partitions in one call.
-const MAX_PER_CALL: usize = 5_000;
+pub(crate) const MAX_PER_CALL: usize = 5_000;
 
 /// Which offset is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,8 +141,8 @@ pub(crate) fn unknown_partition(topic: &str, partition: u32, partitions: u32) ->
 
 type Answers = Vec<(usize, Result<OffsetResult, ClientError>)>;
 
-/// One call to one owner.
-async fn ask(
+/// One call to one owner; an answer for each of `items`, in their order.
+pub(crate) async fn ask(
     client: &Client,
     owner: Arc<str>,
     queries: &[OffsetQuery],

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Configuration of a [`crate::Consumer`].
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
-    /// Bytes on their way from one broker, half of them in each of two fetches; at most 64 MiB.
+    /// Bytes on their way from one broker, a quarter of them in each of four fetches; at most 64 MiB.
     /// Memory is about twice this per broker, more
     /// when batches are compressed.
     pub fetch_bytes: u32,

@@ -1,7 +1,7 @@
 //! The task of a consumer: finds owners, resolves starts, keeps one fetch per line on its way.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -18,9 +18,10 @@ use tokio_util::sync::CancellationToken;
 use super::{
     ConsumerConfig, Event, Start, TopicPartition,
     fetch::{self, Asked, Fetched},
+    start,
     state::{Line, Part, Ready, Staged, State},
 };
-use crate::{At, Client, ClientError, OffsetQuery, offsets};
+use crate::{At, Client, ClientError, offsets::MAX_PER_CALL};
 
 /// Partitions in one fetch, the protocol's ceiling.
 const MAX_PARTITIONS: usize = 10_000;
@@ -40,6 +41,7 @@ pub(super) struct Shared {
 enum Done {
     Fetched(Line, u64, Vec<Asked>, Result<Vec<Fetched>, ClientError>),
     Started(Asked, Result<i64, ClientError>),
+    StartedTogether(Vec<(Asked, Option<i64>)>),
     Topic(Arc<str>, Option<ClientError>),
     Followed(Vec<(Arc<str>, u32)>),
 }
@@ -124,6 +126,7 @@ impl Driver {
         let mut soonest = |t: Instant| wake = Some(wake.map_or(t, |w: Instant| w.min(t)));
         let mut fetches: HashMap<Line, Vec<(u64, Asked)>> = HashMap::new();
         let mut stale: HashMap<Arc<str>, u64> = HashMap::new();
+        let mut starts: BTreeMap<Arc<str>, Vec<(Asked, At)>> = BTreeMap::new();
         for (source, part) in &mut state.partitions {
             if !part.wants(now) {
                 if let Some(t) = part.not_before.filter(|_| !part.busy && !part.paused && !part.stopped) {
@@ -132,13 +135,22 @@ impl Driver {
                 continue;
             }
             part.not_before = None;
-            if let Some(start) = part.start {
+            let known = shared.client.inner.topology.route(&source.topic, source.partition);
+            if let Some(from) = part.start {
                 part.busy = true;
                 let asked = Asked { source: source.clone(), generation: part.generation, from: 0, epoch: 0 };
-                self.tasks.spawn(resolve(shared.clone(), asked, start));
+                let owner = known.and_then(|(route, _)| route.owner).filter(|_| part.attempt == 0);
+                if let Some((owner, at)) = owner.zip(start::at_hand(from)) {
+                    starts.entry(owner).or_default().push((asked, at));
+                } else {
+                    let client = shared.client.clone();
+                    self.tasks.spawn(async move {
+                        let found = start::resolve(&client, &asked.source, from).await;
+                        Done::Started(asked, found)
+                    });
+                }
                 continue;
             }
-            let known = shared.client.inner.topology.route(&source.topic, source.partition);
             match known.filter(|(_, g)| part.stale.is_none_or(|s| *g > s)) {
                 Some((route, generation)) => match route.owner {
                     Some(owner) => {
@@ -164,6 +176,13 @@ impl Driver {
                     let seen = stale.entry(source.topic.clone()).or_default();
                     *seen = (*seen).max(part.stale.unwrap_or(0));
                 }
+            }
+        }
+        for (owner, all) in starts {
+            for some in all.chunks(MAX_PER_CALL) {
+                let (client, owner, some) = (shared.client.clone(), owner.clone(), some.to_vec());
+                self.tasks
+                    .spawn(async move { Done::StartedTogether(start::together(&client, owner, some).await) });
             }
         }
         for (topic, seen) in stale {
@@ -236,6 +255,16 @@ impl Driver {
                 }
                 Err(e) => self.failed(&mut state, &asked, &e),
             },
+            Done::StartedTogether(all) => {
+                for (asked, found) in all {
+                    let Some(part) = state.current(&asked.source, asked.generation) else { continue };
+                    match found {
+                        Some(offset) => part.begin(Start::Offset(offset)),
+                        // The next attempt is one of its own.
+                        None => (part.busy, part.attempt) = (false, 1),
+                    }
+                }
+            }
             Done::Topic(topic, error) => {
                 self.refreshing.remove(&topic);
                 if let Some(e) = error {
@@ -346,27 +375,4 @@ impl Driver {
         };
         state.stage(Ready { line: None, events: VecDeque::from([staged]) });
     }
-}
-
-/// Turns a start into an offset.
-async fn resolve(shared: Arc<Shared>, asked: Asked, start: Start) -> Done {
-    let at = match start {
-        Start::Offset(offset) => return Done::Started(asked, Ok(offset)),
-        Start::Earliest => At::Earliest,
-        Start::Latest => At::Latest,
-        Start::Timestamp(ms) => At::Timestamp(ms),
-    };
-    let result = match one(&shared.client, &asked.source, at).await {
-        // No record is that young: the end.
-        Ok(None) => one(&shared.client, &asked.source, At::Latest).await.map(Option::unwrap_or_default),
-        Ok(Some(offset)) => Ok(offset),
-        Err(e) => Err(e),
-    };
-    Done::Started(asked, result)
-}
-
-async fn one(client: &Client, source: &TopicPartition, at: At) -> Result<Option<i64>, ClientError> {
-    let query = OffsetQuery { topic: source.topic.clone(), partition: source.partition, at };
-    let found = offsets::list(client, &[query], client.deadline()).await?;
-    Ok(found.first().and_then(|f| f.offset))
 }

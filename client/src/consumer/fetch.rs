@@ -15,6 +15,9 @@ use super::{
 };
 use crate::{Client, ClientError};
 
+/// Decoding is the only long work here: after so many bytes others run. Each such pause is a system call, too much for each partition.
+const YIELD_AFTER_BYTES: usize = 64 << 10;
+
 /// A partition in a fetch.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
@@ -68,11 +71,15 @@ pub(super) async fn fetch(
     let by_name: HashMap<(&str, u32), &Asked> =
         asked.iter().map(|a| ((&*a.source.topic, a.source.partition), a)).collect();
     let mut out = Vec::with_capacity(answer.partitions.len());
+    let mut decoded = 0;
     for p in answer.partitions {
         let Some(asked) = by_name.get(&(p.topic.as_str(), p.partition)) else { continue };
+        if decoded >= YIELD_AFTER_BYTES {
+            decoded = 0;
+            tokio::task::yield_now().await;
+        }
+        decoded += p.batches.iter().map(|b| b.batch.len()).sum::<usize>();
         out.push(Fetched { asked: (*asked).clone(), result: one(asked, p, &limits) });
-        // Decoding is the only long work here: let others run in between.
-        tokio::task::yield_now().await;
     }
     Ok(out)
 }

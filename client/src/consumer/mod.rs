@@ -1,6 +1,6 @@
 //! Reading assigned partitions.
 //!
-//! A task of the consumer keeps two fetches per broker on their way (half of its partitions in each) and as many buffered;
+//! A task of the consumer keeps four fetches per broker on their way (a quarter of its partitions in each) and as many buffered;
 //! answers are checked and decoded in the fetch's own task. A poll takes what is there and moves the positions. A
 //! seek makes a new generation of the partition, and whatever was fetched for an older one is dropped.
 
@@ -10,6 +10,7 @@ mod driver;
 mod event;
 mod fetch;
 mod records;
+mod start;
 mod state;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -35,7 +36,7 @@ pub use records::{ConsumedRecords, RecordRef};
 /// Most partitions of one consumer.
 const MAX_ASSIGNED: usize = 100_000;
 
-/// Reads assigned partitions, with two fetches per broker on their way and as many buffered. Dropping it ends its work.
+/// Reads assigned partitions, with four fetches per broker on their way and as many buffered. Dropping it ends its work.
 #[derive(Debug)]
 pub struct Consumer {
     shared: Arc<Shared>,

@@ -11,8 +11,9 @@ use super::{Event, Start, TopicPartition};
 
 /// Fetches of one line that may be on their way or buffered.
 const PER_LINE: usize = 2;
-/// Lines of a broker. With one, the broker would rest while its answer is decoded, and the consumer while the next one is read.
-pub(super) const LINES: u32 = 2;
+/// Lines of a broker. With one, the broker would rest while its answer is decoded, and the consumer while the next one is read; with
+/// two, both still did for an eighth of a catch-up.
+pub(super) const LINES: u32 = 4;
 
 /// Partitions of one broker that are fetched together, one fetch after the other.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -14,6 +14,9 @@ use super::{SendRecord, delivery::BatchState, topic::Sticky};
 /// the old one, and nothing of it is undecided (2.1.5).
 const IDLE_IDENTITY: Duration = Duration::from_secs(defaults::PRODUCER_EXPIRY.as_secs() / 2);
 
+/// The clock is slow beside a small record: behind the first so many of a batch it is read only for each so manyth.
+const LOOK_EVERY: u32 = 16;
+
 /// Who the batches of a partition are from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Identity {
@@ -49,6 +52,7 @@ pub(super) struct Accumulator {
     pub(super) identity: Identity,
     next_sequence: i32,
     compression: Compression,
+    linger: Duration,
     /// Not yet taken by the driver.
     pub(super) closed: VecDeque<Closed>,
     /// The driver was told that there is something to look at.
@@ -117,13 +121,14 @@ fn builder() -> BatchBuilder {
 }
 
 impl Accumulator {
-    pub(super) fn new(identity: Identity, compression: Compression) -> Self {
+    pub(super) fn new(identity: Identity, compression: Compression, linger: Duration) -> Self {
         Self {
             builder: builder(),
             open: None,
             identity,
             next_sequence: 0,
             compression,
+            linger,
             closed: VecDeque::new(),
             announced: false,
             last_size: 0,
@@ -175,13 +180,18 @@ impl Accumulator {
         if visited {
             open.due = Due::Visited(Instant::now());
         }
+        // The driver's timer counts whole milliseconds and is up to two late; a record that finds its batch overdue tells it sooner.
+        let looks =
+            !opened && open.due == Due::No && (index < LOOK_EVERY || index.is_multiple_of(LOOK_EVERY));
+        let overdue = looks && open.born.elapsed() >= self.linger;
         let state = open.state.clone();
         // No further record of a usual size fits: no need to wait for it.
         if self.builder.size() + HEADER_BYTES >= max_bytes {
             self.close();
             closed = true;
         }
-        let announce = (opened || closed || visited) && !std::mem::replace(&mut self.announced, true);
+        let announce =
+            (opened || closed || visited || overdue) && !std::mem::replace(&mut self.announced, true);
         Ok(Appended { state, index, announce, closed })
     }
 
@@ -297,10 +307,25 @@ mod tests {
         counted.count_total
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_record_tells_of_an_overdue_batch() {
+        let linger = Duration::from_millis(1);
+        let mut acc = Accumulator::new(Identity::Anonymous, Compression::None, linger);
+        let mut announces = || {
+            acc.announced = false;
+            acc.append(0, &SendRecord::new(None, None), 1, 48, 1 << 20).unwrap().announce
+        };
+        assert!(announces(), "a new batch");
+        assert!(!announces());
+        tokio::time::advance(linger).await;
+        assert!(announces());
+    }
+
     /// The same on every machine, however busy: what keeps `send` cheap.
     #[test]
     fn a_record_costs_no_allocation() {
-        let mut acc = Accumulator::new(Identity::Known { id: 1, epoch: 0 }, Compression::None);
+        let mut acc =
+            Accumulator::new(Identity::Known { id: 1, epoch: 0 }, Compression::None, Duration::ZERO);
         // Grows what is used again: a batch is given the size of the one before it.
         allocations(&mut acc, 5_000);
         allocations(&mut acc, 5_000);

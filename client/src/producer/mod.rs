@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  send ──> Accumulator (per partition: open batch, closed batches)      on the caller's thread, no allocation per record
-//!              │ announced once per batch
+//!              │ announced when a batch begins, is overdue, is full
 //!              ▼
 //!           Driver (one task) ──> Lane (per partition: order, tries, doubt) ──> Link (per broker: one ProduceStream)
 //! ```

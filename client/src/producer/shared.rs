@@ -94,7 +94,7 @@ impl Shared {
             while let Ok(index) = u32::try_from(grown.len())
                 && index < facts.partitions
             {
-                let acc = Accumulator::new(self.first_identity, self.config.compression);
+                let acc = Accumulator::new(self.first_identity, self.config.compression, self.config.linger);
                 let partition = Arc::new(Partition {
                     lane: all.len(),
                     topic: state.name.clone(),

@@ -138,7 +138,20 @@ async fn starts_seek_pause_and_resume() {
     assert_eq!(read(&mut c, 10).await.0, (20..30).collect::<Vec<_>>());
 }
 
-/// Whoever does not poll gets two fetches of a broker ahead, however much there is.
+#[tokio::test]
+async fn starts_share_a_call_and_one_that_moved_is_asked_for_alone() {
+    let cluster = Cluster::start(2, 20, 1).await;
+    let client = cluster.client().await;
+    let mut c = consumer(&client);
+    client.partitions("t").await.unwrap();
+    cluster.world.lock().move_away("t", 3);
+    c.assign((0..20).map(|p| ("t", p, Start::Latest))).unwrap();
+    found(&mut c, &(0..20).collect::<Vec<_>>()).await;
+    let listings = cluster.world.lock().listings;
+    assert!(listings < 10, "{listings} calls");
+}
+
+/// Whoever does not poll gets two fetches of a partition ahead, however much there is.
 #[tokio::test]
 async fn what_is_read_ahead_is_bounded() {
     let cluster = Cluster::start(1, 1, 1).await;

@@ -75,6 +75,7 @@ impl Cluster {
             describes: 0,
             silent: 0,
             fetches: 0,
+            listings: 0,
             frozen: None,
             outcomes_fail: false,
         }));

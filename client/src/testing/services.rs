@@ -276,6 +276,7 @@ impl v1::consumer_server::Consumer for Broker {
     async fn list_offsets(&self, r: Request<v1::ListOffsetsRequest>) -> Answer<v1::ListOffsetsResponse> {
         use v1::list_offsets_partition::At;
         let mut world = self.world.lock();
+        world.listings += 1;
         let r = r.into_inner();
         if r.partitions.is_empty() {
             return Err(status(ErrorCode::InvalidArgument, "test", Details::default()));

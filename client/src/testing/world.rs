@@ -71,6 +71,8 @@ pub(crate) struct World {
     pub(crate) silent: u64,
     /// Fetches that brought records.
     pub(crate) fetches: u64,
+    /// Calls of `ListOffsets`.
+    pub(crate) listings: u64,
     /// This broker lives and never answers a question about the topology.
     pub(crate) frozen: Option<usize>,
     /// Questions after outcomes are not answered.
