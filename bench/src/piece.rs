@@ -91,12 +91,18 @@ fn warm_writer(system: &dyn System, running: &Running, work: &Work) -> anyhow::R
     Ok(writer)
 }
 
-/// Keeps each core busy until the answer is dropped.
+/// Keeps each core busy, at the lowest priority, until the answer is dropped.
 fn busy_loops() -> Arc<()> {
     let wanted = Arc::new(());
     for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
         let wanted = Arc::downgrade(&wanted);
-        thread::spawn(move || while wanted.strong_count() > 0 {});
+        thread::spawn(move || {
+            // Linux has a priority for each thread.
+            if let Err(error) = rustix::process::nice(19) {
+                eprintln!("  a busy loop keeps its priority: {error}");
+            }
+            while wanted.strong_count() > 0 {}
+        });
     }
     wanted
 }

@@ -58,7 +58,8 @@ pub(crate) enum Kind {
 pub(crate) enum Load {
     /// [`TRICKLE`].
     Trickle,
-    /// The same beside an empty loop on each core: what a writer loses to any neighbour that takes all processor time, as a reader does.
+    /// The same beside an empty loop of the lowest priority on each core: the least that a writer loses to a neighbour that takes all
+    /// processor time, as a reader does, however far that one is set back.
     BesideLoops,
     /// Half of the highest rate of the weakest peer.
     HalfOfWeakest,

@@ -82,12 +82,15 @@ fn nameless(dir: &Path, bytes: u64) -> anyhow::Result<Arc<dyn File>> {
     Ok(file)
 }
 
-/// Waits until small syncs meet no stall, for ten seconds at most: a disk goes on with removals and full loads after they have returned.
+/// Waits until small syncs have met no stall for two seconds, for twenty at most: a disk goes on with removals and full loads after they
+/// have returned, with pauses between its stalls.
 pub(crate) fn settle(dir: &Path) -> anyhow::Result<()> {
     const STALL_US: u64 = 10_000;
-    let file = nameless(dir, 0)?;
-    for _ in 0..20 {
-        if stream(&*file, 1_000, Duration::from_millis(500))?.iter().all(|us| *us < STALL_US) {
+    const LOOK: Duration = Duration::from_millis(500);
+    let (file, mut calm) = (nameless(dir, 0)?, 0);
+    for _ in 0..40 {
+        calm = if stream(&*file, 1_000, LOOK)?.iter().all(|us| *us < STALL_US) { calm + 1 } else { 0 };
+        if calm == 4 {
             return Ok(());
         }
     }

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use tidemill_runtime::defaults;
 
 use crate::{
     args::Args,
     job::{Done, Job},
-    outcome::{MIB, Outcome},
+    outcome::{MIB, Outcome, as_f64},
     process,
     report::number,
     system::{Owners, Running, System, Tidemill},
@@ -16,6 +17,20 @@ use crate::{
 /// For one command, beside what every job is given.
 const TIME: Duration = Duration::from_secs(180);
 
+/// What `tidemill up` gives its broker for queues and caches, bytes.
+const BROKER_MEMORY: usize = 256 << 20;
+/// What all servers together may need on top for a partition that is written, bytes.
+const PER_PARTITION: usize = 24 << 10;
+
+/// What the settings allow the queues and caches of a broker and three bookies, and so many partitions beside them, MiB.
+fn memory_bound(partitions: usize) -> f64 {
+    let bookie = defaults::ADD_QUEUE_BYTES
+        + defaults::READ_IN_FLIGHT_BYTES
+        + defaults::RECENT_BYTES
+        + defaults::SEALED_INDEX_CACHE;
+    as_f64((BROKER_MEMORY + 3 * bookie + partitions * PER_PARTITION) as u64) / MIB
+}
+
 pub(super) struct Cluster<'a> {
     pub(super) args: &'a Args,
     pub(super) ours: Tidemill,
@@ -23,6 +38,8 @@ pub(super) struct Cluster<'a> {
     pub(super) rows: String,
     /// Most memory that was seen in this step, bytes.
     pub(super) peak: f64,
+    /// Where the case writes to many.
+    pub(super) written_partitions: usize,
     case: &'a str,
     running: Running,
 }
@@ -31,7 +48,15 @@ impl<'a> Cluster<'a> {
     pub(super) fn start(args: &'a Args, case: &'a str, owners: Owners) -> anyhow::Result<Self> {
         let ours = Tidemill::new(args)?;
         ours.fetch()?;
-        Ok(Self { args, running: ours.start(owners)?, ours, rows: String::new(), peak: 0.0, case })
+        Ok(Self {
+            args,
+            running: ours.start(owners)?,
+            ours,
+            rows: String::new(),
+            peak: 0.0,
+            written_partitions: 0,
+            case,
+        })
     }
 
     /// Of all servers now, bytes.
@@ -54,7 +79,12 @@ impl<'a> Cluster<'a> {
         let cpu =
             after.cpu_seconds - before.iter().map(|(pid, cpu)| cpu.min(process::cpu(*pid))).sum::<f64>();
         let memory = self.peak.max(after.memory_bytes) / MIB;
-        let row = format!("| {} | {what} | {seconds:.1} | {cpu:.1} | {memory:.0} | {remark} |\n", self.case);
+        let bound = memory_bound(self.written_partitions);
+        let over = if memory > bound { ", **above the bound**" } else { "" };
+        let row = format!(
+            "| {} | {what} | {seconds:.1} | {cpu:.1} | {memory:.0} of {bound:.0}{over} | {remark} |\n",
+            self.case
+        );
         print!("{row}");
         self.rows += &row;
         Ok(())

@@ -31,7 +31,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
     let Results { date, machine, command, .. } = Results::new();
     let mut table = format!(
-        "{date}; {machine}. `{command}`\n\n| case | step | s | server CPU s | peak memory of the servers, MiB | |\n\
+        "{date}; {machine}. `{command}`\n\n| case | step | s | server CPU s | peak memory of the servers and its bound, MiB | |\n\
          | --- | --- | ---: | ---: | ---: | --- |\n"
     );
     print!("{table}");
@@ -56,6 +56,7 @@ fn metadata(c: &mut Cluster<'_>) -> anyhow::Result<()> {
 }
 
 fn take_over(c: &mut Cluster<'_>) -> anyhow::Result<()> {
+    c.written_partitions = 20_000;
     // Twenty keys a partition: each has an open ledger to be recovered.
     c.load(
         "20 000 partitions on two brokers are written",
@@ -91,8 +92,9 @@ fn clients(c: &mut Cluster<'_>) -> anyhow::Result<()> {
     c.read("1 000 consumers read 10 000 records each", "--topic=read --consumers=1000", 10_000_000)
 }
 
-fn interleaved(c: &mut Cluster<'_>, ledgers: u32) -> anyhow::Result<()> {
+fn interleaved(c: &mut Cluster<'_>, ledgers: usize) -> anyhow::Result<()> {
     const RECORDS: u64 = 2_000_000;
+    c.written_partitions = ledgers;
     let write =
         format!("produce --partitions={ledgers} --keys={RECORDS} --records={RECORDS} --batch-bytes=16KiB");
     c.load("two million records of 100 B are written", &write)?;
