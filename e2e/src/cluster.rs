@@ -5,6 +5,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     process::{Child, Stdio},
+    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -66,6 +67,9 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`]; or this process may not mount.
     pub fn with_disks(options: Options, disks: &[(&str, u64)]) -> Result<Self> {
+        // Ports are chosen before they are bound: two clusters that start together can choose the same one.
+        static STARTING: Mutex<()> = Mutex::new(());
+        let _alone = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?;
         let mut cluster = Self { mounts: Vec::new(), dir, options, listen: free()?, http: free()?, up: None };
         for (member, mib) in disks {

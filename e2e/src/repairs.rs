@@ -53,6 +53,19 @@ pub async fn declare_lost(client: &Client, id: &str, limit: Duration) -> Result<
 /// # Errors
 /// Not within `limit`; what is left stands in the message.
 pub async fn repaired(client: &Client, limit: Duration) -> Result<()> {
+    repaired_among(client, limit, |_| true).await
+}
+
+/// As [`repaired`] where nobody writes. What is noted of an open ledger stays until it is closed (1.6), also when the copies have been made,
+/// and an idle one is closed only after minutes.
+///
+/// # Errors
+/// As [`repaired`].
+pub async fn repaired_at_rest(client: &Client, limit: Duration) -> Result<()> {
+    repaired_among(client, limit, |ledger| ledger.state != "open").await
+}
+
+async fn repaired_among(client: &Client, limit: Duration, counts: fn(&v1::Ledger) -> bool) -> Result<()> {
     let end = Instant::now() + limit;
     // A pass that began before the event that the caller waits for says nothing: a pass a second, and one more.
     tokio::time::sleep(PASSES).await;
@@ -61,7 +74,7 @@ pub async fn repaired(client: &Client, limit: Duration) -> Result<()> {
     loop {
         let lacking = lacking(client).await?;
         let owed = owed.get_or_insert_with(|| lacking.clone());
-        owed.retain(|l, _| lacking.contains_key(l));
+        owed.retain(|l, _| lacking.get(l).is_some_and(counts));
         let repair = client.admin().cluster_status().await?.repair;
         whole |= repair.is_some_and(|r| r.ledgers == 0);
         if whole && owed.is_empty() {

@@ -1,7 +1,7 @@
 //! Bookies are lost one by one.
 
 use anyhow::{Result, ensure};
-use tidemill_e2e::{bookie_id, compare_replicas, declare_lost, repaired, retire};
+use tidemill_e2e::{bookie_id, compare_replicas, declare_lost, repaired_at_rest, retire};
 
 use crate::{COPIES, LIMIT, Scene, options, whole};
 
@@ -30,7 +30,7 @@ async fn bookies_are_lost_one_by_one_while_nobody_writes() -> Result<()> {
         scene.cluster.kill(name)?;
         declare_lost(&scene.client, &id, LIMIT).await?;
         retire(&scene.client, &id, LIMIT).await?;
-        repaired(&scene.client, LIMIT).await?;
+        repaired_at_rest(&scene.client, LIMIT).await?;
         compare_replicas(&scene.client, COPIES).await?;
     }
     whole(&scene.client, &sent).await?;
