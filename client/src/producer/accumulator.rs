@@ -14,8 +14,9 @@ use super::{SendRecord, delivery::BatchState, topic::Sticky};
 /// the old one, and nothing of it is undecided (2.1.5).
 const IDLE_IDENTITY: Duration = Duration::from_secs(defaults::PRODUCER_EXPIRY.as_secs() / 2);
 
-/// The clock is slow beside a small record: behind the first so many of a batch it is read only for each so manyth.
-const LOOK_EVERY: u32 = 16;
+/// Only so many records of a batch look whether it is overdue. The clock is slow beside a small record, and a producer that has more within
+/// its linger loses by twice as many batches what it would gain by their leaving sooner (ADR 0018).
+const LOOKING: u32 = 64;
 
 /// Who the batches of a partition are from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,9 +182,7 @@ impl Accumulator {
             open.due = Due::Visited(Instant::now());
         }
         // The driver's timer counts whole milliseconds and is up to two late; a record that finds its batch overdue tells it sooner.
-        let looks =
-            !opened && open.due == Due::No && (index < LOOK_EVERY || index.is_multiple_of(LOOK_EVERY));
-        let overdue = looks && open.born.elapsed() >= self.linger;
+        let overdue = !opened && index < LOOKING && open.due == Due::No && open.born.elapsed() >= self.linger;
         let state = open.state.clone();
         // No further record of a usual size fits: no need to wait for it.
         if self.builder.size() + HEADER_BYTES >= max_bytes {
