@@ -1,4 +1,4 @@
-//! Disks that are full: one, then all; then room is made.
+//! Disks that are full: one, then so many that nothing is acknowledged; then room is made.
 
 use std::{
     collections::BTreeMap,
@@ -20,7 +20,6 @@ const SET: [&str; 6] = [
     "bookie.gc-pass-ms=500",
     "broker.max-copies=3",
 ];
-const DISKS: [(&str, u64); 3] = [("bookie-0", 64), ("bookie-1", 128), ("bookie-2", 128)];
 const BULK: &str = "bulk";
 const KEEP: &str = "keep";
 
@@ -39,23 +38,30 @@ async fn until(what: &str, cluster: &Cluster, so: impl Fn() -> Result<bool>) -> 
     }
 }
 
-fn are_read_only(cluster: &Cluster, bookies: &[(&str, u64)], yes: bool) -> Result<bool> {
-    for (name, _) in bookies {
-        if (cluster.figure(name, "read_only")? == 1.0) != yes {
-            return Ok(false);
-        }
-    }
-    Ok(true)
+/// How many of these bookies take no plain adds.
+fn read_only(cluster: &Cluster, bookies: &[(&str, u64)]) -> Result<usize> {
+    bookies.iter().map(|(name, _)| Ok(usize::from(cluster.figure(name, "read_only")? == 1.0))).sum()
 }
 
 fn patience(delivery: Duration) -> ProducerConfig {
     ProducerConfig { delivery_timeout: delivery, ..ProducerConfig::default() }
 }
 
+/// The last two fill up together, or one stays a segment short: with the other full it is sent nothing more.
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
+    fill_and_empty([("bookie-0", 64), ("bookie-1", 128), ("bookie-2", 128)]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_disk_with_room_is_as_none() -> Result<()> {
+    fill_and_empty([("bookie-0", 64), ("bookie-1", 128), ("bookie-2", 256)]).await
+}
+
+/// `disks`: names and MiB, the smallest first.
+async fn fill_and_empty(disks: [(&'static str, u64); 3]) -> Result<()> {
     let options = Options { set: SET.map(String::from).to_vec(), ..Options::default() };
-    let cluster = tokio::task::spawn_blocking(|| Cluster::with_disks(options, &DISKS)).await??;
+    let cluster = tokio::task::spawn_blocking(move || Cluster::with_disks(options, &disks)).await??;
     let client = client(&cluster.server()).await?;
     for topic in [KEEP, BULK] {
         client.admin().create_topic(topic, 1, [], false).await?;
@@ -65,12 +71,13 @@ async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
     keep.progress(500, LIMIT).await?;
     let bulk = Load::with(&client, BULK, 32 << 10, patience(Duration::from_secs(15))).await?;
 
-    until("the first disk is full", &cluster, || are_read_only(&cluster, &DISKS[..1], true)).await?;
-    ensure!(are_read_only(&cluster, &DISKS[1..], false)?, "the others have room");
+    until("the first disk is full", &cluster, || Ok(read_only(&cluster, &disks[..1])? == 1)).await?;
+    ensure!(read_only(&cluster, &disks[1..])? == 0, "the others have room");
     // No spare: it goes on with the other two.
     bulk.progress(200, LIMIT).await?;
 
-    until("all disks are full", &cluster, || are_read_only(&cluster, &DISKS, true)).await?;
+    let no_quorum_has_room = || Ok(read_only(&cluster, &disks)? >= 2);
+    until("two disks are full", &cluster, no_quorum_has_room).await?;
     let end = Instant::now() + LIMIT;
     let failures = loop {
         let failures: BTreeMap<String, u64> = bulk.failures().await;
@@ -93,11 +100,11 @@ async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
         cluster.kill(member)?;
         cluster.restarted(member, old)?;
     }
-    until("the killed bookies are back", &cluster, || are_read_only(&cluster, &DISKS, true)).await?;
+    until("the killed bookies are back", &cluster, no_quorum_has_room).await?;
     check(&written, &read_all(&client, BULK, LIMIT).await?).context("on full disks, after kills")?;
 
     client.admin().delete_topic(BULK).await?;
-    until("there is room", &cluster, || are_read_only(&cluster, &DISKS, false)).await?;
+    until("there is room", &cluster, || Ok(read_only(&cluster, &disks)? == 0)).await?;
     keep.progress(500, LIMIT).await?;
     let kept = keep.finish().await?;
     check(&kept, &read_all(&client, KEEP, LIMIT).await?)?;
@@ -105,7 +112,7 @@ async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
     // The last topic goes too: the bookies empty themselves and go on.
     client.admin().delete_topic(KEEP).await?;
     until("everything is collected", &cluster, || {
-        DISKS.iter().try_fold(true, |all, (b, _)| Ok(all && cluster.figure(b, "ledgers")? == 0.0))
+        disks.iter().try_fold(true, |all, (b, _)| Ok(all && cluster.figure(b, "ledgers")? == 0.0))
     })
     .await?;
     client.admin().create_topic(BULK, 1, [], false).await?;

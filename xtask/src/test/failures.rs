@@ -51,6 +51,14 @@ impl Failures {
         }
     }
 
+    /// One line for each failed test that is shown: its name and the beginning of what it said.
+    pub(super) fn headlines(&self) -> impl Iterator<Item = String> {
+        self.tests.iter().take(TESTS).map(|test| {
+            let said = test.first.iter().take(2).map(|line| line.trim()).collect::<Vec<_>>().join(" ");
+            format!("{}: {said}", test.name).chars().take(WIDTH / 2).collect()
+        })
+    }
+
     /// Whether single tests were seen to fail.
     pub(super) fn names_tests(&self) -> bool {
         !self.tests.is_empty()

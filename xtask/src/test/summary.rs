@@ -29,6 +29,10 @@ impl fmt::Display for Summary {
         for (name, outcome) in self.steps.iter().filter(|(_, outcome)| !outcome.passed()) {
             write!(f, "\n{name} failed\n{}", outcome.failures)?;
         }
+        // Once more and short, for whoever sees only the last lines.
+        for (name, outcome) in &self.steps {
+            outcome.failures.headlines().try_for_each(|line| write!(f, "\nFAILED {name} {line}"))?;
+        }
         writeln!(f, "\n{:<16} {:>7} {:>7} {:>7} {:>9}", "step", "passed", "failed", "ignored", "seconds")?;
         for (name, outcome) in &self.steps {
             let Totals { passed, failed, ignored } = outcome.totals;
@@ -68,6 +72,15 @@ mod tests {
         summary.add("two", outcome(4, 1));
         assert!(!summary.passed());
         assert_eq!(summary.to_string().lines().last(), Some("7 passed, 1 failed"));
+    }
+
+    #[test]
+    fn a_failed_test_is_named_right_above_the_table() {
+        let mut failed = outcome(0, 1);
+        ["---- two stdout ----", "why", "and where", "a log"].iter().for_each(|l| failed.failures.take(l));
+        let mut summary = Summary::default();
+        summary.add("one", failed);
+        assert!(summary.to_string().contains("\nFAILED one two: why and where\nstep "), "{summary}");
     }
 
     #[test]

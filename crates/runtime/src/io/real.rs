@@ -34,9 +34,19 @@ struct RealFile {
 
 /// Holds the descriptor that carries the flock.
 #[derive(Debug)]
-struct RealLock(#[expect(dead_code, reason = "closing the descriptor releases the lock")] fs::File);
+struct RealLock(fs::File);
 
 impl Lock for RealLock {}
+
+/// Closing is not enough: a child that another thread is starting holds a copy of the descriptor, and with it the lock, until it runs
+/// its program.
+impl Drop for RealLock {
+    fn drop(&mut self) {
+        if let Err(error) = rustix::fs::flock(&self.0, FlockOperation::Unlock) {
+            tracing::warn!(%error, "a lock is held until its descriptor is closed everywhere");
+        }
+    }
+}
 
 impl RealFile {
     fn new(file: fs::File, mode: OpenMode) -> Self {
@@ -217,5 +227,23 @@ impl Disk for RealDisk {
             Err(Errno::WOULDBLOCK) => Err(io::ErrorKind::WouldBlock.into()),
             Err(e) => Err(e.into()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_ends_although_a_copy_of_its_descriptor_lives() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("LOCK");
+        let file = fs::File::create(&path).unwrap();
+        rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
+        let _of_a_child = file.try_clone().unwrap();
+        let lock = RealLock(file);
+        assert_eq!(RealDisk.lock(&path).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        drop(lock);
+        RealDisk.lock(&path).unwrap();
     }
 }
