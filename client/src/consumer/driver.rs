@@ -20,6 +20,7 @@ use super::{
     fetch::{self, Asked, Fetched},
     start,
     state::{Line, Part, Ready, Staged, State},
+    tail::Tail,
 };
 use crate::{At, Client, ClientError, offsets::MAX_PER_CALL};
 
@@ -39,7 +40,7 @@ pub(super) struct Shared {
 }
 
 enum Done {
-    Fetched(Line, u64, Vec<Asked>, Result<Vec<Fetched>, ClientError>),
+    Fetched(Line, u64, Vec<Asked>, Result<(Vec<Fetched>, Tail), ClientError>),
     Started(Asked, Result<i64, ClientError>),
     StartedTogether(Vec<(Asked, Option<i64>)>),
     Topic(Arc<str>, Option<ClientError>),
@@ -52,6 +53,8 @@ pub(super) struct Driver {
     /// The fetch of each line, with its number and the partitions in it.
     fetching: HashMap<Line, (u64, AbortHandle, Vec<Asked>)>,
     fetches: u64,
+    /// Of the lines whose fetch has just ended.
+    tails: HashMap<Line, Tail>,
     refreshing: HashSet<Arc<str>>,
     follow_at: Instant,
 }
@@ -64,6 +67,7 @@ impl Driver {
             tasks: JoinSet::new(),
             fetching: HashMap::new(),
             fetches: 0,
+            tails: HashMap::new(),
             refreshing: HashSet::new(),
             follow_at,
         };
@@ -211,12 +215,15 @@ impl Driver {
             let to = line.clone();
             self.fetches += 1;
             let number = self.fetches;
+            let mut tail = self.tails.remove(&line).unwrap_or_default();
             let handle = self.tasks.spawn(async move {
-                let answer = fetch::fetch(&task.client, &task.config, &to.broker, &list).await;
-                Done::Fetched(to, number, list, answer)
+                let answer = fetch::fetch(&task.client, &task.config, &to.broker, &list, &mut tail).await;
+                Done::Fetched(to, number, list, answer.map(|fetched| (fetched, tail)))
             });
             self.fetching.insert(line, (number, handle, asked));
         }
+        // A stream that nobody reads would fill the window of the connection, which others share.
+        self.tails.clear();
         if !state.followed.is_empty() {
             if self.follow_at <= now {
                 self.follow_at = now + shared.config.follow_every;
@@ -239,7 +246,10 @@ impl Driver {
                 }
                 self.fetching.remove(&line);
                 match answer {
-                    Ok(fetched) => self.fetched(&mut state, line, asked, fetched),
+                    Ok((fetched, tail)) => {
+                        self.tails.insert(line.clone(), tail);
+                        self.fetched(&mut state, line, asked, fetched);
+                    }
                     Err(e) => {
                         for a in asked {
                             self.failed(&mut state, &a, &e);

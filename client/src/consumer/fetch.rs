@@ -12,6 +12,7 @@ use super::{
     decode::{Decoded, decode},
     records::MAX_BYTES,
     state::{LINES, Staged},
+    tail::Tail,
 };
 use crate::{Client, ClientError};
 
@@ -39,6 +40,7 @@ pub(super) async fn fetch(
     config: &ConsumerConfig,
     broker: &Arc<str>,
     asked: &[Asked],
+    tail: &mut Tail,
 ) -> Result<Vec<Fetched>, ClientError> {
     let what = format!("fetch from {broker}");
     let wait = config.max_wait.min(Duration::from_secs(300));
@@ -61,11 +63,15 @@ pub(super) async fn fetch(
         max_wait_ms: u32::try_from(wait.as_millis()).unwrap_or(300_000),
         as_records: false,
     };
-    let answer = match timeout(patience, call.fetch(request)).await {
-        Err(_) => return Err(ClientError::deadline(&what, None)),
-        Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
-        Ok(Ok(answer)) => answer,
+    let answer = match tail.answer(&call, &request, wait).await {
+        Some(answer) => answer,
+        None => match timeout(patience, call.fetch(request)).await {
+            Err(_) => return Err(ClientError::deadline(&what, None)),
+            Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
+            Ok(Ok(answer)) => answer,
+        },
     };
+    tail.saw(&answer);
     let limits =
         Limits { batch: 64 << 20, inflated: config.max_inflated_bytes.min(MAX_BYTES), ..Limits::DEFAULT };
     let by_name: HashMap<(&str, u32), &Asked> =

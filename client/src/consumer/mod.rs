@@ -12,6 +12,7 @@ mod fetch;
 mod records;
 mod start;
 mod state;
+mod tail;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
