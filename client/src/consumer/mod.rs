@@ -2,7 +2,8 @@
 //!
 //! A task of the consumer keeps four fetches per broker on their way (a quarter of its partitions in each) and as many buffered;
 //! answers are checked and decoded in the fetch's own task. A poll takes what is there and moves the positions. A
-//! seek makes a new generation of the partition, and whatever was fetched for an older one is dropped.
+//! seek makes a new generation of the partition, and whatever was fetched for an older one is dropped. While records come one by
+//! one, a stream takes the place of the calls.
 
 mod config;
 mod decode;

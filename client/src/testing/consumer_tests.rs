@@ -10,7 +10,7 @@ use super::{Cluster, LIMIT, within, world::PartitionLog};
 use crate::{At, Client, Consumer, ConsumerConfig, Event, GapKind, OffsetQuery, Start};
 
 /// Batches of ten records, "0", "1", ...
-fn fill(cluster: &Cluster, partition: u32, batches: i64) {
+pub(super) fn fill(cluster: &Cluster, partition: u32, batches: i64) {
     let mut world = cluster.world.lock();
     let log = world.partition("t", partition).unwrap();
     for _ in 0..batches {
@@ -24,7 +24,7 @@ fn fill(cluster: &Cluster, partition: u32, batches: i64) {
     cluster.grown.notify_waiters();
 }
 
-fn consumer(client: &Client) -> Consumer {
+pub(super) fn consumer(client: &Client) -> Consumer {
     client.consumer(ConsumerConfig { max_wait: Duration::from_millis(20), ..ConsumerConfig::default() })
 }
 
@@ -39,7 +39,7 @@ async fn found(c: &mut Consumer, partitions: &[u32]) {
 }
 
 /// Polls until `want` records came; everything else that came with them too.
-async fn read(c: &mut Consumer, want: usize) -> (Vec<i64>, Vec<Event>) {
+pub(super) async fn read(c: &mut Consumer, want: usize) -> (Vec<i64>, Vec<Event>) {
     let (mut offsets, mut others) = (Vec::new(), Vec::new());
     while offsets.len() < want {
         let events = c.poll(LIMIT).await.unwrap();

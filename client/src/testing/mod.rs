@@ -7,6 +7,7 @@ mod group_tests;
 pub(crate) mod groups;
 mod producer_tests;
 mod services;
+mod tail_tests;
 mod world;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -17,7 +18,7 @@ use tidemill_proto::v1::{
     producer_server::ProducerServer,
 };
 use tokio::{net::TcpListener, sync::Notify};
-use tokio_stream::wrappers::TcpListenerStream;
+use tonic::transport::server::TcpIncoming;
 
 use self::world::{Dice, Fault, PartitionLog, World};
 use crate::{Client, ClientConfig};
@@ -75,6 +76,8 @@ impl Cluster {
             describes: 0,
             silent: 0,
             fetches: 0,
+            streamed: 0,
+            streams: world::Streams::Served,
             listings: 0,
             frozen: None,
             outcomes_fail: false,
@@ -88,7 +91,7 @@ impl Cluster {
                 .add_service(ConsumerServer::new(broker.clone()))
                 .add_service(GroupsServer::new(broker.clone()))
                 .add_service(ProducerServer::new(broker))
-                .serve_with_incoming(TcpListenerStream::new(listener));
+                .serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true)));
             tokio::spawn(async move { server.await.unwrap() })
         });
         Self { world: world.clone(), grown: grown.clone(), groups: groups.clone(), tasks: tasks.collect() }

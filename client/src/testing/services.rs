@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     Broker,
-    world::{Fault, World},
+    world::{Fault, Streams, World},
 };
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -247,13 +247,37 @@ impl Broker {
 
 #[tonic::async_trait]
 impl v1::consumer_server::Consumer for Broker {
-    type FetchStreamStream = futures::stream::Empty<Result<v1::FetchStreamResponse, Status>>;
+    type FetchStreamStream = Pin<Box<dyn Stream<Item = Result<v1::FetchStreamResponse, Status>> + Send>>;
 
     async fn fetch_stream(
         &self,
-        _: Request<tonic::Streaming<v1::FetchStreamRequest>>,
+        r: Request<Streaming<v1::FetchStreamRequest>>,
     ) -> Answer<Self::FetchStreamStream> {
-        Err(Status::unimplemented("by the test"))
+        let streams = self.world.lock().streams;
+        match streams {
+            Streams::Served => {}
+            Streams::Refused => return Err(Status::unimplemented("by the test")),
+            Streams::Silent => return Ok(Response::new(Box::pin(futures::stream::pending()))),
+        }
+        let mut requests = r.into_inner();
+        let first = requests.message().await?.unwrap();
+        let fetch = v1::FetchRequest { max_wait_ms: 300_000, ..first.fetch.unwrap() };
+        let state = (self.clone(), requests, fetch, first.credit_bytes);
+        let answers =
+            futures::stream::unfold(state, |(me, mut requests, mut fetch, mut credit)| async move {
+                while credit == 0 {
+                    credit = requests.message().await.ok()??.credit_bytes;
+                }
+                let mut partitions =
+                    me.fetch(Request::new(fetch.clone())).await.ok()?.into_inner().partitions;
+                fetch.partitions.iter_mut().zip(&partitions).for_each(|(a, p)| a.offset = p.next_offset);
+                partitions.retain(|p| p.error.is_some() || p.gap.is_some() || !p.batches.is_empty());
+                let bytes = partitions.iter().flat_map(|p| &p.batches).map(|b| b.batch.len() as u64).sum();
+                me.world.lock().streamed += 1;
+                let answer = v1::FetchStreamResponse { fetch: 1, partitions };
+                Some((Ok(answer), (me, requests, fetch, credit.saturating_sub(bytes))))
+            });
+        Ok(Response::new(Box::pin(answers)))
     }
 
     async fn fetch(&self, r: Request<v1::FetchRequest>) -> Answer<v1::FetchResponse> {

@@ -42,6 +42,14 @@ pub(crate) enum Fault {
     Silent,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Streams {
+    Served,
+    Refused,
+    /// Opened, and never a word.
+    Silent,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct PartitionLog {
     pub(crate) owner: Option<usize>,
@@ -71,6 +79,10 @@ pub(crate) struct World {
     pub(crate) silent: u64,
     /// Fetches that brought records.
     pub(crate) fetches: u64,
+    /// Answers that were given over streams.
+    pub(crate) streamed: u64,
+    /// What a broker does when it is asked for a stream of fetches.
+    pub(crate) streams: Streams,
     /// Calls of `ListOffsets`.
     pub(crate) listings: u64,
     /// This broker lives and never answers a question about the topology.
