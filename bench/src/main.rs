@@ -8,6 +8,7 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "progress and tables are for the terminal")]
 
 mod args;
+mod busy;
 mod files;
 mod job;
 mod limits;

@@ -1,14 +1,13 @@
 //! One piece of work on a running system, and what it cost.
 
 use std::{
-    sync::Arc,
     thread,
     time::{Duration, Instant},
 };
 
 use crate::{
     args::Args,
-    files,
+    busy, files,
     job::Job,
     limits,
     outcome::{Outcome, as_f64},
@@ -43,7 +42,7 @@ pub(crate) fn run(
         Kind::Failover(blow, _) => Some(Strike { pids: system.owner(running, work)?, blow }),
         _ => None,
     };
-    let _loops = matches!(work.kind, Kind::Latency(Load::BesideLoops, _)).then(busy_loops);
+    let _loops = matches!(work.kind, Kind::Latency(Load::BesideLoops, _)).then(busy::loops);
     let (before, synced) = (process::cost(&running.servers), system.syncs()?);
     let (begin, mut looked, mut peak) = (Instant::now(), Instant::now(), 0.0_f64);
     let done = system.load(running, work, records)?.finish(|| {
@@ -89,20 +88,4 @@ fn warm_writer(system: &dyn System, running: &Running, work: &Work) -> anyhow::R
     let writer = system.load(running, work, 0)?;
     thread::sleep(work.warmup);
     Ok(writer)
-}
-
-/// Keeps each core busy, at the lowest priority, until the answer is dropped.
-fn busy_loops() -> Arc<()> {
-    let wanted = Arc::new(());
-    for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-        let wanted = Arc::downgrade(&wanted);
-        thread::spawn(move || {
-            // Linux has a priority for each thread.
-            if let Err(error) = rustix::process::nice(19) {
-                eprintln!("  a busy loop keeps its priority: {error}");
-            }
-            while wanted.strong_count() > 0 {}
-        });
-    }
-    wanted
 }

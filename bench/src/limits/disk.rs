@@ -23,6 +23,10 @@ pub(super) fn measure(dir: &Path, seconds: u64) -> anyhow::Result<Vec<Limit>> {
             all.push(writes(dir, size, writers, Duration::from_secs(seconds))?);
         }
     }
+    // A virtual disk is a program of the host, which may have to share the processors with its guest.
+    let _loops = crate::busy::loops();
+    let beside = writes(dir, GROUP, 3, Duration::from_secs(3 * seconds))?;
+    all.push(Limit { name: format!("{}, busy cores", beside.name), ..beside });
     Ok(all)
 }
 

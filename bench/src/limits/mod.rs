@@ -49,7 +49,8 @@ pub(crate) fn steady(dir: &Path, bytes_per_second: u64, time: Duration) -> anyho
     Ok(limit)
 }
 
-/// One of each name, with the medians of its figures.
+/// One of each name, with the medians of its figures. Of p99 it has the lowest: a round in which the disk stalled would make a limit
+/// that anything meets.
 pub(crate) fn medians(all: &[Limit]) -> Vec<Limit> {
     let mut out: Vec<Limit> = Vec::new();
     for Limit { name, .. } in all {
@@ -62,7 +63,7 @@ pub(crate) fn medians(all: &[Limit]) -> Vec<Limit> {
                 name: name.clone(),
                 bytes_per_second,
                 p50_us: of(|l| l.p50_us),
-                p99_us: of(|l| l.p99_us),
+                p99_us: all.iter().filter(|l| l.name == *name).filter_map(|l| l.p99_us).reduce(f64::min),
             });
         }
     }

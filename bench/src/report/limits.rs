@@ -61,6 +61,8 @@ fn of(results: &Results, piece: &Work) -> Vec<Beside> {
         let why = "three writers that sync every 4 MiB, a third of their bytes";
         let mut all = vec![rate("write and fdatasync, 4096 KiB, 3 writers", COPIES, why)];
         if piece.partitions == 8 {
+            let busy = "write and fdatasync, 4096 KiB, 3 writers, busy cores";
+            all.push(rate(busy, COPIES, "the same beside an empty loop on each core"));
             let encode = format!("encode {} B records into 256 KiB batches", piece.record_bytes);
             all.push(rate(&encode, 1.0, "one core that only encodes"));
             all.push(rate("CRC-32C, 256 KiB", CHECKSUMS, "one core that only computes all checksums"));
