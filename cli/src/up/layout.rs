@@ -11,7 +11,7 @@ use std::{
     collections::{BTreeMap, HashSet},
     fs::{self, File},
     io::Write,
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -48,6 +48,8 @@ pub(crate) struct Layout {
     saved: Option<State>,
     /// Ports that the user gave to others than the members.
     given: Vec<u16>,
+    /// See [`claim`].
+    claims: Vec<UdpSocket>,
     _lock: File,
 }
 
@@ -90,7 +92,7 @@ impl Layout {
             Err(e) => return Err(fail(e)),
         };
         let state = saved.clone().unwrap_or_else(|| State { version: 1, ..State::default() });
-        Ok(Self { root: root.to_owned(), state, saved, given: Vec::new(), _lock: lock })
+        Ok(Self { root: root.to_owned(), state, saved, given: Vec::new(), claims: Vec::new(), _lock: lock })
     }
 
     /// The directory.
@@ -149,9 +151,12 @@ impl Layout {
             && !taken.contains(&port)
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
         {
+            // The run before may not have let go of it yet; that is no reason to move.
+            self.claims.extend(claim(port));
             return Ok(port);
         }
-        let port = free_port(&taken)?;
+        let (port, claim) = free_port(&taken)?;
+        self.claims.extend(claim);
         self.state.ports.insert(name.to_owned(), port);
         Ok(port)
     }
@@ -184,17 +189,26 @@ const EPHEMERAL_FROM: u16 = 32_768;
 const LOWEST_PORT: u16 = 20_000;
 const PORT_TRIES: usize = 64;
 
+/// Keeps other clusters on this machine from choosing a port while its member does not listen: before its start, and while it is down.
+/// The UDP port of the same number serves as the lock, since it needs no shared directory and ends with the process.
+fn claim(port: u16) -> Option<UdpSocket> {
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok()
+}
+
 /// A port that nobody listens on, below those that outgoing connections get: between this look and the member's own `bind`, and while a
 /// member is down, no connection can take it.
-fn free_port(taken: &HashSet<u16>) -> Result<u16, CliError> {
+fn free_port(taken: &HashSet<u16>) -> Result<(u16, Option<UdpSocket>), CliError> {
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let from = range.split_whitespace().next().and_then(|n| n.parse().ok()).unwrap_or(EPHEMERAL_FROM);
     let width = from.saturating_sub(LOWEST_PORT);
     for _ in 0..if width == 0 { 0 } else { PORT_TRIES } {
         let random = uuid::Uuid::new_v4().as_u64_pair().1 % u64::from(width);
         let port = LOWEST_PORT + u16::try_from(random).unwrap_or(0);
-        if !taken.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return Ok(port);
+        if !taken.contains(&port)
+            && let Some(claim) = claim(port)
+            && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
+        {
+            return Ok((port, Some(claim)));
         }
     }
     // A machine with another range, or a very busy one: what the system gives.
@@ -205,7 +219,7 @@ fn free_port(taken: &HashSet<u16>) -> Result<u16, CliError> {
         let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).map_err(fail)?;
         let port = listener.local_addr().map_err(fail)?.port();
         if !taken.contains(&port) {
-            return Ok(port);
+            return Ok((port, claim(port)));
         }
         held.push(listener);
     }
@@ -244,8 +258,11 @@ mod tests {
     async fn no_two_members_get_the_same_port() {
         let dir = tempfile::tempdir().unwrap();
         let mut layout = open(dir.path()).await.unwrap();
-        let ports: HashSet<u16> = (0..1_000).map(|n| layout.port(&format!("m-{n}")).unwrap()).collect();
-        assert_eq!(ports.len(), 1_000);
+        // Nor those of two clusters that start together.
+        let other_dir = tempfile::tempdir().unwrap();
+        let mut other = open(other_dir.path()).await.unwrap();
+        let of_both = |n| [&mut layout, &mut other].map(|l| l.port(&format!("m-{n}")).unwrap());
+        assert_eq!((0..300).flat_map(of_both).collect::<HashSet<u16>>().len(), 600);
         // Nor one that the user gave away, nor one that an older directory has twice.
         let port = layout.port("m-0").unwrap();
         layout.state.ports.insert("m-1".to_owned(), port);
