@@ -8,9 +8,9 @@ use tidemill_proto::{
     bookie::{bookie_control_server::BookieControlServer, bookie_data_server::BookieDataServer},
     direct::{Answering, Receiving},
 };
-use tidemill_runtime::{defaults, net::Listener};
+use tidemill_runtime::net::{self, Listener};
 use tokio_util::sync::CancellationToken;
-use tonic::transport::{Server, server::Router};
+use tonic::service::Routes;
 use tonic_health::{ServingStatus, server::HealthReporter};
 
 use crate::{
@@ -42,7 +42,7 @@ impl ServingSwitch {
 }
 
 /// Puts the server together; nothing is served yet.
-pub(crate) async fn build(core: &Arc<Core>) -> Result<(Router, ServingSwitch), BookieError> {
+pub(crate) async fn build(core: &Arc<Core>) -> Result<(Routes, ServingSwitch), BookieError> {
     let (reporter, health) = tonic_health::server::health_reporter();
     let switch = ServingSwitch(reporter);
     switch.set(false).await;
@@ -59,29 +59,19 @@ pub(crate) async fn build(core: &Arc<Core>) -> Result<(Router, ServingSwitch), B
     let control = BookieControlServer::new(ControlService::new(core.clone()))
         .max_decoding_message_size(message)
         .max_encoding_message_size(message);
-    let router = Server::builder()
-        .initial_stream_window_size(defaults::STREAM_WINDOW)
-        .initial_connection_window_size(defaults::CONNECTION_WINDOW)
-        .max_frame_size(defaults::FRAME_BYTES)
-        .max_concurrent_streams(MAX_STREAMS)
-        .http2_keepalive_interval(Some(defaults::KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(defaults::KEEP_ALIVE))
-        .add_service(health)
-        .add_service(reflection)
-        .add_service(data)
-        .add_service(control);
+    let router = Routes::new(health).add_service(reflection).add_service(data).add_service(control);
     Ok((router, switch))
 }
 
 /// Serves until `stop`, then lets the streams end by themselves for a while; at once when the process cannot go on.
-pub(crate) async fn serve(router: Router, listener: Listener, core: &Arc<Core>, stop: CancellationToken) {
+pub(crate) async fn serve(router: Routes, listener: Listener, core: &Arc<Core>, stop: CancellationToken) {
     let (adds, reads) = (core.config.connection_add_bytes, core.config.read_in_flight_bytes);
     let cut = CancellationToken::new();
     let cutting = cut.clone();
     let incoming = listener
         .incoming()
         .map(move |io| io.map(|io| Connection::new(io, Budgets::new(adds, reads), cutting.clone())));
-    let serving = router.serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
+    let serving = net::serve(incoming, router.prepare(), MAX_STREAMS, stop.clone().cancelled_owned());
     tokio::pin!(serving);
     let patience = async {
         stop.cancelled().await;
@@ -89,15 +79,12 @@ pub(crate) async fn serve(router: Router, listener: Listener, core: &Arc<Core>, 
             tokio::time::sleep(DRAIN).await;
         }
     };
-    let ended = tokio::select! {
-        r = &mut serving => r,
+    tokio::select! {
+        () = &mut serving => {}
         () = patience => {
             tracing::info!("connections that did not end by themselves are cut");
             cut.cancel();
-            serving.await
+            serving.await;
         }
-    };
-    if let Err(error) = ended {
-        tracing::warn!(%error, "the gRPC server ended");
     }
 }

@@ -11,7 +11,7 @@ use tidemill_runtime::{
 use tidemill_storage::Scanned;
 use tidemill_types::BookieId;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::server::Router;
+use tonic::service::Routes;
 
 use crate::{
     boot::{self, Booted, Ended},
@@ -127,7 +127,7 @@ pub async fn start_on(
 }
 
 struct Server {
-    router: Router,
+    router: Routes,
     listener: net::Listener,
     switch: ServingSwitch,
 }

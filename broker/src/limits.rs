@@ -58,5 +58,3 @@ pub(crate) const MIN_ROLL_MS: u64 = 1_000;
 pub(crate) const MAX_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 /// HTTP/2 streams of one connection.
 pub(crate) const MAX_STREAMS: u32 = 1_024;
-/// Header list of one request, bytes.
-pub(crate) const MAX_HEADER_LIST: u32 = 16 << 10;

@@ -10,13 +10,14 @@ use tidemill_proto::{
         groups_server::GroupsServer, metadata_server::MetadataServer, producer_server::ProducerServer,
     },
 };
-use tidemill_runtime::{defaults, net::Listener};
-use tonic::{server::NamedService, transport::Server};
+use tidemill_runtime::net::{self, Listener};
+use tonic::{server::NamedService, service::Routes};
 use tonic_health::{
     ServingStatus,
     pb::health_server::HealthServer,
     server::{HealthReporter, HealthService},
 };
+use tower::Layer;
 
 use crate::{
     core::CoreSlot,
@@ -68,15 +69,7 @@ pub(crate) async fn build(
     let reflection = described().build_v1().map_err(refused)?;
     // Many tools and libraries still ask by the older name of the same service.
     let reflection_alpha = described().build_v1alpha().map_err(refused)?;
-    let router = Server::builder()
-        .initial_stream_window_size(defaults::STREAM_WINDOW)
-        .initial_connection_window_size(defaults::CONNECTION_WINDOW)
-        .max_frame_size(defaults::FRAME_BYTES)
-        .max_concurrent_streams(limits::MAX_STREAMS)
-        .http2_max_header_list_size(limits::MAX_HEADER_LIST)
-        .http2_keepalive_interval(Some(defaults::KEEP_ALIVE))
-        .http2_keepalive_timeout(Some(defaults::KEEP_ALIVE))
-        .layer(TypedErrors)
+    let router = Routes::default()
         .add_service(Receiving::new(
             ProducerServer::new(ProducerService(slot.clone()))
                 .max_decoding_message_size(limits::MAX_PRODUCE_MESSAGE),
@@ -99,11 +92,7 @@ pub(crate) async fn build(
         .add_service(reflection)
         .add_service(reflection_alpha);
     let incoming = listener.incoming();
-    let serve = async move {
-        if let Err(e) = router.serve_with_incoming_shutdown(incoming, end).await {
-            tracing::error!(error = %e, "the gRPC server ended");
-        }
-    };
+    let serve = net::serve(incoming, TypedErrors.layer(router.prepare()), limits::MAX_STREAMS, end);
     Ok((serve, switch))
 }
 

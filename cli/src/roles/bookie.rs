@@ -13,6 +13,7 @@ impl Role for Bookie {
     type Config = BookieConfig;
     type Handle = BookieHandle;
     const NAME: &'static str = "bookie";
+    const SERVES_READERS: bool = true;
     // Lanes and reads have threads of their own, and a worker that wakes up wakes an idle one to look for more work (ADR 0018).
     const CORES_PER_WORKER: usize = 2;
     const KEYS: &'static [(&'static str, &'static str)] = &[

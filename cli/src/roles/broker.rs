@@ -13,6 +13,7 @@ impl Role for Broker {
     type Config = BrokerConfig;
     type Handle = BrokerHandle;
     const NAME: &'static str = "broker";
+    const SERVES_READERS: bool = true;
     const KEYS: &'static [(&'static str, &'static str)] = &[
         ("listen", "Address of the gRPC server"),
         ("advertise", "host:port under which clients reach it"),

@@ -54,6 +54,8 @@ pub(crate) trait Role {
     const KEYS: &'static [(&'static str, &'static str)];
     /// Processors for each thread of its runtime.
     const CORES_PER_WORKER: usize = 1;
+    /// Whether records go out through it, so that it needs [`bulk_threads`].
+    const SERVES_READERS: bool = false;
     /// Whether it can work with this configuration.
     fn check(config: &Self::Config) -> Result<(), CliError>;
     /// Starts it. What it needs may come later: it waits.
@@ -116,6 +118,9 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
     let config: R::Config = layers.build().map_err(config_error)?;
     logs::start(global, logs::level(global, logs::SERVER))?;
     let runtime = runtime_on(R::CORES_PER_WORKER)?;
+    if R::SERVES_READERS {
+        bulk_threads(&runtime)?;
+    }
     let done = runtime.block_on(serve::<R>(&flags, config));
     // The thread that reads standard input for `--exit-with-parent` waits for ever: a role that did not start must end all
     // the same, so that its parent sees it and starts it again.
@@ -177,6 +182,12 @@ pub(crate) fn bind_error(e: &tidemill_runtime::net::BindError) -> CliError {
 /// A tokio runtime with a thread for each processor.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CliError> {
     runtime_on(1)
+}
+
+/// As many threads for connections that carry much to readers as `beside` has for all else.
+pub(crate) fn bulk_threads(beside: &tokio::runtime::Runtime) -> Result<(), CliError> {
+    tidemill_runtime::net::bulk::start(beside.metrics().num_workers())
+        .map_err(|e| CliError::new("runtime", e.to_string(), ErrorCode::Internal))
 }
 
 fn runtime_on(cores_per_worker: usize) -> Result<tokio::runtime::Runtime, CliError> {

@@ -30,7 +30,11 @@ use crate::{
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
     logs::start(global, logs::level(global, "warn"))?;
-    roles::runtime()?.block_on(serve(global, &args))
+    let runtime = roles::runtime()?;
+    if !args.processes {
+        roles::bulk_threads(&runtime)?;
+    }
+    runtime.block_on(serve(global, &args))
 }
 
 async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {

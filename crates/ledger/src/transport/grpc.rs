@@ -80,7 +80,7 @@ impl GrpcTransport {
         let links = Links {
             address: t.endpoint.clone(),
             data: net::lazy(&e),
-            reads: net::lazy(&e),
+            reads: net::lazy_bulk(&e),
             control: net::lazy(&e),
         };
         bookies.insert(t.bookie, links.clone());

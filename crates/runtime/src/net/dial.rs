@@ -18,6 +18,15 @@ pub fn lazy(endpoint: &Endpoint) -> Channel {
     }
 }
 
+/// The same for one that brings much: see [`super::bulk`].
+#[must_use]
+pub fn lazy_bulk(endpoint: &Endpoint) -> Channel {
+    match super::bulk::threads() {
+        Some(threads) => lazy(&endpoint.clone().executor(threads)),
+        None => lazy(endpoint),
+    }
+}
+
 /// A channel that is connected.
 ///
 /// # Errors

@@ -1,11 +1,15 @@
 //! Sockets: of the kernel, or of the simulation that this thread belongs to.
 
+pub mod bulk;
+mod counted;
 mod dial;
 mod listen;
 mod probe;
+mod serve;
 mod socket;
 
-pub use dial::{connect, lazy};
+pub use dial::{connect, lazy, lazy_bulk};
 pub use listen::{BindError, Incoming, Listener, bind};
 pub use probe::is_refused;
+pub use serve::serve;
 pub use socket::Socket;
