@@ -46,10 +46,8 @@ pub(super) async fn fetch(
         {
             break;
         }
-        core.metrics.fetch_waiting.inc();
-        let woken = wait_for_data(core, &items, wait).await;
-        core.metrics.fetch_waiting.dec();
-        if !woken {
+        let _waiting = Waiting::begin(core);
+        if !wait_for_data(core, &items, wait).await {
             break;
         }
     }
@@ -59,6 +57,22 @@ pub(super) async fn fetch(
         return records::answer(items, max_bytes).await;
     }
     Ok(v1::FetchResponse { partitions: items.into_iter().map(Item::answer).collect() })
+}
+
+/// Counts a fetch as waiting, also one whose caller goes away meanwhile.
+struct Waiting<'a>(&'a Core);
+
+impl<'a> Waiting<'a> {
+    fn begin(core: &'a Core) -> Self {
+        core.metrics.fetch_waiting.inc();
+        Self(core)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.metrics.fetch_waiting.dec();
+    }
 }
 
 fn check(r: &v1::FetchRequest) -> Result<(usize, usize), Fault> {
