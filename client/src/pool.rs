@@ -61,6 +61,8 @@ fn endpoint(address: &str, config: &ClientConfig) -> Result<Endpoint, ClientErro
         .initial_stream_window_size(defaults::STREAM_WINDOW)
         .initial_connection_window_size(defaults::CONNECTION_WINDOW)
         .max_frame_size(defaults::FRAME_BYTES)
+        // What was on its way to a call that was given up counts as an error, over the whole life of a connection: consumers give up many.
+        .http2_max_local_error_reset_streams(None)
         .http2_keep_alive_interval(defaults::KEEP_ALIVE)
         .keep_alive_timeout(defaults::KEEP_ALIVE)
         .keep_alive_while_idle(true))

@@ -156,7 +156,7 @@ impl Layout {
             return Ok(port);
         }
         let (port, claim) = free_port(&taken)?;
-        self.claims.extend(claim);
+        self.claims.push(claim);
         self.state.ports.insert(name.to_owned(), port);
         Ok(port)
     }
@@ -197,7 +197,7 @@ fn claim(port: u16) -> Option<UdpSocket> {
 
 /// A port that nobody listens on, below those that outgoing connections get: between this look and the member's own `bind`, and while a
 /// member is down, no connection can take it.
-fn free_port(taken: &HashSet<u16>) -> Result<(u16, Option<UdpSocket>), CliError> {
+fn free_port(taken: &HashSet<u16>) -> Result<(u16, UdpSocket), CliError> {
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let from = range.split_whitespace().next().and_then(|n| n.parse().ok()).unwrap_or(EPHEMERAL_FROM);
     let width = from.saturating_sub(LOWEST_PORT);
@@ -208,7 +208,7 @@ fn free_port(taken: &HashSet<u16>) -> Result<(u16, Option<UdpSocket>), CliError>
             && let Some(claim) = claim(port)
             && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
         {
-            return Ok((port, Some(claim)));
+            return Ok((port, claim));
         }
     }
     // A machine with another range, or a very busy one: what the system gives.
@@ -218,8 +218,10 @@ fn free_port(taken: &HashSet<u16>) -> Result<(u16, Option<UdpSocket>), CliError>
     loop {
         let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).map_err(fail)?;
         let port = listener.local_addr().map_err(fail)?.port();
-        if !taken.contains(&port) {
-            return Ok((port, claim(port)));
+        if !taken.contains(&port)
+            && let Some(claim) = claim(port)
+        {
+            return Ok((port, claim));
         }
         held.push(listener);
     }

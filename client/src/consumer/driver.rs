@@ -53,7 +53,7 @@ pub(super) struct Driver {
     /// The fetch of each line, with its number and the partitions in it.
     fetching: HashMap<Line, (u64, AbortHandle, Vec<Asked>)>,
     fetches: u64,
-    /// Of the lines whose fetch has just ended.
+    /// Of the lines that have no fetch on its way.
     tails: HashMap<Line, Tail>,
     refreshing: HashSet<Arc<str>>,
     follow_at: Instant,
@@ -223,7 +223,7 @@ impl Driver {
             self.fetching.insert(line, (number, handle, asked));
         }
         // A stream that nobody reads would fill the window of the connection, which others share.
-        self.tails.clear();
+        self.tails.values_mut().for_each(Tail::close);
         if !state.followed.is_empty() {
             if self.follow_at <= now {
                 self.follow_at = now + shared.config.follow_every;

@@ -15,6 +15,9 @@ use crate::call::Call;
 
 /// Small answers in a row after which a stream is opened: one that ends at once costs more than a call.
 const AFTER: u32 = 8;
+/// Answers after which a stream has paid. Each one that ends earlier doubles [`AFTER`] for the next, at most [`MOST_DOUBLINGS`] times.
+const PAID: u32 = 64;
+const MOST_DOUBLINGS: u32 = 7;
 /// Most bytes of batches in an answer that is small.
 const SMALL: usize = 32 << 10;
 /// Bytes that the broker may send ahead; they are read twice when the stream ends.
@@ -23,7 +26,10 @@ const CREDIT: usize = 4 * SMALL;
 /// What a line remembers from one fetch to the next.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
+    /// In a row, since the last stream was opened.
     small_answers: u32,
+    /// Streams in a row that have not paid.
+    in_vain: u32,
     /// Boxed: most lines have none.
     open: Option<Box<Open>>,
 }
@@ -48,9 +54,12 @@ impl Tail {
         wait: Duration,
     ) -> Option<v1::FetchResponse> {
         let open = self.open.take();
-        // A stream would wait for `min_bytes` without end.
-        if self.small_answers < AFTER || request.min_bytes > 1 {
-            return None;
+        if open.is_none() {
+            // A stream would wait for `min_bytes` without end.
+            if self.small_answers < AFTER << self.in_vain || request.min_bytes > 1 {
+                return None;
+            }
+            (self.small_answers, self.in_vain) = (0, (self.in_vain + 1).min(MOST_DOUBLINGS));
         }
         let wanted = in_order(request);
         let next = async {
@@ -64,12 +73,15 @@ impl Tail {
         match timeout(wait, next).await {
             Ok(Ok(Some((answer, open)))) => {
                 self.open = Some(open);
+                if self.small_answers >= PAID {
+                    self.in_vain = 0;
+                }
                 return Some(answer);
             }
             Ok(Err(status)) => tracing::debug!(%status, "a stream of fetches ended; a call asks instead"),
             Ok(Ok(None)) | Err(_) => {}
         }
-        self.small_answers = 0;
+        self.close();
         None
     }
 
@@ -79,8 +91,13 @@ impl Tail {
         if all_well && (1..=SMALL).contains(&bytes(&answer.partitions)) {
             self.small_answers = self.small_answers.saturating_add(1);
         } else {
-            *self = Self::default();
+            self.close();
         }
+    }
+
+    /// Ends the stream, if there is one, and counts anew.
+    pub(super) fn close(&mut self) {
+        (self.open, self.small_answers) = (None, 0);
     }
 }
 

@@ -77,6 +77,7 @@ impl Cluster {
             silent: 0,
             fetches: 0,
             streamed: 0,
+            streams_asked: 0,
             streams: world::Streams::Served,
             listings: 0,
             frozen: None,

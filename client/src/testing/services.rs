@@ -253,6 +253,7 @@ impl v1::consumer_server::Consumer for Broker {
         &self,
         r: Request<Streaming<v1::FetchStreamRequest>>,
     ) -> Answer<Self::FetchStreamStream> {
+        self.world.lock().streams_asked += 1;
         let streams = self.world.lock().streams;
         match streams {
             Streams::Served => {}
@@ -271,6 +272,10 @@ impl v1::consumer_server::Consumer for Broker {
                 let mut partitions =
                     me.fetch(Request::new(fetch.clone())).await.ok()?.into_inner().partitions;
                 fetch.partitions.iter_mut().zip(&partitions).for_each(|(a, p)| a.offset = p.next_offset);
+                let failed = |a: &v1::FetchPartition| {
+                    partitions.iter().any(|p| p.partition == a.partition && p.error.is_some())
+                };
+                fetch.partitions.retain(|a| !failed(a));
                 partitions.retain(|p| p.error.is_some() || p.gap.is_some() || !p.batches.is_empty());
                 let bytes = partitions.iter().flat_map(|p| &p.batches).map(|b| b.batch.len() as u64).sum();
                 me.world.lock().streamed += 1;

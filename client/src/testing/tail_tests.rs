@@ -42,17 +42,18 @@ async fn a_stream_takes_the_place_of_calls_and_outlasts_its_first_credit() {
 async fn a_seek_and_another_owner_end_the_stream_and_nothing_is_skipped() {
     let cluster = Cluster::start(2, 5, 1).await;
     let mut c = patient(&cluster).await;
-    trickle(&cluster, &mut c, &BOTH, 40).await;
-    let before = cluster.world.lock().streamed;
-    assert!(before > 0);
-    c.seek("t", 4, Start::Offset(185)).unwrap();
-    assert_eq!(read(&mut c, 15).await, ((185..200).collect(), vec![]));
-    trickle(&cluster, &mut c, &BOTH, 40).await;
+    let streamed = || cluster.world.lock().streamed;
+    trickle(&cluster, &mut c, &BOTH, 100).await;
+    c.seek("t", 4, Start::Offset(485)).unwrap();
+    assert_eq!(read(&mut c, 15).await, ((485..500).collect(), vec![]));
+    trickle(&cluster, &mut c, &BOTH, 100).await;
+    let before = streamed();
+    assert!(before > 150, "{before}");
     for partition in BOTH {
         cluster.world.lock().move_away("t", partition);
     }
-    trickle(&cluster, &mut c, &BOTH, 40).await;
-    assert!(cluster.world.lock().streamed > before + 20, "streams are opened again");
+    trickle(&cluster, &mut c, &BOTH, 100).await;
+    assert!(streamed() > before + 50, "a stream is opened to the next owner");
 }
 
 #[tokio::test]
@@ -65,4 +66,14 @@ async fn calls_go_on_where_streams_are_refused_or_silent() {
         trickle(&cluster, &mut c, &[0], 40).await;
         assert_eq!(c.poll(Duration::from_millis(50)).await.unwrap(), []);
     }
+}
+
+#[tokio::test]
+async fn streams_that_do_not_last_are_asked_for_less_and_less() {
+    let cluster = Cluster::start(1, 5, 1).await;
+    cluster.world.lock().streams = Streams::Refused;
+    let mut c = patient(&cluster).await;
+    trickle(&cluster, &mut c, &BOTH, 200).await;
+    // After 8, 16, 32 and 64 answers.
+    assert_eq!(cluster.world.lock().streams_asked, 4);
 }

@@ -81,6 +81,8 @@ pub(crate) struct World {
     pub(crate) fetches: u64,
     /// Answers that were given over streams.
     pub(crate) streamed: u64,
+    /// Calls of `FetchStream`.
+    pub(crate) streams_asked: u64,
     /// What a broker does when it is asked for a stream of fetches.
     pub(crate) streams: Streams,
     /// Calls of `ListOffsets`.

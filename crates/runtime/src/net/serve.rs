@@ -49,6 +49,8 @@ pub async fn serve<I, S>(
         .max_frame_size(defaults::FRAME_BYTES)
         .max_concurrent_streams(max_streams)
         .max_header_list_size(MAX_HEADER_LIST)
+        // Counted over the whole life of a connection, and late data of a call that has ended is one.
+        .max_local_error_reset_streams(None)
         .keep_alive_interval(defaults::KEEP_ALIVE)
         .keep_alive_timeout(defaults::KEEP_ALIVE);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
