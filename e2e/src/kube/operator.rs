@@ -57,8 +57,12 @@ impl Operator {
     /// The sum of the running operators' samples whose names begin with `tidemill_operator_` and `prefix`.
     ///
     /// # Errors
-    /// One of them does not answer.
+    /// One of them does not answer for minutes. For a moment that is usual: another test may have killed it.
     pub fn sum(prefix: &str) -> Result<u64> {
+        until("the figures of all operators", LIMIT, || Self::sum_now(prefix).map(Some))
+    }
+
+    fn sum_now(prefix: &str) -> Result<u64> {
         let mut sum = 0;
         // One that is going may not answer any more.
         let all = list(NAMESPACE, "pods", "")?;
