@@ -16,7 +16,7 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use super::counted::Sent;
+use super::watched::Sent;
 use crate::world;
 
 /// What the threads are called.

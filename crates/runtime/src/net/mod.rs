@@ -1,12 +1,12 @@
 //! Sockets: of the kernel, or of the simulation that this thread belongs to.
 
 pub mod bulk;
-mod counted;
 mod dial;
 mod listen;
 mod probe;
 mod serve;
 mod socket;
+mod watched;
 
 pub use dial::{connect, lazy, lazy_bulk};
 pub use listen::{BindError, Incoming, Listener, bind};

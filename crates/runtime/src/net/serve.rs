@@ -18,7 +18,7 @@ use tower::{Service, ServiceExt};
 
 use super::{
     bulk::{self, On},
-    counted::{Counted, Sent},
+    watched::{Sent, Watched},
 };
 use crate::defaults;
 
@@ -91,7 +91,7 @@ where
         request.extensions_mut().insert(info.clone());
         service.clone().oneshot(request.map(Body::new))
     });
-    let mut connection = settings.serve_connection(TokioIo::new(Counted { io, sent: sent.clone() }), calls);
+    let mut connection = settings.serve_connection(TokioIo::new(Watched::new(io, sent.clone())), calls);
     let life = async move {
         let ended = tokio::select! {
             biased;

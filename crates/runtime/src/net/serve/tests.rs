@@ -22,9 +22,9 @@ fn on_bulk() -> bool {
 }
 
 /// Tells on which threads it was written last.
-struct Watched(Socket, Arc<Mutex<bool>>);
+struct Telling(Socket, Arc<Mutex<bool>>);
 
-impl Connected for Watched {
+impl Connected for Telling {
     type ConnectInfo = u8;
 
     fn connect_info(&self) -> u8 {
@@ -32,7 +32,7 @@ impl Connected for Watched {
     }
 }
 
-impl AsyncRead for Watched {
+impl AsyncRead for Telling {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -42,7 +42,7 @@ impl AsyncRead for Watched {
     }
 }
 
-impl AsyncWrite for Watched {
+impl AsyncWrite for Telling {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         *self.1.lock() = on_bulk();
         Pin::new(&mut self.0).poll_write(cx, buf)
@@ -89,7 +89,7 @@ impl Server {
                 Ok(Response::new(Body::new(axum::body::Body::from(vec![0x5a_u8; bytes]))))
             }
         });
-        let incoming = listener.incoming().map(move |io| io.map(|io| Watched(io, written.clone())));
+        let incoming = listener.incoming().map(move |io| io.map(|io| Telling(io, written.clone())));
         let serving = tokio::spawn(serve(incoming, service, 8, end.clone().cancelled_owned()));
         let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
         let channel = net::connect(&endpoint.max_frame_size(defaults::FRAME_BYTES)).await.unwrap();
@@ -141,4 +141,14 @@ async fn the_end_closes_the_port_and_waits_for_calls_also_of_a_connection_that_h
     server.let_go.notify_one();
     assert!(held.await.unwrap().is_empty());
     timeout(LIMIT, server.serving).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_that_never_finishes_its_preface_is_sent_away() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let (mut peer, accepted) = tokio::io::duplex(1 << 10);
+    let incoming = futures::stream::iter([Ok(accepted)]).chain(futures::stream::pending());
+    tokio::spawn(serve(incoming, tonic::service::Routes::default(), 8, std::future::pending()));
+    peer.write_all(b"PRI * HTTP").await.unwrap();
+    timeout(LIMIT, peer.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
 }

@@ -1,4 +1,4 @@
-//! A connection that counts what it sends in large pieces.
+//! An accepted connection under watch: whether its peer begins to speak, and what it sends in large pieces.
 
 use std::{
     io,
@@ -8,10 +8,17 @@ use std::{
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll},
+    time::Duration,
 };
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    time::{Sleep, sleep},
+};
 
+/// Bytes of a client's preface (RFC 9113, 3.4). Behind it the keep-alive finds a silent peer; before it nothing would.
+const PREFACE: usize = 24;
+const PREFACE_WITHIN: Duration = Duration::from_secs(10);
 /// Bytes from which a write counts. Acknowledgements and single records add up too, but cost by their number.
 const LARGE_WRITE: usize = 64 << 10;
 
@@ -30,12 +37,18 @@ impl Sent {
     }
 }
 
-pub(super) struct Counted<I> {
-    pub(super) io: I,
-    pub(super) sent: Sent,
+pub(super) struct Watched<I> {
+    io: I,
+    sent: Sent,
+    /// Bytes that the preface still lacks, and until when they are waited for.
+    preface: Option<(usize, Pin<Box<Sleep>>)>,
 }
 
-impl<I> Counted<I> {
+impl<I> Watched<I> {
+    pub(super) fn new(io: I, sent: Sent) -> Self {
+        Self { io, sent, preface: Some((PREFACE, Box::pin(sleep(PREFACE_WITHIN)))) }
+    }
+
     fn count(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if let Poll::Ready(Ok(bytes @ LARGE_WRITE..)) = written {
             self.sent.0.fetch_add(bytes, Ordering::Relaxed);
@@ -44,17 +57,27 @@ impl<I> Counted<I> {
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for Counted<I> {
+impl<I: AsyncRead + Unpin> AsyncRead for Watched<I> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let read = Pin::new(&mut self.io).poll_read(cx, buf);
+        if let Some((lacking, deadline)) = &mut self.preface {
+            *lacking = lacking.saturating_sub(buf.filled().len() - before);
+            if *lacking == 0 {
+                self.preface = None;
+            } else if read.is_pending() && deadline.as_mut().poll(cx).is_ready() {
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "no preface of HTTP/2")));
+            }
+        }
+        read
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Counted<I> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for Watched<I> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.io).poll_write(cx, buf);
         self.count(written)
