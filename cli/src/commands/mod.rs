@@ -78,8 +78,7 @@ pub(crate) enum ClientCommand {
     #[command(subcommand)]
     Admin(admin::AdminCommand),
     /// Measure throughput and latency.
-    #[command(subcommand)]
-    Bench(bench::BenchCommand),
+    Bench(bench::BenchArgs),
 }
 
 /// Runs what was typed.

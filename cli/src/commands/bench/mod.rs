@@ -18,9 +18,9 @@ mod repair;
 mod report;
 mod tally;
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
-use clap::Subcommand;
+use clap::{Args, FromArgMatches, Subcommand};
 use tidemill_client::{At, Client, ErrorCode, TopicPartition};
 
 use self::{
@@ -44,6 +44,39 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Records per second of `bench e2e` without `--rate`: far from saturation, so that latency is that of the system and
 /// not that of a queue.
 const E2E_RATE: u64 = 1_000;
+
+/// Flags of `tidemill bench`.
+#[derive(Clone, Debug, Args)]
+#[command(arg_required_else_help = true)]
+pub(crate) struct BenchArgs {
+    /// Without a command: `bench produce` with its defaults, and the report as a page with charts.
+    #[arg(long, value_name = "FILE")]
+    report: Option<PathBuf>,
+    #[command(subcommand)]
+    command: Option<BenchCommand>,
+}
+
+impl BenchArgs {
+    fn chosen(self) -> Result<BenchCommand, CliError> {
+        match (self.command, self.report) {
+            (Some(command), None) => Ok(command),
+            (None, report @ Some(_)) => {
+                let none =
+                    LoadArgs::augment_args(clap::Command::new("produce")).try_get_matches_from(["produce"]);
+                let defaults = none.and_then(|matches| LoadArgs::from_arg_matches(&matches));
+                let defaults = defaults.map_err(|e| CliError::usage("bench", e.to_string()))?;
+                Ok(BenchCommand::Produce(LoadArgs { report, ..defaults }))
+            }
+            (None, None) => {
+                Err(CliError::usage("bench", "needs a command or --report")
+                    .help("see `tidemill bench --help`"))
+            }
+            (Some(_), Some(_)) => {
+                Err(CliError::usage("--report", "stands alone, or behind `produce` or `e2e`"))
+            }
+        }
+    }
+}
 
 /// Below `tidemill bench`.
 #[derive(Clone, Debug, Subcommand)]
@@ -70,7 +103,8 @@ pub(crate) enum BenchCommand {
 }
 
 /// Runs it.
-pub(crate) fn run(global: &Global, command: BenchCommand) -> Result<(), CliError> {
+pub(crate) fn run(global: &Global, args: BenchArgs) -> Result<(), CliError> {
+    let command = args.chosen()?;
     connect::run_stoppable(global, |client, stop| async move {
         let (report, json) = match &command {
             BenchCommand::Produce(args) => (produce::run(global, args, &client, &stop).await?, args.json),
@@ -158,5 +192,17 @@ mod tests {
         assert!(e.exit == Exit::Failed && e.why.ends_with("first failure: x"));
         assert!(verdict(&Report { missing: 1, ..good() }, false).is_err());
         assert!(verdict(&Report { first_failure: Some("x".into()), ..good() }, false).is_err());
+    }
+
+    #[test]
+    fn a_report_alone_is_one_of_writing() {
+        let chosen = |words: &[&str]| {
+            let matches = BenchArgs::augment_args(clap::Command::new("bench")).get_matches_from(words);
+            BenchArgs::from_arg_matches(&matches).unwrap().chosen()
+        };
+        let alone = chosen(&["bench", "--report=out.html"]).unwrap();
+        assert!(matches!(alone, BenchCommand::Produce(LoadArgs { report: Some(_), partitions: 8, .. })));
+        assert!(matches!(chosen(&["bench", "consume"]), Ok(BenchCommand::Consume(_))));
+        assert!(chosen(&["bench", "--report=out.html", "consume"]).is_err());
     }
 }
