@@ -14,7 +14,7 @@ const BATCHES: u64 = 101;
 const PER_BATCH: u64 = 300;
 
 #[test]
-fn a_batch_costs_the_same_whatever_its_records() {
+fn a_batch_costs_few_allocations_whatever_its_records() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let cluster = runtime.block_on(Cluster::start(3));
     let broker = runtime.block_on(cluster.broker("broker-0"));
