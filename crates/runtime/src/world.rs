@@ -14,7 +14,7 @@ pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// A connection of a simulated network.
+/// A connection, of a simulated network or of the kernel.
 pub type BoxIo = Box<dyn Io>;
 /// An answer of a simulated network.
 pub type Answer<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;

@@ -1,17 +1,18 @@
 //! Channels to others. Whoever connects makes its [`Endpoint`] with its own settings and hands it in here.
 
-use std::io;
+use std::{io, net::SocketAddr};
 
 use hyper_util::rt::TokioIo;
 use tonic::transport::{Channel, Endpoint, Error, Uri};
 use tower::service_fn;
 
+use super::loopback;
 use crate::world::{self, BoxIo};
 
 /// A channel that connects when it is used, and again after an error.
 #[must_use]
 pub fn lazy(endpoint: &Endpoint) -> Channel {
-    if world::simulated() {
+    if world::simulated() || on_loopback(endpoint.uri()).is_some() {
         endpoint.connect_with_connector_lazy(service_fn(dial))
     } else {
         endpoint.connect_lazy()
@@ -32,15 +33,22 @@ pub fn lazy_bulk(endpoint: &Endpoint) -> Channel {
 /// # Errors
 /// The connection was not made: nothing was sent.
 pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
-    if world::simulated() {
+    if world::simulated() || on_loopback(endpoint.uri()).is_some() {
         endpoint.connect_with_connector(service_fn(dial)).await
     } else {
         endpoint.connect().await
     }
 }
 
-/// Connects over the simulated network.
+fn on_loopback(uri: &Uri) -> Option<SocketAddr> {
+    loopback::address(uri.host()?, uri.port_u16()?)
+}
+
+/// Connects where tonic's own connector does not do: over loopback, and over the simulated network.
 async fn dial(uri: Uri) -> io::Result<TokioIo<BoxIo>> {
+    if let Some(addr) = on_loopback(&uri).filter(|_| !world::simulated()) {
+        return Ok(TokioIo::new(Box::new(loopback::connect(addr).await?)));
+    }
     let refuse = |why| io::Error::new(io::ErrorKind::InvalidInput, format!("{uri}: {why}"));
     let world = world::current().ok_or_else(|| refuse("no simulation on this thread"))?;
     let host = uri.host().ok_or_else(|| refuse("no host"))?.to_owned();

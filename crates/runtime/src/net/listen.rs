@@ -10,7 +10,7 @@ use std::{
 use futures::Stream;
 use tokio::net::TcpListener;
 
-use super::Socket;
+use super::{Socket, loopback};
 use crate::world::{self, Bound};
 
 /// A socket that cannot be bound.
@@ -114,6 +114,7 @@ pub async fn bind(what: &str, addr: SocketAddr) -> Result<Listener, BindError> {
         Some(binding) => binding.await.map(|b| Listener { addr: b.addr, inner: Inner::Simulated(b) }),
         None => TcpListener::bind(addr)
             .await
+            .inspect(|l| loopback::unpace(l, addr))
             .map(|l| Listener { addr: l.local_addr().unwrap_or(addr), inner: Inner::Kernel(l) }),
     };
     bound.map_err(|e| BindError::other(what, addr, &e))
