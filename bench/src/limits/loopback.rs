@@ -14,15 +14,17 @@ const WRITE_BYTES: usize = 256 << 10;
 pub(super) fn measure(seconds: u64) -> anyhow::Result<Limit> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     let at = listener.local_addr()?;
+    // As ours are. The sender decides, so that is who accepts.
+    tidemill_runtime::net::unpace(&listener, at);
+    let mut from = TcpStream::connect(at)?;
     let writer = std::thread::spawn(move || -> std::io::Result<()> {
-        let mut to = TcpStream::connect(at)?;
+        let (mut to, _) = listener.accept()?;
         let (bytes, begin) = (vec![1; WRITE_BYTES], Instant::now());
         while begin.elapsed() < Duration::from_secs(seconds) {
             to.write_all(&bytes)?;
         }
         Ok(())
     });
-    let (mut from, _) = listener.accept()?;
     let (mut buffer, mut sum, begin) = (vec![0; WRITE_BYTES], 0_u64, Instant::now());
     loop {
         match from.read(&mut buffer)? {

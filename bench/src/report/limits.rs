@@ -30,7 +30,9 @@ pub(super) fn beside(results: &Results) -> String {
     if results.limits.is_empty() {
         return out;
     }
-    out.push_str("\n| limit of the machine | MB/s | p50 us | p99 us |\n| --- | ---: | ---: | ---: |\n");
+    out.push_str(
+        "\n| limit of the machine | MB/s | p50 us | p99 us, best round |\n| --- | ---: | ---: | ---: |\n",
+    );
     for l in &results.limits {
         let us = |v: Option<f64>| v.map_or_else(String::new, |v| format!("{v:.0}"));
         let mb = l.bytes_per_second / 1e6;

@@ -84,10 +84,11 @@ impl Results {
         let quoted = |arg: String| if arg.contains(' ') { format!(" '{arg}'") } else { format!(" {arg}") };
         Self {
             machine: format!(
-                "{cores} cores, {}, {} GiB, Linux {}",
+                "{cores} cores, {}, {} GiB, Linux {}, TCP with {}",
                 model.trim_start_matches([' ', '\t', ':']),
                 kib.unwrap_or(0) >> 20,
-                kernel.trim()
+                kernel.trim(),
+                read("/proc/sys/net/ipv4/tcp_congestion_control").trim()
             ),
             date: date.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default(),
             load: read("/proc/loadavg").split(' ').next().unwrap_or_default().to_owned(),

@@ -97,7 +97,7 @@ impl System for Tidemill {
     }
 
     fn settings(&self) -> String {
-        "copies 3, ack quorum 2, fdatasync before each acknowledgement, idempotent".to_owned()
+        "copies 3, ack quorum 2, fdatasync before each acknowledgement, idempotent, TCP on loopback without pacing".to_owned()
     }
 
     fn fetch(&self) -> anyhow::Result<()> {
