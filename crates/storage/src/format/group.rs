@@ -15,10 +15,10 @@
 //! | 48 | | records, then zeros up to the next multiple of 4096 |
 
 use bytes::Bytes;
-use tidemill_types::entry::crc32c;
+use tidemill_types::{EntryHeader, entry::crc32c};
 use uuid::Uuid;
 
-use super::{BLOCK_LEN, codec::Reader, record};
+use super::{BLOCK_LEN, codec::Reader, digest::Digest, record};
 
 pub(crate) const MAGIC: [u8; 4] = *b"TMGR";
 const VERSION: u8 = 1;
@@ -68,6 +68,8 @@ impl GroupHeader {
 
 /// Entries from this size on are written from where they lie; smaller ones are copied together.
 const SHARED_FROM: usize = 4 << 10;
+/// Bytes of a body from which its own digest goes into the group's; a shorter one is read about as fast.
+const COMBINED_FROM: usize = 32 << 10;
 
 /// Builds one group. Its own buffer is used again; large entries are only referred to.
 #[derive(Debug, Default)]
@@ -97,7 +99,7 @@ impl GroupBuilder {
         at
     }
 
-    /// Appends an entry, as [`Self::push`].
+    /// Appends an entry, as [`Self::push`]. Its digests must have been checked: the group's may be made of them.
     pub(crate) fn push_entry(&mut self, kind: u8, entry: &Bytes) -> usize {
         if entry.len() < SHARED_FROM {
             return self.push(|b| record::put_entry(b, kind, entry));
@@ -128,14 +130,30 @@ impl GroupBuilder {
         head.extend_from_slice(&self.records.to_be_bytes());
         head.extend_from_slice(&[0; 4]);
         self.own[..CRC_AT].copy_from_slice(&head);
-        let parts = self.parts();
-        let mut checked = vec![&head[..], &parts[0][GROUP_HEAD..]];
-        checked.extend(&parts[1..]);
-        let crc = crc32c(&checked);
+        let crc = self.digest();
         self.own[CRC_AT..GROUP_HEAD].copy_from_slice(&crc.to_be_bytes());
         let padded = self.len().next_multiple_of(BLOCK_LEN) - self.shared_len;
         self.own.resize(padded, 0);
         self.parts()
+    }
+
+    /// Of the header in front of its digest, and of the records.
+    fn digest(&self) -> u32 {
+        let (mut digest, mut from) = (Digest::default(), GROUP_HEAD);
+        digest.bytes(&self.own[..CRC_AT]);
+        for (at, entry) in &self.shared {
+            digest.bytes(&self.own[from..*at]);
+            from = *at;
+            match EntryHeader::parse(entry) {
+                Ok(h) if h.total_len() == entry.len() && h.body_len as usize >= COMBINED_FROM => {
+                    digest.bytes(&entry[..h.head_len()]);
+                    digest.known(h.body_crc, h.body_len as usize);
+                }
+                _ => digest.bytes(entry),
+            }
+        }
+        digest.bytes(&self.own[from..]);
+        digest.finish()
     }
 
     /// Whether `finished` was built of the very records of this one, which is not finished.

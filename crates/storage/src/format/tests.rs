@@ -1,7 +1,7 @@
 //! Golden bytes, and bytes that nobody wrote.
 
 use proptest::prelude::*;
-use tidemill_types::{EntryId, LedgerId, MemberId};
+use tidemill_types::{Entry, EntryId, LedgerId, MemberId};
 use uuid::Uuid;
 
 use super::{
@@ -67,8 +67,13 @@ fn golden_group() {
 /// Whether entries are copied or referred to, the bytes of the group are the same.
 #[test]
 fn large_entries_are_written_from_where_they_lie() {
-    let entries =
-        [10_usize, 5_000, 4_096, 20, 4_095].map(|n| bytes::Bytes::from(vec![n.to_le_bytes()[0]; n]));
+    let filled = |n: usize| bytes::Bytes::from(vec![n.to_le_bytes()[0]; n]);
+    let mut entries = [10, 5_000, 4_096, 20, 4_095].map(filled).to_vec();
+    // Also the digest, into which long bodies go by their own.
+    for (at, n) in [(0, 32_768), (1, 250_001), (4, 32_767), (8, 70_003)] {
+        let entry = Entry::encode(LedgerId(1), EntryId(0), EntryId(-1), 0, b"envelope", &[filled(n)]);
+        entries.insert(at, entry.unwrap().bytes().clone());
+    }
     let (mut shared, mut copied) = (GroupBuilder::default(), GroupBuilder::default());
     shared.clear();
     copied.clear();
@@ -79,7 +84,7 @@ fn large_entries_are_written_from_where_they_lie() {
     }
     let parts = shared.finish(uuid(1), 7, false);
     assert!(parts.iter().any(|p| p.as_ptr() == entries[1].as_ptr()));
-    assert_eq!(parts.len(), 5);
+    assert_eq!(parts.len(), 13);
     assert_eq!(parts.concat(), copied.finish(uuid(1), 7, false).concat());
 }
 
