@@ -12,8 +12,8 @@ use crate::{
 /// What is read crosses loopback from the bookie to the broker and from there to the reader.
 const CROSSINGS: f64 = 2.0;
 
-/// Passes over each byte: the client one, the broker two (batch, entry), each bookie one.
-const CHECKSUMS: f64 = 3.0 + COPIES;
+/// Passes over each byte: the client, the broker and each bookie one.
+const CHECKSUMS: f64 = 2.0 + COPIES;
 
 /// A figure of ours and its limit, in the same unit.
 struct Beside {

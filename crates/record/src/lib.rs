@@ -15,6 +15,7 @@
 
 pub mod attributes;
 pub mod batches;
+pub mod body;
 pub mod builder;
 pub mod check;
 pub mod compact;
@@ -25,6 +26,7 @@ pub mod error;
 pub mod header;
 pub mod limits;
 pub mod murmur2;
+mod plain;
 pub mod producer;
 pub mod reader;
 pub mod record;
@@ -33,6 +35,7 @@ mod varint;
 
 pub use attributes::{Attributes, TimestampType};
 pub use batches::{Batch, Batches, batches};
+pub use body::body_of;
 pub use builder::{BatchBuilder, BatchOptions, HeaderRef};
 pub use check::{check, check_stored};
 pub use compact::{Compacted, Compactor};

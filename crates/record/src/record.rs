@@ -11,7 +11,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::cursor::Cursor;
-use crate::{BatchError, Limits};
+use crate::{BatchError, Limits, plain};
 
 /// Bytes of the smallest record: length, attributes, timestamp delta, offset delta, key length, value length and
 /// header count of one byte each.
@@ -65,6 +65,7 @@ pub struct PlacedRecord {
 }
 
 /// The fixed fields of a record, and where its bytes lie.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub(crate) offset_delta: i32,
     pub(crate) timestamp_delta: i64,
@@ -86,6 +87,21 @@ impl Layout {
         count: impl FnOnce(&mut T, usize),
         header: impl FnMut(&mut T, Range<usize>, Option<Range<usize>>),
     ) -> Result<Self, BatchError> {
+        let (layout, at) = match plain::fields(data, at) {
+            Some(found) => found,
+            None => Self::fields(data, at)?,
+        };
+        let mut c = Cursor::new(data.get(..layout.end).unwrap_or_default(), at);
+        walk_headers(&mut c, limits, headers, count, header)?;
+        match c.remaining() {
+            0 => Ok(layout),
+            rest => Err(BatchError::Trailing { field: "record", bytes: rest as u64 }),
+        }
+    }
+
+    /// All in front of the headers, and the position of their count.
+    #[cold]
+    pub(crate) fn fields(data: &[u8], at: usize) -> Result<(Self, usize), BatchError> {
         let mut outer = Cursor::new(data, at);
         let length = outer.varint("record length")?;
         let min = (MIN_RECORD_BYTES - 1) as i64;
@@ -101,14 +117,10 @@ impl Layout {
         let offset_delta = c.varint("offset delta")?;
         let key = nullable(&mut c, "key length", "key")?;
         let value = nullable(&mut c, "value length", "value")?;
-        walk_headers(&mut c, limits, headers, count, header)?;
-        match c.remaining() {
-            0 => Ok(Self { offset_delta, timestamp_delta, key, value, end: body.end }),
-            rest => Err(BatchError::Trailing { field: "record", bytes: rest as u64 }),
-        }
+        Ok((Self { offset_delta, timestamp_delta, key, value, end: body.end }, body.end - c.remaining()))
     }
 
-    /// The same without a look at the headers beyond their form.
+    /// [`Self::read`] without a look at the headers beyond their form.
     #[inline(always)]
     pub(crate) fn check(data: &[u8], at: usize, limits: &Limits) -> Result<Self, BatchError> {
         Self::read(data, at, limits, &mut (), |(), _| {}, |(), _, _| {})

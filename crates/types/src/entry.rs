@@ -98,6 +98,28 @@ pub struct Entry {
     bytes: Bytes,
 }
 
+/// What becomes the body of an entry: parts that are written one behind the other, and their CRC. Any slice of [`Bytes`] converts into one.
+#[derive(Clone, Copy, Debug)]
+pub struct Body<'a> {
+    parts: &'a [Bytes],
+    crc: u32,
+}
+
+impl<'a> Body<'a> {
+    /// For who knows the CRC-32C of all parts together. Bookies refuse an entry for which it is wrong.
+    #[must_use]
+    pub fn summed(parts: &'a [Bytes], crc: u32) -> Self {
+        Self { parts, crc }
+    }
+}
+
+impl<'a, T: AsRef<[Bytes]> + ?Sized> From<&'a T> for Body<'a> {
+    fn from(parts: &'a T) -> Self {
+        let parts = parts.as_ref();
+        Self { parts, crc: crc32c(&parts.iter().map(AsRef::as_ref).collect::<Vec<_>>()) }
+    }
+}
+
 /// CRC-32C (Castagnoli).
 #[must_use]
 #[expect(clippy::cast_possible_truncation, reason = "a 32-bit CRC in a 64-bit return type")]
@@ -182,28 +204,27 @@ impl EntryHeader {
 }
 
 impl Entry {
-    /// Encodes an entry. `body` may come in several parts that are written one behind the other.
+    /// Encodes an entry.
     ///
     /// `cumulative_before` is the cumulative length of the entry before it (0 for the first).
     ///
     /// # Errors
     /// `TooLong` above a ceiling, `BadPosition` when `lac >= entry` or `entry < 0`.
-    pub fn encode(
+    pub fn encode<'a>(
         ledger: LedgerId,
         entry: EntryId,
         lac: EntryId,
         cumulative_before: u64,
         envelope: &[u8],
-        body: &[Bytes],
+        body: impl Into<Body<'a>>,
     ) -> Result<Self, EntryError> {
-        let body_len: usize = body.iter().map(Bytes::len).sum();
+        let Body { parts, crc: body_crc } = body.into();
+        let body_len: usize = parts.iter().map(Bytes::len).sum();
         let envelope_len = fits("envelope", envelope.len(), MAX_ENVELOPE_LEN)?;
         let body_len = fits("body", body_len, MAX_BODY_LEN)?;
         if entry.0 < 0 || lac.0 < -1 || lac >= entry {
             return Err(EntryError::BadPosition);
         }
-        let parts: Vec<&[u8]> = body.iter().map(AsRef::as_ref).collect();
-        let body_crc = crc32c(&parts);
         let cumulative_length = cumulative_before + u64::from(envelope_len) + u64::from(body_len);
         let mut b = BytesMut::with_capacity(HEADER_LEN + envelope.len() + body_len as usize);
         b.put_u16(MAGIC);

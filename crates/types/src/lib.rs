@@ -5,6 +5,7 @@
 
 pub mod claim;
 pub mod cleanup;
+pub mod digest;
 pub mod entry;
 pub mod error;
 pub mod group;
@@ -18,7 +19,7 @@ pub mod topic;
 
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};
-pub use entry::{Entry, EntryError, EntryHeader};
+pub use entry::{Body, Entry, EntryError, EntryHeader};
 pub use error::{ErrorCode, StatusClass};
 pub use group::{
     Assignor, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, StartAt, StaticAssignment,

@@ -3,7 +3,7 @@
 use std::{sync::Arc, task::Waker};
 
 use bytes::Bytes;
-use tidemill_types::{EntryId, LedgerId, LedgerRecord};
+use tidemill_types::{Body, EntryId, LedgerId, LedgerRecord};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
@@ -39,7 +39,8 @@ impl LedgerWriter {
     /// # Errors
     /// [`AppendRefused`]: the entry stands in no ledger.
     pub fn append(&self, envelope: &[u8], body: &[Bytes]) -> Result<AppendHandle, AppendRefused> {
-        self.append_shared(envelope, body).map(|(entry, _)| AppendHandle::new(self.shared.clone(), entry))
+        self.append_shared(envelope, body.into())
+            .map(|(entry, _)| AppendHandle::new(self.shared.clone(), entry))
     }
 
     /// [`LedgerWriter::append`] for a caller that keeps what it wrote: the entry's id, and its body as encoded, which is one
@@ -47,7 +48,7 @@ impl LedgerWriter {
     ///
     /// # Errors
     /// As [`LedgerWriter::append`].
-    pub fn append_shared(&self, envelope: &[u8], body: &[Bytes]) -> Result<(EntryId, Bytes), AppendRefused> {
+    pub fn append_shared(&self, envelope: &[u8], body: Body<'_>) -> Result<(EntryId, Bytes), AppendRefused> {
         let ledger = self.ledger();
         let added = self.shared.with(|i, out| {
             if i.fate != Fate::Open {

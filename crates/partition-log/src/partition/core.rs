@@ -206,7 +206,7 @@ impl Core {
             hashes: Bytes::new(),
         };
         let body: Vec<Bytes> = op.batches.iter().map(|(_, b)| b.clone()).collect();
-        match open.writer.append_shared(&envelope.encode(), &body) {
+        match open.writer.append_shared(&envelope.encode(), tidemill_record::body_of(&body)) {
             Ok((entry, encoded)) => {
                 op.entry = entry;
                 op.share(&encoded);

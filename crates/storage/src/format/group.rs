@@ -18,7 +18,9 @@ use bytes::Bytes;
 use tidemill_types::{EntryHeader, entry::crc32c};
 use uuid::Uuid;
 
-use super::{BLOCK_LEN, codec::Reader, digest::Digest, record};
+use tidemill_types::digest::{Digest, WORTH_COMBINING};
+
+use super::{BLOCK_LEN, codec::Reader, record};
 
 pub(crate) const MAGIC: [u8; 4] = *b"TMGR";
 const VERSION: u8 = 1;
@@ -68,8 +70,6 @@ impl GroupHeader {
 
 /// Entries from this size on are written from where they lie; smaller ones are copied together.
 const SHARED_FROM: usize = 4 << 10;
-/// Bytes of a body from which its own digest goes into the group's; a shorter one is read about as fast.
-const COMBINED_FROM: usize = 32 << 10;
 
 /// Builds one group. Its own buffer is used again; large entries are only referred to.
 #[derive(Debug, Default)]
@@ -145,7 +145,7 @@ impl GroupBuilder {
             digest.bytes(&self.own[from..*at]);
             from = *at;
             match EntryHeader::parse(entry) {
-                Ok(h) if h.total_len() == entry.len() && h.body_len as usize >= COMBINED_FROM => {
+                Ok(h) if h.total_len() == entry.len() && h.body_len as usize >= WORTH_COMBINING => {
                     digest.bytes(&entry[..h.head_len()]);
                     digest.known(h.body_crc, h.body_len as usize);
                 }

@@ -3,7 +3,6 @@
 pub(crate) mod codec;
 pub(crate) mod control;
 pub(crate) mod cookie;
-mod digest;
 pub(crate) mod footer;
 pub(crate) mod group;
 pub(crate) mod header;

@@ -1,7 +1,7 @@
 //! 1.3: adding entries.
 
 use bytes::Bytes;
-use tidemill_types::{BookieId, Entry, EntryError, EntryId};
+use tidemill_types::{Body, BookieId, Entry, EntryError, EntryId};
 
 use super::{Attempt, Op, Output, Phase, WriterCore, bit};
 use crate::core::{AddAnswer, AttemptCheck};
@@ -25,10 +25,10 @@ impl WriterCore {
     ///
     /// # Errors
     /// [`AddRefused`]: nothing changed.
-    pub fn add(
+    pub fn add<'a>(
         &mut self,
         envelope: &[u8],
-        body: &[Bytes],
+        body: impl Into<Body<'a>>,
         out: &mut Vec<Output>,
     ) -> Result<EntryId, AddRefused> {
         if self.is_stopped() {

@@ -3,11 +3,14 @@
 //! The CRC of `a` followed by `b` is `crc(a) · x^(8·len(b)) + crc(b)` modulo the polynomial; zlib's `crc32_combine` rests on the same.
 //! The combination of `crc-fast` squares matrices in each call, which takes longer than to read an entry.
 
-use tidemill_types::entry::crc32c;
+use crate::entry::crc32c;
 
 /// Castagnoli's polynomial without its highest term (RFC 3720, 12.1). As in all values here, the highest bit is that of x⁰.
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 const X_TO_THE_8: u32 = 1 << (31 - 8);
+
+/// Bytes from which [`Digest::known`] is worth it; a shorter piece is read about as fast.
+pub const WORTH_COMBINING: usize = 32 << 10;
 
 /// What moves a CRC past 2ⁿ bytes.
 const SHIFTS: [u32; usize::BITS as usize] = {
@@ -32,24 +35,26 @@ const fn times(mut a: u32, mut b: u32) -> u32 {
 }
 
 /// The CRC of what was given so far.
-#[derive(Default)]
-pub(super) struct Digest<'a> {
+#[derive(Debug, Default)]
+pub struct Digest<'a> {
     crc: u32,
     /// Behind what `crc` covers. They are summed together, so that small pieces cost no combination each.
     unread: Vec<&'a [u8]>,
 }
 
 impl<'a> Digest<'a> {
-    pub(super) fn bytes(&mut self, bytes: &'a [u8]) {
+    /// Bytes that have to be read.
+    pub fn bytes(&mut self, bytes: &'a [u8]) {
         self.unread.push(bytes);
     }
 
     /// `len` bytes that have this CRC.
-    pub(super) fn known(&mut self, crc: u32, len: usize) {
+    pub fn known(&mut self, crc: u32, len: usize) {
         self.crc = combine(self.finish(), crc, len);
     }
 
-    pub(super) fn finish(&mut self) -> u32 {
+    /// CRC-32C of all pieces in their order.
+    pub fn finish(&mut self) -> u32 {
         self.crc = combine(self.crc, crc32c(&self.unread), self.unread.iter().map(|p| p.len()).sum());
         self.unread.clear();
         self.crc
@@ -85,7 +90,7 @@ mod tests {
 
     #[test]
     fn every_shift_that_an_entry_can_need_is_right() {
-        let zeros = vec![0; tidemill_types::entry::MAX_BODY_LEN as usize];
+        let zeros = vec![0; crate::entry::MAX_BODY_LEN as usize];
         for n in 0..=zeros.len().ilog2() {
             let body = &zeros[..1 << n];
             assert_eq!(
