@@ -21,6 +21,8 @@ use crate::{
     work,
 };
 
+/// Of the same load before anything is counted.
+const RUN_IN: Duration = Duration::from_secs(3);
 /// Samples a second: not a divisor of the kernel's ticks.
 const SAMPLES: &str = "499";
 /// A function below this share is not shown, percent.
@@ -41,10 +43,13 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let running = system.start(Owners::Usual)?;
     system.create(&running, &work)?;
     let pids = members(&args.data.join("tidemill"))?;
+    let full = || files::room(&args.data, args.cap_bytes()) == 0;
+    // Caches and queues get their memory in the first seconds, and those page faults are paid only once.
+    system.load(&running, &work::Work { time: RUN_IN, ..work.clone() }, 0)?.finish(full)?;
     let before = times(&pids);
     let samples = args.out.join("perf.data");
     let perf = sampled(&pids, &samples, work.warmup + work.time);
-    let done = system.load(&running, &work, 0)?.finish(|| files::room(&args.data, args.cap_bytes()) == 0)?;
+    let done = system.load(&running, &work, 0)?.finish(full)?;
     let after = times(&pids);
     drop(running);
     files::removed(&args.data)?;

@@ -31,7 +31,8 @@ pub(super) fn table(results: &Results) -> String {
             Goal::AtMost(most) => ('≤', most, seen <= most),
         };
         let off = (seen / wanted - 1.0).abs() * 100.0;
-        let verdict = if met { "met".to_owned() } else { format!("**missed by {off:.0} %**") };
+        let digits = usize::from(off < 1.0);
+        let verdict = if met { "met".to_owned() } else { format!("**missed by {off:.digits$} %**") };
         let _infallible = writeln!(out, "| {what} | {sign} {wanted} | {seen:.2} | {verdict} |");
     }
     out
