@@ -12,7 +12,7 @@ use crate::world::{self, BoxIo};
 /// A channel that connects when it is used, and again after an error.
 #[must_use]
 pub fn lazy(endpoint: &Endpoint) -> Channel {
-    if world::simulated() || on_loopback(endpoint.uri()).is_some() {
+    if is_ours_to_dial(endpoint) {
         endpoint.connect_with_connector_lazy(service_fn(dial))
     } else {
         endpoint.connect_lazy()
@@ -33,11 +33,15 @@ pub fn lazy_bulk(endpoint: &Endpoint) -> Channel {
 /// # Errors
 /// The connection was not made: nothing was sent.
 pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
-    if world::simulated() || on_loopback(endpoint.uri()).is_some() {
+    if is_ours_to_dial(endpoint) {
         endpoint.connect_with_connector(service_fn(dial)).await
     } else {
         endpoint.connect().await
     }
+}
+
+fn is_ours_to_dial(endpoint: &Endpoint) -> bool {
+    world::simulated() || on_loopback(endpoint.uri()).is_some()
 }
 
 fn on_loopback(uri: &Uri) -> Option<SocketAddr> {
