@@ -68,6 +68,11 @@ impl Budgets {
         let units = u32::try_from(bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX).clamp(1, self.read_units);
         self.reads.clone().acquire_many_owned(units).await.ok()
     }
+
+    /// Of room for an answer, what so many bytes need; the rest is given back.
+    pub(crate) fn only(mut room: OwnedSemaphorePermit, bytes: usize) -> OwnedSemaphorePermit {
+        room.split(bytes.div_ceil(READ_UNIT).max(1)).unwrap_or(room)
+    }
 }
 
 impl Drop for AddPermit {

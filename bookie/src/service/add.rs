@@ -5,8 +5,8 @@ use std::{pin::Pin, sync::Arc};
 use futures::Stream;
 use tidemill_proto::{
     bookie::{
-        AddEntry, AddRequest, AddResponse, AddResult, Code, Identity, ReadRequest, ReadResponse,
-        bookie_data_server::BookieData,
+        AddEntry, AddRequest, AddResponse, AddResult, Code, Identity, ReadManyRequest, ReadManyResponse,
+        ReadRequest, ReadResponse, bookie_data_server::BookieData,
     },
     convert,
     direct::{Inbound, answer},
@@ -15,7 +15,7 @@ use tidemill_storage::AddKind;
 use tidemill_types::{EntryHeader, ErrorCode, LedgerId};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{read, sink::MessageSink};
+use super::{not_too_many, read, sink::MessageSink};
 use crate::{
     acks::{Acks, acks},
     connection::Budgets,
@@ -44,6 +44,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl BookieData for AddService {
     type AddStream = Answers<AddResponse>;
     type ReadStream = Answers<ReadResponse>;
+    type ReadManyStream = Answers<ReadManyResponse>;
 
     async fn add(
         &self,
@@ -60,9 +61,20 @@ impl BookieData for AddService {
 
     async fn read(&self, request: Request<ReadRequest>) -> Result<Response<Self::ReadStream>, Status> {
         let budgets = budgets(&request)?;
-        let answers = read::start(&self.core, budgets, request.get_ref())?;
+        let answers = read::one(&self.core, budgets, request.into_inner());
         let none: Self::ReadStream = Box::pin(futures::stream::empty());
         Ok(answer(none, answers))
+    }
+
+    async fn read_many(
+        &self,
+        request: Request<ReadManyRequest>,
+    ) -> Result<Response<Self::ReadManyStream>, Status> {
+        let budgets = budgets(&request)?;
+        let reads = request.into_inner().reads;
+        not_too_many("reads", reads.len())?;
+        let none: Self::ReadManyStream = Box::pin(futures::stream::empty());
+        Ok(answer(none, read::start(&self.core, budgets, reads)))
     }
 }
 

@@ -7,7 +7,8 @@ use tidemill_proto::{
         Code, FenceRequest, FenceResponse, FenceResult, GetInfoRequest, GetInfoResponse, ListLedgersRequest,
         ListLedgersResponse, ListRangesRequest, ListRangesResponse, PingRequest, PingResponse,
         ReadLacRequest, ReadLacResponse, RecoveryAddRequest, RecoveryAddResponse, SetReadOnlyRequest,
-        SetReadOnlyResponse, WriteLacRequest, WriteLacResponse, bookie_control_server::BookieControl,
+        SetReadOnlyResponse, WriteLacRequest, WriteLacResponse, WriteLacsRequest, WriteLacsResponse,
+        bookie_control_server::BookieControl,
     },
     convert::{self, Details},
 };
@@ -15,7 +16,7 @@ use tidemill_types::ErrorCode;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Response, Status};
 
-use super::{fence, info, lac, list, recovery_add};
+use super::{fence, info, lac, list, not_too_many, recovery_add};
 use crate::shared::Core;
 
 /// The delay that is named when the control queue is full, ms.
@@ -50,12 +51,8 @@ impl BookieControl for ControlService {
     async fn fence(&self, request: Request<FenceRequest>) -> Result<Response<FenceResponse>, Status> {
         let _place = self.place()?;
         let r = request.into_inner();
-        let too_many = r.ledgers.len() > fence::MAX_LEDGERS;
-        let gate = self.core.gate(r.identity.as_ref());
-        let results = match gate {
-            Ok(_) if too_many => {
-                return Err(invalid("ledgers", &format!("at most {}", fence::MAX_LEDGERS)));
-            }
+        not_too_many("ledgers", r.ledgers.len())?;
+        let results = match self.core.gate(r.identity.as_ref()) {
             Ok(serving) => fence::many(&self.core, &serving, &r.ledgers).await,
             Err(code) => {
                 let refuse = |&ledger: &u64| FenceResult { ledger, code: code.into(), lac: -1 };
@@ -94,12 +91,19 @@ impl BookieControl for ControlService {
         request: Request<WriteLacRequest>,
     ) -> Result<Response<WriteLacResponse>, Status> {
         let _place = self.place()?;
-        let r = request.into_inner();
-        let code = match self.core.gate(r.identity.as_ref()) {
-            Ok(serving) => lac::write(&serving, &r).await,
-            Err(code) => code,
-        };
+        let code = lac::write(&self.core, request.get_ref()).await;
         Ok(Response::new(WriteLacResponse { code: code.into() }))
+    }
+
+    async fn write_lacs(
+        &self,
+        request: Request<WriteLacsRequest>,
+    ) -> Result<Response<WriteLacsResponse>, Status> {
+        let _place = self.place()?;
+        let lacs = request.into_inner().lacs;
+        not_too_many("lacs", lacs.len())?;
+        let codes = futures::future::join_all(lacs.iter().map(|r| lac::write(&self.core, r))).await;
+        Ok(Response::new(WriteLacsResponse { codes: codes.into_iter().map(Into::into).collect() }))
     }
 
     async fn list_ledgers(
@@ -153,12 +157,4 @@ impl BookieControl for ControlService {
         let code = self.core.gate(request.into_inner().identity.as_ref()).err().unwrap_or(Code::Ok);
         Ok(Response::new(PingResponse { code: code.into() }))
     }
-}
-
-fn invalid(field: &str, allowed: &str) -> Status {
-    convert::status(
-        ErrorCode::InvalidArgument,
-        &format!("{field}: {allowed}"),
-        Details { field: Some((field.to_owned(), allowed.to_owned())), ..Details::default() },
-    )
 }

@@ -11,9 +11,6 @@ use crate::{
     shared::{Core, Serving},
 };
 
-/// Most ledgers of a call.
-pub(super) const MAX_LEDGERS: usize = 1_000;
-
 /// Fences one ledger; answers when the fence and every add accepted before are durable and indexed. Never a negative.
 pub(super) async fn one(core: &Core, serving: &Serving, ledger: LedgerId) -> (Code, EntryId) {
     core.counters.fences.inc();

@@ -64,7 +64,11 @@ fn now(serving: &Serving, ledger: LedgerId) -> ReadLacResponse {
 }
 
 /// Stores an explicit LAC.
-pub(super) async fn write(serving: &Serving, r: &WriteLacRequest) -> Code {
+pub(super) async fn write(core: &Core, r: &WriteLacRequest) -> Code {
+    let serving = match core.gate(r.identity.as_ref()) {
+        Ok(serving) => serving,
+        Err(code) => return code,
+    };
     if r.lac < 0 {
         return Code::Invalid;
     }

@@ -7,9 +7,27 @@ mod info;
 mod lac;
 mod list;
 mod read;
+mod read_answers;
 mod recovery_add;
 mod sink;
 
 pub(crate) use add::AddService as DataService;
 pub(crate) use control::ControlService;
 pub(crate) use recovery_add::run as recovery_add;
+use tidemill_proto::convert::{self, Details};
+use tidemill_types::ErrorCode;
+use tonic::Status;
+
+/// Most ledgers, reads or LACs of a call.
+const MAX_ELEMENTS: usize = 1_000;
+
+/// Refuses a call with more elements in this field.
+fn not_too_many(field: &str, elements: usize) -> Result<(), Status> {
+    if elements <= MAX_ELEMENTS {
+        return Ok(());
+    }
+    let allowed = format!("at most {MAX_ELEMENTS}");
+    let why = format!("{field}: {allowed}");
+    let details = Details { field: Some((field.to_owned(), allowed)), ..Details::default() };
+    Err(convert::status(ErrorCode::InvalidArgument, &why, details))
+}

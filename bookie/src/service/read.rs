@@ -1,22 +1,16 @@
 //! Reads: the disk is waited for on threads that may block, answers in flight are bounded per connection.
 
-use std::{
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::sync::Arc;
 
-use futures::Stream;
-use tidemill_proto::{
-    bookie::{Code, ReadRequest, ReadResponse, ReadResult},
-    convert,
-};
+use futures::{Stream, StreamExt, stream};
+use tidemill_proto::bookie::{Code, ReadManyResponse, ReadRequest, ReadResponse, ReadResult};
 use tidemill_storage::{Engine, ReadMode, ReadOutcome};
-use tidemill_types::{EntryId, ErrorCode, LedgerId};
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
-use tonic::Status;
+use tidemill_types::{EntryId, LedgerId};
 
-use super::fence;
+use super::{
+    fence,
+    read_answers::{self, MESSAGE_BYTES, Outlet},
+};
 use crate::{
     codes,
     connection::Budgets,
@@ -28,58 +22,45 @@ const MAX_ENTRIES: i64 = 100_000;
 /// Ceiling and default of a call's bytes.
 const MAX_BYTES: u32 = 64 << 20;
 const DEFAULT_BYTES: u32 = 4 << 20;
-/// A message is filled up to so many bytes or results.
-const MESSAGE_BYTES: usize = 1 << 20;
+/// A part is filled up to [`MESSAGE_BYTES`] or so many results.
 const MESSAGE_RESULTS: usize = 4_096;
 
-/// A message and its share of the connection's budget.
-type Answer = (ReadResponse, Option<OwnedSemaphorePermit>);
-
-/// The answers of one call. A message counts as in flight until the transport asks for the next one.
-pub(super) struct Answers {
-    rx: mpsc::Receiver<Answer>,
-    in_flight: Option<OwnedSemaphorePermit>,
+/// Starts to answer `Read`.
+pub(super) fn one(
+    core: &Arc<Core>,
+    budgets: Budgets,
+    request: ReadRequest,
+) -> impl Stream<Item = ReadResponse> + use<> {
+    start(core, budgets, vec![request]).filter_map(|mut message| {
+        let results = message.parts.pop().map(|part| part.results).filter(|results| !results.is_empty());
+        std::future::ready(results.map(|results| ReadResponse { results }))
+    })
 }
 
-impl Stream for Answers {
-    type Item = ReadResponse;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.in_flight = None;
-        match self.rx.poll_recv(cx) {
-            Poll::Ready(Some((message, permit))) => {
-                self.in_flight = permit;
-                Poll::Ready(Some(message))
-            }
-            Poll::Ready(None) => Poll::Ready(None),
-            Poll::Pending => Poll::Pending,
-        }
-    }
+/// Starts to answer `ReadMany`. A message has at most as many parts as there are requests.
+pub(super) fn start(
+    core: &Arc<Core>,
+    budgets: Budgets,
+    requests: Vec<ReadRequest>,
+) -> impl Stream<Item = ReadManyResponse> + use<> {
+    let (outlets, answers) = read_answers::channel(requests.len());
+    let (sup, core) = (core.sup.clone(), core.clone());
+    sup.spawn_until_stop("read", async move {
+        let each = stream::iter(requests.into_iter().zip(outlets));
+        each.for_each_concurrent(None, |(request, to)| answer(&core, &budgets, request, to)).await;
+    });
+    answers
 }
 
-/// Checks a request and starts to answer it.
-pub(super) fn start(core: &Arc<Core>, budgets: Budgets, request: &ReadRequest) -> Result<Answers, Status> {
-    let (tx, rx) = mpsc::channel(1);
-    let plan = match core.gate(request.identity.as_ref()) {
-        Err(code) => Err(code),
-        Ok(serving) => plan(request).ok_or(Code::Invalid).map(|p| (serving, p)),
-    };
-    match plan {
-        Err(code) => {
-            let result = ReadResult { entry: request.first, code: code.into(), bytes: bytes::Bytes::new() };
-            let message = ReadResponse { results: vec![result] };
-            tx.try_send((message, None)).map_err(|_| {
-                convert::status(ErrorCode::Internal, "a fresh queue is full", convert::Details::default())
-            })?;
-        }
-        Ok((serving, plan)) => {
-            let core = core.clone();
-            core.sup.clone().spawn_until_stop("read", async move {
-                run(&core, serving, plan, budgets, &tx).await;
-            });
+async fn answer(core: &Core, budgets: &Budgets, request: ReadRequest, to: Outlet) {
+    let mut refusal = Vec::new();
+    match (core.gate(request.identity.as_ref()), plan(&request).ok_or(Code::Invalid)) {
+        (Ok(serving), Ok(plan)) => run(core, serving, plan, budgets, &to).await,
+        (Err(code), _) | (_, Err(code)) => {
+            refusal.push(ReadResult { entry: request.first, code: code.into(), bytes: bytes::Bytes::new() });
         }
     }
-    Ok(Answers { rx, in_flight: None })
+    to.end(refusal).await;
 }
 
 /// What is to be read.
@@ -109,7 +90,7 @@ fn plan(r: &ReadRequest) -> Option<Plan> {
     })
 }
 
-async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: Budgets, tx: &mpsc::Sender<Answer>) {
+async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, to: &Outlet) {
     if plan.fence {
         // R25: only after the fence and all adds accepted before are durable and indexed may a "no" be said. In limbo the
         // fence stands although its answer is unknown: what is there is still told, and nothing missing is denied.
@@ -121,7 +102,7 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: Budgets, t
                 bytes: bytes::Bytes::new(),
             });
             for part in results.collect::<Vec<_>>().chunks(MESSAGE_RESULTS) {
-                if tx.send((ReadResponse { results: part.to_vec() }, None)).await.is_err() {
+                if !to.send(part.to_vec(), None).await {
                     return;
                 }
             }
@@ -149,7 +130,7 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: Budgets, t
             drop(room);
             budgets.read(bytes).await
         } else {
-            Some(room)
+            Some(Budgets::only(room, bytes))
         };
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };
         // Another entry like the last would pass the limit, and cost a message of its own.
@@ -158,7 +139,7 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: Budgets, t
         core.counters.reads.inc_by(outcomes.len() as u64);
         core.counters.read_bytes.inc_by(bytes as u64);
         let results = outcomes.into_iter().map(result).collect();
-        if tx.send((ReadResponse { results }, permit)).await.is_err() || ended {
+        if !to.send(results, permit).await || ended {
             return;
         }
         next = last.0 + 1;

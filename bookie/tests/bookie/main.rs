@@ -10,6 +10,7 @@ mod fences;
 mod gc;
 mod limbo;
 mod listing;
+mod many;
 mod power;
 mod quorum;
 mod scrub;

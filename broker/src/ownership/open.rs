@@ -56,7 +56,7 @@ async fn ready(core: Arc<Core>, log: Arc<PartitionLog>, since: Instant) {
 /// A linearizable read, again and again: this task is ended with the session.
 async fn read(core: &Core, id: PartitionId) -> Option<PartitionView> {
     loop {
-        match core.client.partition(id).await {
+        match core.logs.meta.partition(id).await {
             Ok(view) => return view,
             Err(error) => {
                 tracing::warn!(partition = %id, %error, "its records cannot be read");

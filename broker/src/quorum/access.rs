@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use super::{
     batch::{Batches, Recoveries, TakeOvers},
     of_command, of_read,
+    views::Views,
 };
 
 /// The quorum as ledgers and partition logs see it.
@@ -25,17 +26,24 @@ pub(crate) struct QuorumAccess {
     bookies: watch::Receiver<Arc<BookieTable>>,
     take_overs: Batches<TakeOvers>,
     recoveries: Batches<Recoveries>,
+    views: Views,
 }
 
 impl QuorumAccess {
-    /// Starts the tasks that follow the members and send take-overs and starts of recoveries in batches.
+    /// Starts the tasks that follow the members and send take-overs, starts of recoveries and reads of partitions in batches.
     pub(crate) fn start(client: &MetaClient, sup: &Supervisor) -> Arc<Self> {
         let mirror = client.view();
         let (tx, bookies) = watch::channel(table(&mirror));
         sup.spawn_until_stop("bookie table", follow(mirror, tx));
         let take_overs = Batches::start(client.clone(), sup);
         let recoveries = Batches::start(client.clone(), sup);
-        Arc::new(Self { client: client.clone(), bookies, take_overs, recoveries })
+        Arc::new(Self {
+            client: client.clone(),
+            bookies,
+            take_overs,
+            recoveries,
+            views: Views::start(client.clone(), sup),
+        })
     }
 }
 
@@ -93,7 +101,7 @@ impl LedgerMeta for QuorumAccess {
 
 impl PartitionMeta for QuorumAccess {
     fn partition(&self, partition: PartitionId) -> BoxFuture<'_, Result<Option<PartitionView>, MetaError>> {
-        async move { self.client.partition(partition).await.map_err(of_read) }.boxed()
+        self.views.read(partition).boxed()
     }
 
     fn quorum_time_ms(&self) -> Option<i64> {

@@ -3,6 +3,7 @@
 mod access;
 mod batch;
 mod session;
+mod views;
 
 pub(crate) use access::QuorumAccess;
 pub(crate) use session::CurrentSession;

@@ -5,6 +5,7 @@
 pub mod core;
 mod driver;
 mod error;
+mod gather;
 mod meta;
 pub mod transport;
 

@@ -102,6 +102,17 @@ impl MetaClient {
         }
     }
 
+    /// [`MetaClient::partition`] for up to 10 000 in one read, in their order.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`]; [`MetaError::Refused`] also by a leader of an older version, and when the answer is too large.
+    pub async fn partitions(&self, ids: &[PartitionId]) -> Result<Vec<Option<PartitionView>>, MetaError> {
+        match self.read(&Query::Partitions(ids.to_vec())).await? {
+            (Answer::Partitions(each), _) if each.len() == ids.len() => Ok(each),
+            (other, _) => Err(unexpected(&other)),
+        }
+    }
+
     /// A ledger's record; a linearizable read.
     ///
     /// # Errors

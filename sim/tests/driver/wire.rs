@@ -3,6 +3,7 @@
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::future::join_all;
 use futures::{Stream, StreamExt};
 use tidemill_ledger::{
     LedgerClient, LedgerConfig, LedgerMeta, Recovered,
@@ -62,6 +63,14 @@ fn add_code(a: AddAnswer) -> (Code, u32) {
 impl BookieData for Front {
     type AddStream = Answers<pb::AddResponse>;
     type ReadStream = Answers<pb::ReadResponse>;
+    type ReadManyStream = Answers<pb::ReadManyResponse>;
+
+    async fn read_many(
+        &self,
+        _: Request<pb::ReadManyRequest>,
+    ) -> Result<Response<Self::ReadManyStream>, Status> {
+        not_used()
+    }
 
     async fn add(&self, r: Request<Streaming<pb::AddRequest>>) -> Result<Response<Self::AddStream>, Status> {
         let mut inbound = r.into_inner();
@@ -183,6 +192,13 @@ impl BookieControl for Front {
         Ok(Response::new(pb::WriteLacResponse { code: code.into() }))
     }
 
+    async fn write_lacs(
+        &self,
+        _: Request<pb::WriteLacsRequest>,
+    ) -> Result<Response<pb::WriteLacsResponse>, Status> {
+        not_used()
+    }
+
     async fn list_ledgers(
         &self,
         _: Request<pb::ListLedgersRequest>,
@@ -275,6 +291,27 @@ async fn a_cut_stream_is_opened_again_and_nothing_is_lost() {
     c.bookies[1].back();
     h.await.unwrap();
     assert!(c.bookies.iter().all(|b| b.holds(w.ledger()) == [0, 1]));
+}
+
+/// These bookies know neither `ReadMany` nor `WriteLacs`, as those of an older version.
+#[tokio::test]
+async fn many_at_once_are_answered_by_a_bookie_without_calls_for_many() {
+    let c = Cluster::new(1);
+    let w = over_grpc(&c).await.open_writer(c.create(1, 1, 1));
+    for body in 0..50 {
+        w.append(b"e", &[Bytes::from(vec![body])]).unwrap().await.unwrap();
+    }
+    let (bookie, ledger) = (c.bookies[0].id, w.ledger());
+    let endpoint = c.meta.bookies().borrow().get(bookie).unwrap().endpoint.clone();
+    let target = Target { cluster: CLUSTER, bookie, incarnation: Incarnation(1), endpoint };
+    let t = GrpcTransport::new();
+    let spec = |e| ReadSpec { ledger, first: e, last: e, max_bytes: 1, header_only: false, fence: false };
+    let reads = join_all((0..50).map(|e| t.read(target.clone(), spec(EntryId(e))))).await;
+    for (body, read) in (0..).zip(reads) {
+        assert!(matches!(&read[..], [(_, ReadAnswer::Found(b))] if b.ends_with(&[body])), "{read:?}");
+    }
+    let told = join_all((0..50).map(|lac| t.write_lac(target.clone(), ledger, EntryId(lac)))).await;
+    assert_eq!(told, [true; 50]);
 }
 
 /// R26: a stranger's answers are unknown.

@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{shared::Shared, writer::WriterShared};
 
-/// Calls to bookies under way at once: many ledgers may go idle together.
-const AT_ONCE: usize = 64;
+/// Ledgers that are told at once: many may go idle together. The transport puts them into few calls.
+const AT_ONCE: usize = 256;
 
 pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
     loop {

@@ -1,21 +1,19 @@
 //! Recovery adds of many ledgers to one bookie share calls (1.6 step 5): a take-over of many partitions writes one or two entries back
 //! for each of them.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tidemill_types::{BookieId, Entry};
 use tokio::sync::oneshot;
 
 use super::shared::Shared;
-use crate::core::{AddAnswer, Unknown};
+use crate::{
+    core::{AddAnswer, Unknown},
+    gather::{Gather, MAX_CALL},
+};
 
 /// Most bytes in a call, unless one element alone is larger.
 const MAX_BYTES: usize = 1 << 20;
-/// Most entries in a call.
-const MAX_ENTRIES: usize = 1_000;
-/// How long the first one waits for company.
-const GATHER: Duration = Duration::from_millis(1);
 
 /// Entries of one ledger, in order, and who waits for an answer to each.
 struct Element {
@@ -33,7 +31,7 @@ impl Element {
 /// starter.
 #[derive(Default)]
 pub(crate) struct WriteBacks {
-    waiting: Mutex<HashMap<BookieId, Vec<Element>>>,
+    waiting: Gather<BookieId, Element>,
 }
 
 impl WriteBacks {
@@ -41,20 +39,8 @@ impl WriteBacks {
     pub(crate) async fn write(shared: &Arc<Shared>, bookie: BookieId, entries: Vec<Entry>) -> Vec<AddAnswer> {
         let n = entries.len();
         let (tx, rx) = oneshot::channel();
-        let first = {
-            let mut w = shared.write_backs.waiting.lock();
-            let list = w.entry(bookie).or_default();
-            list.push(Element { entries, answers: tx });
-            list.len() == 1
-        };
-        if first {
-            let shared = shared.clone();
-            tokio::spawn(async move {
-                tokio::time::sleep(GATHER).await;
-                let list = shared.write_backs.waiting.lock().remove(&bookie).unwrap_or_default();
-                send(&shared, bookie, list).await;
-            });
-        }
+        let (own, element) = (shared.clone(), Element { entries, answers: tx });
+        shared.write_backs.waiting.join(bookie, element, move |list| send(own, bookie, list));
         rx.await.unwrap_or_else(|_| vec![AddAnswer::Unknown(Unknown::Closed); n])
     }
 }
@@ -65,13 +51,13 @@ fn fit(list: &[Element]) -> usize {
     let fitting = list.iter().take_while(|e| {
         bytes += e.bytes();
         entries += e.entries.len();
-        bytes <= MAX_BYTES && entries <= MAX_ENTRIES
+        bytes <= MAX_BYTES && entries <= MAX_CALL
     });
     fitting.count().max(1).min(list.len())
 }
 
 /// Who gets no answer hears so by its dropped sender: unknown.
-async fn send(shared: &Shared, bookie: BookieId, mut list: Vec<Element>) {
+async fn send(shared: Arc<Shared>, bookie: BookieId, mut list: Vec<Element>) {
     let Some(target) = shared.target(bookie) else { return };
     while !list.is_empty() {
         let rest = list.split_off(fit(&list));

@@ -3,6 +3,7 @@
 mod adds;
 mod codes;
 mod control;
+mod crowd;
 mod data;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -11,13 +12,17 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_proto::{
-    bookie::{Identity, bookie_control_client::BookieControlClient, bookie_data_client::BookieDataClient},
+    bookie::{
+        Identity, ReadRequest, WriteLacRequest, bookie_control_client::BookieControlClient,
+        bookie_data_client::BookieDataClient,
+    },
     direct::Sending,
 };
 use tidemill_runtime::net;
 use tidemill_types::{BookieId, EntryId, LedgerId};
 use tonic::transport::{Channel, Endpoint};
 
+use self::crowd::Crowd;
 pub use self::{control::held, data::read_item};
 use super::{AddStream, NoStream, ReadItem, ReadSpec, Target, Transport};
 use crate::core::{AddAnswer, FenceAnswer, ReadAnswer, Unknown, repair::Held};
@@ -36,18 +41,19 @@ const MAX_MESSAGE: usize = 80 << 20;
 /// The data connection; adds go over it without a copy.
 type DataClient = BookieDataClient<Sending<Channel>>;
 
-#[derive(Clone)]
 struct Links {
     address: tidemill_types::Endpoint,
     data: Channel,
-    reads: Channel,
+    reads: Arc<Crowd<ReadRequest>>,
     control: Channel,
+    /// On the control connection.
+    lacs: Arc<Crowd<WriteLacRequest>>,
 }
 
 /// The product's transport. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct GrpcTransport {
-    bookies: Arc<Mutex<HashMap<BookieId, Links>>>,
+    bookies: Arc<Mutex<HashMap<BookieId, Arc<Links>>>>,
 }
 
 impl GrpcTransport {
@@ -57,7 +63,7 @@ impl GrpcTransport {
         Self::default()
     }
 
-    fn links(&self, t: &Target) -> Result<Links, Unknown> {
+    fn links(&self, t: &Target) -> Result<Arc<Links>, Unknown> {
         let mut bookies = self.bookies.lock();
         if let Some(p) = bookies.get(&t.bookie).filter(|p| p.address == t.endpoint) {
             return Ok(p.clone());
@@ -77,24 +83,21 @@ impl GrpcTransport {
             .keep_alive_while_idle(true)
             .tcp_nodelay(true)
             .connect_timeout(KEEP_ALIVE);
-        let links = Links {
-            address: t.endpoint.clone(),
-            data: net::lazy(&e),
-            reads: net::lazy_bulk(&e),
-            control: net::lazy(&e),
-        };
+        let (data, reads, control) = (net::lazy(&e), Crowd::new(net::lazy_bulk(&e)), net::lazy(&e));
+        let lacs = Crowd::new(control.clone());
+        let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, control, lacs });
         bookies.insert(t.bookie, links.clone());
         Ok(links)
     }
 
     fn data(&self, t: &Target) -> Result<DataClient, Unknown> {
-        Ok(BookieDataClient::new(Sending(self.links(t)?.data))
+        Ok(BookieDataClient::new(Sending(self.links(t)?.data.clone()))
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
     }
 
     fn control(&self, t: &Target) -> Result<BookieControlClient<Channel>, Unknown> {
-        Ok(BookieControlClient::new(self.links(t)?.control)
+        Ok(BookieControlClient::new(self.links(t)?.control.clone())
             .max_decoding_message_size(MAX_MESSAGE)
             .max_encoding_message_size(MAX_MESSAGE))
     }
@@ -114,7 +117,7 @@ impl Transport for GrpcTransport {
 
     fn read(&self, target: Target, spec: ReadSpec) -> BoxFuture<'static, Vec<ReadItem>> {
         match self.links(&target) {
-            Ok(links) => data::read(links.reads, target, spec).boxed(),
+            Ok(links) => links.reads.clone().ask(data::request(&target, spec)).boxed(),
             Err(e) => futures::future::ready(vec![(spec.first, ReadAnswer::Unknown(e))]).boxed(),
         }
     }
@@ -147,8 +150,9 @@ impl Transport for GrpcTransport {
     }
 
     fn write_lac(&self, target: Target, ledger: LedgerId, lac: EntryId) -> BoxFuture<'static, bool> {
-        match self.control(&target) {
-            Ok(client) => control::write_lac(client, target, ledger, lac).boxed(),
+        let request = WriteLacRequest { identity: Some(identity(&target)), ledger: ledger.0, lac: lac.0 };
+        match self.links(&target) {
+            Ok(links) => links.lacs.clone().ask(request).boxed(),
             Err(_) => futures::future::ready(false).boxed(),
         }
     }

@@ -59,9 +59,9 @@ names!(name_of_rejection, Rejection:
 names!(name_of_change, Change: ;
     Topic TopicRemoved Partition PartitionRemoved Member MemberRemoved Time Group GroupRemoved TopicControl; );
 names!(name_of_query, Query: Cluster Members View;
-    TopicByName Topic Partition Ledger Group Control; Topics LedgersOf Ledgers Groups Repairs);
+    TopicByName Topic Partition Partitions Ledger Group Control; Topics LedgersOf Ledgers Groups Repairs);
 names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger Ledgers View Group
-    Groups Control; );
+    Groups Control Partitions; );
 names!(name_of_action, ControlAction:
     CheckEpoch;
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims;
@@ -480,6 +480,7 @@ fn reads_and_changes(s: &mut Samples, c: &Cluster) {
         Query::Groups { after: None, limit: 10 },
         Query::Control(ControlQuery::Operator),
         Query::Repairs { worker: Some(member(4)), after: None, limit: 10 },
+        Query::Partitions(vec![p(0), p(9)]),
     ] {
         s.add("query", name_of_query(&query), &query, encode_query, decode_query);
         let answer = c.state.query(&query);

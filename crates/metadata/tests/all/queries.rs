@@ -64,6 +64,8 @@ fn partitions_with_their_ledgers() {
     c.expire(11);
     assert!(!view(&c).owner_live && view(&c).partition.owner.is_some());
     assert_eq!(c.state.query(&Query::Partition(p(5))), Answer::Partition(None));
+    let many = c.state.query(&Query::Partitions(vec![p(5), p(0)]));
+    assert_eq!(many, Answer::Partitions(vec![None, Some(view(&c))]));
     assert!(matches!(c.state.query(&Query::Ledger(ahead)), Answer::Ledger(Some(_))));
     assert_eq!(c.state.query(&Query::Ledger(LedgerId(99))), Answer::Ledger(None));
 }

@@ -8,7 +8,7 @@ use prost::{
 
 use super::{Pieced, Pieces};
 use crate::{
-    bookie::{AddRequest, ReadResponse},
+    bookie::{AddRequest, ReadManyResponse, ReadResponse},
     v1::{FetchResponse, ProduceFrame},
 };
 
@@ -60,6 +60,22 @@ impl Pieced for ReadResponse {
     }
 }
 
+impl Pieced for ReadManyResponse {
+    fn put(self, out: &mut Pieces) {
+        out.begin(self.encoded_len());
+        let Self { parts } = self;
+        for mut part in parts {
+            open(1, part.encoded_len(), out);
+            let results = std::mem::take(&mut part.results);
+            part.encode_raw(out.fields());
+            for result in results {
+                open(3, result.encoded_len(), out);
+                fields(result, 3, |result| &mut result.bytes, out);
+            }
+        }
+    }
+}
+
 impl Pieced for FetchResponse {
     fn put(self, out: &mut Pieces) {
         out.begin(self.encoded_len());
@@ -80,7 +96,7 @@ impl Pieced for FetchResponse {
 mod tests {
     use super::*;
     use crate::{
-        bookie::{AddEntry, Identity, ReadResult},
+        bookie::{AddEntry, Identity, ReadPart, ReadResult},
         v1::{FetchedBatch, FetchedPartition},
     };
 
@@ -117,6 +133,9 @@ mod tests {
             same(&AddRequest { hello: None, adds: vec![add(0, len, true), add(u64::MAX, len, false)] });
             let batches = Bytes::from(vec![4; len]);
             same(&ProduceFrame { batches: batches.clone(), ..ProduceFrame::default() });
+            let results = vec![ReadResult { entry: 9, code: 1, bytes: batches.clone() }; 2];
+            let parts = vec![ReadPart { read: 300, last: true, results }, ReadPart::default()];
+            same(&ReadManyResponse { parts });
             same(&ReadResponse {
                 results: vec![ReadResult { entry: 9, code: 1, bytes: batches.clone() }; 2],
             });

@@ -67,6 +67,8 @@ pub enum Query {
         /// At most so many.
         limit: u32,
     },
+    /// [`Query::Partition`] for many; those behind the first 10 000 are not answered.
+    Partitions(Vec<PartitionId>),
 }
 
 /// The answer, with the revision as of which it is true.
@@ -94,6 +96,8 @@ pub enum Answer {
     Groups(Vec<GroupRecord>),
     /// `Control`.
     Control(super::ControlAnswer),
+    /// `Partitions`, in the order of the question.
+    Partitions(Vec<Option<PartitionView>>),
 }
 
 /// Ids, time, counters.

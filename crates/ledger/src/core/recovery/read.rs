@@ -1,6 +1,9 @@
 //! 1.6 step 4: which entries may have been acknowledged.
 
-use std::hash::{Hash, Hasher};
+use std::{
+    borrow::Cow,
+    hash::{Hash, Hasher},
+};
 
 use tidemill_types::{BookieId, Entry, EntryId, quorum};
 
@@ -64,7 +67,7 @@ impl RecoveryCore {
     fn read_ahead(&mut self, out: &mut Vec<Output>) {
         let entry = EntryId(self.reading.next.0 + i64::try_from(self.reading.ops.len()).unwrap_or(i64::MAX));
         self.reading.ops.push_back(Op::default());
-        for (i, bookie) in self.read_set(entry).into_iter().enumerate() {
+        for (i, bookie) in self.read_set(entry).iter().copied().enumerate() {
             out.push(Output::Read { index: index_u8(i), bookie, entry, fence: self.rules.fence_reads });
         }
     }
@@ -80,17 +83,17 @@ impl RecoveryCore {
     }
 
     /// R7: the frozen fragments, never the recoverer's own ensemble.
-    fn read_set(&self, entry: EntryId) -> Vec<BookieId> {
+    fn read_set(&self, entry: EntryId) -> Cow<'_, [BookieId]> {
         if !self.rules.frozen_reads {
             return self.writing.members.iter().map(|m| m.bookie).collect(); // M4
         }
         if !self.rules.start_at_last_fragment {
-            return self.last_fragment().map(|f| f.ensemble.clone()).unwrap_or_default(); // M16
+            return self.last_fragment().map(|f| Cow::from(&f.ensemble)).unwrap_or_default(); // M16
         }
         self.frozen
             .as_ref()
             .and_then(|r| r.fragment_of(entry))
-            .map(|f| f.ensemble.clone())
+            .map(|f| Cow::from(&f.ensemble))
             .unwrap_or_default()
     }
 

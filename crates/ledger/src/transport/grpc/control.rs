@@ -5,12 +5,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use tidemill_proto::bookie::{
     Code, FenceRequest, ListRangesRequest, ListRangesResponse, ReadLacRequest, RecoveryAddRequest,
-    WriteLacRequest, bookie_control_client::BookieControlClient,
+    WriteLacRequest, WriteLacsRequest, bookie_control_client::BookieControlClient,
 };
 use tidemill_types::{EntryId, EntryRange, LedgerId};
+use tokio::sync::oneshot::Sender;
 use tonic::transport::Channel;
 
-use super::{Target, codes, identity};
+use super::{Target, codes, crowd::Question, identity};
 use crate::core::{AddAnswer, FenceAnswer, Unknown, repair::Held};
 
 pub(super) async fn fence(
@@ -78,14 +79,25 @@ pub(super) async fn read_lac(
     }
 }
 
-pub(super) async fn write_lac(
-    mut client: BookieControlClient<Channel>,
-    target: Target,
-    ledger: LedgerId,
-    lac: EntryId,
-) -> bool {
-    let request = WriteLacRequest { identity: Some(identity(&target)), ledger: ledger.0, lac: lac.0 };
-    client.write_lac(request).await.is_ok_and(|r| codes::code(r.into_inner().code) == Code::Ok)
+impl Question for WriteLacRequest {
+    /// Whether it is durable.
+    type Answer = bool;
+
+    async fn alone(self, channel: Channel) -> bool {
+        let answer = BookieControlClient::new(channel).write_lac(self).await;
+        answer.is_ok_and(|r| codes::code(r.into_inner().code) == Code::Ok)
+    }
+
+    async fn together(lacs: Vec<Self>, answers: Vec<Sender<bool>>, channel: Channel) {
+        match BookieControlClient::new(channel).write_lacs(WriteLacsRequest { lacs }).await {
+            Ok(answer) => {
+                for (code, tx) in answer.into_inner().codes.into_iter().zip(answers) {
+                    let _gone = tx.send(codes::code(code) == Code::Ok);
+                }
+            }
+            Err(status) => tracing::debug!(%status, "LACs are told one by one"),
+        }
+    }
 }
 
 pub(super) async fn ranges(

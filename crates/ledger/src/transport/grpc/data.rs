@@ -1,30 +1,74 @@
 //! Reads on their own connection.
 
 use tidemill_proto::{
-    bookie::{ReadRequest, ReadResponse, ReadResult},
+    bookie::{ReadManyRequest, ReadManyResponse, ReadRequest, ReadResponse, ReadResult},
     direct,
 };
 use tidemill_types::EntryId;
-use tonic::{Request, transport::Channel};
+use tokio::sync::oneshot::Sender;
+use tonic::{Request, Status, transport::Channel};
 
-use super::{MAX_MESSAGE, Target, codes, identity};
+use super::{MAX_MESSAGE, Target, codes, crowd::Question, identity};
 use crate::{
     core::ReadAnswer,
     transport::{ReadItem, ReadSpec},
 };
 
 const READ: &str = "/tidemill.bookie.v1.BookieData/Read";
+const READ_MANY: &str = "/tidemill.bookie.v1.BookieData/ReadMany";
 
-pub(super) async fn read(channel: Channel, target: Target, spec: ReadSpec) -> Vec<ReadItem> {
-    let request = ReadRequest {
-        identity: Some(identity(&target)),
+pub(super) fn request(target: &Target, spec: ReadSpec) -> ReadRequest {
+    ReadRequest {
+        identity: Some(identity(target)),
         ledger: spec.ledger.0,
         first: spec.first.0,
         last: spec.last.0,
         max_bytes: spec.max_bytes,
         header_only: spec.header_only,
         fence: spec.fence,
-    };
+    }
+}
+
+impl Question for ReadRequest {
+    type Answer = Vec<ReadItem>;
+
+    fn alone(self, channel: Channel) -> impl Future<Output = Self::Answer> + Send {
+        read(channel, self)
+    }
+
+    async fn together(reads: Vec<Self>, answers: Vec<Sender<Self::Answer>>, channel: Channel) {
+        if let Err(status) = read_many(channel, reads, answers).await {
+            tracing::debug!(%status, "reads go on one by one");
+        }
+    }
+}
+
+async fn read_many(
+    channel: Channel,
+    reads: Vec<ReadRequest>,
+    answers: Vec<Sender<Vec<ReadItem>>>,
+) -> Result<(), Status> {
+    let mut open: Vec<_> = answers.into_iter().map(|tx| Some((tx, Vec::new()))).collect();
+    let request = Request::new(ReadManyRequest { reads });
+    let mut stream = direct::ask::<_, ReadManyResponse>(channel, READ_MANY, request, MAX_MESSAGE).await?;
+    while let Some(message) = stream.message().await? {
+        for part in message.parts {
+            let Some(slot) = open.get_mut(part.read as usize) else { continue };
+            // Nothing is kept for who has given up.
+            let Some((tx, mut items)) = slot.take().filter(|(tx, _)| !tx.is_closed()) else { continue };
+            items.extend(part.results.into_iter().map(read_item));
+            if part.last {
+                let _gone = tx.send(items);
+            } else {
+                *slot = Some((tx, items));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn read(channel: Channel, request: ReadRequest) -> Vec<ReadItem> {
+    let first = EntryId(request.first);
     let mut out = Vec::new();
     let failed = match direct::ask::<_, ReadResponse>(channel, READ, Request::new(request), MAX_MESSAGE).await
     {
@@ -38,7 +82,7 @@ pub(super) async fn read(channel: Channel, target: Target, spec: ReadSpec) -> Ve
         },
     };
     if let Some(why) = failed {
-        let next = out.last().map_or(spec.first, |(e, _): &ReadItem| e.next());
+        let next = out.last().map_or(first, |(e, _): &ReadItem| e.next());
         out.push((next, ReadAnswer::Unknown(why)));
     }
     out

@@ -1,0 +1,63 @@
+//! Reads of many partitions' records share a query (ADR 0022). A query is sent after all that it is for were asked: each is linearizable.
+
+use futures::{StreamExt, future::join_all};
+use tidemill_ledger::MetaError;
+use tidemill_meta_client::{MetaClient, MetaError as ClientError};
+use tidemill_runtime::Supervisor;
+use tidemill_types::{PartitionId, meta::PartitionView};
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::of_read;
+
+/// Most partitions in a query.
+const MOST: usize = 256;
+/// Queries under way; what comes meanwhile goes into the next.
+const AT_ONCE: usize = 4;
+
+type Outcome = Result<Option<PartitionView>, MetaError>;
+type Asked = (PartitionId, oneshot::Sender<Outcome>);
+
+/// Hands reads to the task that sends them.
+#[derive(Debug)]
+pub(super) struct Views {
+    queue: mpsc::Sender<Asked>,
+}
+
+impl Views {
+    pub(super) fn start(client: MetaClient, sup: &Supervisor) -> Self {
+        let (queue, rx) = mpsc::channel(MOST);
+        sup.spawn_until_stop("partition reads", async move {
+            let queries = ReceiverStream::new(rx).ready_chunks(MOST);
+            queries.for_each_concurrent(AT_ONCE, |asked| answer(&client, asked)).await;
+        });
+        Self { queue }
+    }
+
+    pub(super) async fn read(&self, id: PartitionId) -> Outcome {
+        let stopping = || MetaError::Unavailable("the broker is stopping".to_owned());
+        let (tx, rx) = oneshot::channel();
+        self.queue.send((id, tx)).await.map_err(|_| stopping())?;
+        rx.await.map_err(|_| stopping())?
+    }
+}
+
+async fn answer(client: &MetaClient, asked: Vec<Asked>) {
+    // A receiver that is gone had its partition dropped.
+    let (ids, waiting): (Vec<_>, Vec<_>) = asked.into_iter().filter(|(_, tx)| !tx.is_closed()).unzip();
+    for (outcome, tx) in outcomes(client, &ids).await.into_iter().zip(waiting) {
+        let _gone = tx.send(outcome);
+    }
+}
+
+async fn outcomes(client: &MetaClient, ids: &[PartitionId]) -> Vec<Outcome> {
+    if ids.len() > 1 {
+        match client.partitions(ids).await {
+            Ok(each) => return each.into_iter().map(Ok).collect(),
+            // By a leader of an older version, or because the answer is too large.
+            Err(ClientError::Refused { .. }) => {}
+            Err(e) => return vec![Err(of_read(e)); ids.len()],
+        }
+    }
+    join_all(ids.iter().map(|id| async { client.partition(*id).await.map_err(of_read) })).await
+}
