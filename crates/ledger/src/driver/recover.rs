@@ -17,8 +17,8 @@ use crate::{
     transport::ReadSpec,
 };
 
-/// Entries asked for ahead of the decision.
-const WINDOW: usize = 32;
+/// Entries asked for ahead of the decision. Most ledgers end one or two behind their LAC, and each entry beyond costs every member a "no".
+const WINDOW: usize = 8;
 /// Tries of one request before its unknown counts.
 const TRIES: u32 = 3;
 const PAUSE: Duration = Duration::from_millis(100);
