@@ -65,13 +65,33 @@ impl Budgets {
     /// Waits for room for an answer of so many bytes (at most the whole budget). `None` never happens while the connection
     /// lives: the semaphore is not closed.
     pub(crate) async fn read(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let units = u32::try_from(bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX).clamp(1, self.read_units);
-        self.reads.clone().acquire_many_owned(units).await.ok()
+        self.reads.clone().acquire_many_owned(self.units(bytes)).await.ok()
     }
 
-    /// Of room for an answer, what so many bytes need; the rest is given back.
-    pub(crate) fn only(mut room: OwnedSemaphorePermit, bytes: usize) -> OwnedSemaphorePermit {
-        room.split(bytes.div_ceil(READ_UNIT).max(1)).unwrap_or(room)
+    /// Makes an answer in room for `expected` bytes, and keeps as much as `make` says that it takes. Nobody waits for room with an answer
+    /// in hand, or all who wait would hold one: a larger one for which there is none is made again later.
+    pub(crate) async fn answer<T, F: Future<Output = Option<(T, usize)>>>(
+        &self,
+        mut expected: usize,
+        make: impl Fn() -> F,
+    ) -> Option<(T, OwnedSemaphorePermit)> {
+        loop {
+            let mut room = self.read(expected).await?;
+            let (answer, bytes) = make().await?;
+            if let Some(enough) = room.split(self.units(bytes) as usize) {
+                return Some((answer, enough));
+            }
+            let lacking = self.units(bytes) - self.units(expected);
+            if let Ok(more) = self.reads.clone().try_acquire_many_owned(lacking) {
+                room.merge(more);
+                return Some((answer, room));
+            }
+            expected = bytes;
+        }
+    }
+
+    fn units(&self, bytes: usize) -> u32 {
+        u32::try_from(bytes.div_ceil(READ_UNIT)).unwrap_or(u32::MAX).clamp(1, self.read_units)
     }
 }
 
@@ -160,6 +180,23 @@ mod tests {
         drop(x);
         assert!(b.try_add(60).is_some());
         drop(y);
+    }
+
+    #[tokio::test]
+    async fn an_answer_keeps_what_it_takes_and_is_not_held_while_it_waits_for_more() {
+        let (b, entry) = (Budgets::new(1, 4 << 10), Arc::new(()));
+        let of = |bytes: usize| {
+            let entry = &entry;
+            move || std::future::ready(Some((entry.clone(), bytes)))
+        };
+        let (_, small) = b.answer(4 << 10, of(10)).await.unwrap();
+        assert_eq!(small.num_permits(), 1);
+        assert_eq!(b.answer(1, of(3 << 10)).await.unwrap().1.num_permits(), 3);
+        let mut large = Box::pin(b.answer(1, of(1 << 20)));
+        assert!(futures::poll!(&mut large).is_pending());
+        assert_eq!(Arc::strong_count(&entry), 1);
+        drop(small);
+        assert_eq!(large.await.unwrap().1.num_permits(), 4);
     }
 
     #[tokio::test]

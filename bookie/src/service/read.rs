@@ -9,7 +9,7 @@ use tidemill_types::{EntryId, LedgerId};
 
 use super::{
     fence,
-    read_answers::{self, MESSAGE_BYTES, Outlet},
+    read_answers::{self, MESSAGE_BYTES, Outlet, RESULT_BYTES},
 };
 use crate::{
     codes,
@@ -96,13 +96,11 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
         // fence stands although its answer is unknown: what is there is still told, and nothing missing is denied.
         let fenced = fence::one(core, &serving, plan.ledger).await;
         if fenced.0 != Code::Ok && !serving.engine.limbo() {
-            let results = (plan.first..=plan.last).map(|entry| ReadResult {
-                entry,
-                code: Code::Unknown.into(),
-                bytes: bytes::Bytes::new(),
-            });
-            for part in results.collect::<Vec<_>>().chunks(MESSAGE_RESULTS) {
-                if !to.send(part.to_vec(), None).await {
+            let unknown =
+                |entry| ReadResult { entry, code: Code::Unknown.into(), bytes: bytes::Bytes::new() };
+            for first in (plan.first..=plan.last).step_by(MESSAGE_RESULTS) {
+                let Some(room) = budgets.read(MESSAGE_RESULTS * RESULT_BYTES).await else { return };
+                if !to.send((first..=plan.last).take(MESSAGE_RESULTS).map(unknown).collect(), room).await {
                     return;
                 }
             }
@@ -114,24 +112,11 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
     let mut first_message = true;
     while next <= plan.last && (left > 0 || first_message) {
         let want = left.min(MESSAGE_BYTES);
-        // Room for what is expected; a larger entry is accounted for below.
-        let Some(room) = budgets.read(want).await else { return };
-        let mut outcomes = cached(&serving.engine, plan, next, want);
-        if outcomes.is_empty() {
-            let engine = serving.engine.clone();
-            match tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want)).await {
-                Ok(filled) => outcomes = filled,
-                Err(_) => return,
-            }
-        }
+        // Also where one byte is asked for: a whole entry comes, and its size is not known yet.
+        let expected = MESSAGE_BYTES + MESSAGE_RESULTS * RESULT_BYTES;
+        let part = budgets.answer(expected, || part(&serving.engine, plan, next, want)).await;
+        let Some((outcomes, permit)) = part else { return };
         let bytes: usize = outcomes.iter().map(|(_, o)| len(o)).sum();
-        let permit = if bytes > want {
-            // Given back first: two that wait for more while they hold some would wait for ever.
-            drop(room);
-            budgets.read(bytes).await
-        } else {
-            Some(Budgets::only(room, bytes))
-        };
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };
         // Another entry like the last would pass the limit, and cost a message of its own.
         let full = bytes + len(last_outcome) > left;
@@ -146,6 +131,22 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
         left = left.saturating_sub(bytes.max(1));
         first_message = false;
     }
+}
+
+/// The answers from `next` on that go together, and the bytes of memory that they take.
+async fn part(
+    engine: &Engine,
+    plan: Plan,
+    next: i64,
+    want: usize,
+) -> Option<(Vec<(EntryId, ReadOutcome)>, usize)> {
+    let mut outcomes = cached(engine, plan, next, want);
+    if outcomes.is_empty() {
+        let engine = engine.clone();
+        outcomes = tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want)).await.ok()?;
+    }
+    let bytes = outcomes.iter().map(|(_, o)| RESULT_BYTES + len(o)).sum();
+    Some((outcomes, bytes))
 }
 
 /// Answers that need no disk, such as the newest entries: no other thread is asked for them. Empty: the first one needs it.

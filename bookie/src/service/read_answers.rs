@@ -9,8 +9,10 @@ use futures::Stream;
 use tidemill_proto::bookie::{ReadManyResponse, ReadPart, ReadResult};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-/// A message is filled up to so many bytes of entries.
+/// A message is filled up to so many bytes.
 pub(super) const MESSAGE_BYTES: usize = 1 << 20;
+/// What a result counts beside its entry: a "no" takes memory too.
+pub(super) const RESULT_BYTES: usize = size_of::<ReadResult>();
 
 /// A part and its share of the connection's budget.
 type Queued = (ReadPart, Option<OwnedSemaphorePermit>);
@@ -30,8 +32,8 @@ pub(super) struct Outlet {
 
 impl Outlet {
     /// False when the caller is gone.
-    pub(super) async fn send(&self, results: Vec<ReadResult>, room: Option<OwnedSemaphorePermit>) -> bool {
-        self.tx.send((ReadPart { read: self.read, last: false, results }, room)).await.is_ok()
+    pub(super) async fn send(&self, results: Vec<ReadResult>, room: OwnedSemaphorePermit) -> bool {
+        self.tx.send((ReadPart { read: self.read, last: false, results }, Some(room))).await.is_ok()
     }
 
     pub(super) async fn end(self, results: Vec<ReadResult>) {
@@ -53,7 +55,7 @@ impl Stream for Answers {
         let mut next = ready!(self.rx.poll_recv(cx));
         let (mut parts, mut bytes) = (Vec::new(), 0);
         while let Some((part, room)) = next.take() {
-            bytes += part.results.iter().map(|r| r.bytes.len()).sum::<usize>();
+            bytes += part.results.iter().map(|r| RESULT_BYTES + r.bytes.len()).sum::<usize>();
             parts.push(part);
             self.in_flight.extend(room);
             if bytes < MESSAGE_BYTES && parts.len() < self.rx.max_capacity() {
@@ -61,5 +63,21 @@ impl Stream for Answers {
             }
         }
         Poll::Ready((!parts.is_empty()).then_some(ReadManyResponse { parts }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::StreamExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn results_without_an_entry_fill_a_message_too() {
+        let (outlets, answers) = channel(7);
+        for outlet in outlets {
+            outlet.end(vec![ReadResult::default(); MESSAGE_BYTES.div_ceil(3 * RESULT_BYTES)]).await;
+        }
+        assert_eq!(answers.map(|m| m.parts.len()).collect::<Vec<_>>().await, [3, 3, 1]);
     }
 }

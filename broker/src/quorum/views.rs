@@ -45,19 +45,44 @@ impl Views {
 async fn answer(client: &MetaClient, asked: Vec<Asked>) {
     // A receiver that is gone had its partition dropped.
     let (ids, waiting): (Vec<_>, Vec<_>) = asked.into_iter().filter(|(_, tx)| !tx.is_closed()).unzip();
-    for (outcome, tx) in outcomes(client, &ids).await.into_iter().zip(waiting) {
+    let each = outcomes(&ids, client.partitions(&ids), |id| client.partition(id)).await;
+    for (outcome, tx) in each.into_iter().zip(waiting) {
         let _gone = tx.send(outcome);
     }
 }
 
-async fn outcomes(client: &MetaClient, ids: &[PartitionId]) -> Vec<Outcome> {
+async fn outcomes<V: Clone, One: Future<Output = Result<V, ClientError>>>(
+    ids: &[PartitionId],
+    all: impl Future<Output = Result<Vec<V>, ClientError>>,
+    one: impl Fn(PartitionId) -> One,
+) -> Vec<Result<V, MetaError>> {
     if ids.len() > 1 {
-        match client.partitions(ids).await {
+        match all.await {
             Ok(each) => return each.into_iter().map(Ok).collect(),
             // By a leader of an older version, or because the answer is too large.
             Err(ClientError::Refused { .. }) => {}
             Err(e) => return vec![Err(of_read(e)); ids.len()],
         }
     }
-    join_all(ids.iter().map(|id| async { client.partition(*id).await.map_err(of_read) })).await
+    join_all(ids.iter().copied().map(one)).await.into_iter().map(|r| r.map_err(of_read)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use tidemill_types::{ErrorCode, TopicId};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_refused_query_is_asked_again_one_by_one() {
+        let ids = [1, 2].map(|index| PartitionId { topic: TopicId(1), index });
+        let with = |all| outcomes(&ids, ready(all), |id| ready(Ok(id.index)));
+        assert_eq!(with(Ok(vec![7, 8])).await, [Ok(7), Ok(8)]);
+        let refused = ClientError::Refused { code: ErrorCode::InvalidArgument, why: "x".into() };
+        assert_eq!(with(Err(refused)).await, [Ok(1), Ok(2)]);
+        let away = with(Err(ClientError::Unavailable { why: "x".into() })).await;
+        assert!(matches!(away[..], [Err(MetaError::Unavailable(_)), Err(MetaError::Unavailable(_))]));
+    }
 }

@@ -14,4 +14,5 @@ mod fake;
 mod reading;
 mod recovering;
 mod wire;
+mod wire_many;
 mod writing;

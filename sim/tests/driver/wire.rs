@@ -3,8 +3,7 @@
 use std::{pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::future::join_all;
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, future::join_all};
 use tidemill_ledger::{
     LedgerClient, LedgerConfig, LedgerMeta, Recovered,
     core::{AddAnswer, FenceAnswer, ReadAnswer},
