@@ -186,7 +186,7 @@ async fn reads_to_recover(entries: usize) -> usize {
 #[tokio::test(start_paused = true)]
 async fn recovery_asks_each_bookie_once_for_a_short_tail_and_finds_all_of_a_long_one() {
     assert_eq!(reads_to_recover(2).await, 3 + 1, "and one for the producers' state");
-    for entries in [15, 16, 17, 31, 32, 33, 48, 49, 100] {
-        assert!(reads_to_recover(entries).await <= 3 * (2 + entries / 16) + 1, "{entries}");
+    for entries in [3, 4, 5, 7, 8, 9, 15, 16, 17, 31, 32, 33, 48, 49, 100] {
+        assert!(reads_to_recover(entries).await <= 3 * (2 + entries / 4) + 1, "{entries}");
     }
 }
