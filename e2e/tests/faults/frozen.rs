@@ -70,8 +70,12 @@ async fn a_frozen_broker_wakes_up_as_nobody() -> Result<()> {
     for (partition, answer) in mine.iter().zip(written) {
         let code = answer.as_ref().err().and_then(code_of).map(|(code, _)| code);
         // The last two: it was taken before the broker knew more, and went to a fenced ledger, or waited for one.
-        let refused =
-            matches!(code, Some(ErrorCode::NotOwner | ErrorCode::OutcomeUnknown | ErrorCode::NotWritten));
+        let refused = matches!(
+            code,
+            Some(
+                ErrorCode::NotOwner | ErrorCode::NoOwner | ErrorCode::OutcomeUnknown | ErrorCode::NotWritten
+            )
+        );
         ensure!(refused, "a write to {partition}: {answer:?}");
     }
     scene.end().await.map(drop)
@@ -115,7 +119,9 @@ fn record(partition: u32) -> Request<v1::ProduceRequest> {
 
 fn refused(what: &str, error: Option<&v1::Error>) -> Result<()> {
     let code = error.map(|e| e.code.as_str());
-    ensure!(code == Some(ErrorCode::NotOwner.wire()), "{what}: {error:?}");
+    // The second: while its view of the quorum catches up, it may be between the end of its session and the next owner.
+    let refusals = [ErrorCode::NotOwner, ErrorCode::NoOwner].map(|c| Some(c.wire()));
+    ensure!(refusals.contains(&code), "{what}: {error:?}");
     Ok(())
 }
 
