@@ -296,7 +296,8 @@ async fn a_cut_stream_is_opened_again_and_nothing_is_lost() {
 #[tokio::test]
 async fn many_at_once_are_answered_by_a_bookie_without_calls_for_many() {
     let c = Cluster::new(1);
-    let w = over_grpc(&c).await.open_writer(c.create(1, 1, 1));
+    let client = over_grpc(&c).await;
+    let w = client.open_writer(c.create(1, 1, 1));
     for body in 0..50 {
         w.append(b"e", &[Bytes::from(vec![body])]).unwrap().await.unwrap();
     }
