@@ -5,6 +5,7 @@
 //! else's, and go away with it.
 
 mod control_plane;
+mod down;
 mod network;
 mod node;
 mod process;
@@ -153,5 +154,5 @@ pub(crate) fn tag(state: &State, tools: &Tools, from: &str, to: &str) -> anyhow:
 
 /// Ends everything that was started and removes what it left.
 pub(crate) fn down(state: &State, tools: &Tools) -> anyhow::Result<()> {
-    up::down(state, tools)
+    down::down(state, tools)
 }
