@@ -17,6 +17,8 @@ const TESTS: usize = 10;
 pub(super) struct Failures {
     /// The last lines of all, for a step that is one test.
     last: VecDeque<String>,
+    /// The last line that begins with `error`. Errors come by a pipe of their own, and may overtake all of `last`.
+    error: Option<String>,
     tests: Vec<Excerpt>,
     /// Whether the lines that come belong to the last of `tests`.
     inside: bool,
@@ -35,6 +37,9 @@ impl Failures {
     pub(super) fn take(&mut self, line: &str) {
         let line = line.trim_end();
         push(&mut self.last, line, OF_A_STEP);
+        if line.starts_with("error") {
+            self.error = Some(cut(line));
+        }
         // The test harness closes with the output of each failed test, in which a second `failures:` begins the list of their names.
         let begins = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" ----"));
         if let Some(name) = begins {
@@ -51,12 +56,14 @@ impl Failures {
         }
     }
 
-    /// One line for each failed test that is shown: its name and the beginning of what it said.
+    /// One line for each failed test that is shown: its name and the beginning of what it said. Without any, the step's error.
     pub(super) fn headlines(&self) -> impl Iterator<Item = String> {
-        self.tests.iter().take(TESTS).map(|test| {
+        let error = self.error.clone().filter(|_| !self.names_tests());
+        let tests = self.tests.iter().take(TESTS).map(|test| {
             let said = test.first.iter().take(2).map(|line| line.trim()).collect::<Vec<_>>().join(" ");
             format!("{}: {said}", test.name).chars().take(WIDTH / 2).collect()
-        })
+        });
+        tests.chain(error)
     }
 
     /// Whether single tests were seen to fail.

@@ -26,11 +26,12 @@ impl Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut sum = Totals::default();
-        for (name, outcome) in self.steps.iter().filter(|(_, outcome)| !outcome.passed()) {
+        let failed = || self.steps.iter().filter(|(_, outcome)| !outcome.passed());
+        for (name, outcome) in failed() {
             write!(f, "\n{name} failed\n{}", outcome.failures)?;
         }
         // Once more and short, for whoever sees only the last lines.
-        for (name, outcome) in &self.steps {
+        for (name, outcome) in failed() {
             outcome.failures.headlines().try_for_each(|line| write!(f, "\nFAILED {name} {line}"))?;
         }
         writeln!(f, "\n{:<16} {:>7} {:>7} {:>7} {:>9}", "step", "passed", "failed", "ignored", "seconds")?;
@@ -81,6 +82,18 @@ mod tests {
         let mut summary = Summary::default();
         summary.add("one", failed);
         assert!(summary.to_string().contains("\nFAILED one two: why and where\nstep "), "{summary}");
+    }
+
+    #[test]
+    fn the_error_of_a_step_whose_tests_passed_stands_right_above_the_table() {
+        let mut summary = Summary::default();
+        for (name, failed) in [("one", 1), ("two", 0)] {
+            let mut step = outcome(3, failed);
+            step.failures.take("error: no end");
+            (0..100).for_each(|_| step.failures.take("a report"));
+            summary.add(name, step);
+        }
+        assert!(summary.to_string().contains("\nFAILED one error: no end\nstep "), "{summary}");
     }
 
     #[test]
