@@ -31,9 +31,9 @@ pub(super) fn one(
     budgets: Budgets,
     request: ReadRequest,
 ) -> impl Stream<Item = ReadResponse> + use<> {
-    start(core, budgets, vec![request]).filter_map(|mut message| {
-        let results = message.parts.pop().map(|part| part.results).filter(|results| !results.is_empty());
-        std::future::ready(results.map(|results| ReadResponse { results }))
+    start(core, budgets, vec![request]).filter_map(|message| {
+        let results: Vec<_> = message.parts.into_iter().flat_map(|part| part.results).collect();
+        std::future::ready((!results.is_empty()).then_some(ReadResponse { results }))
     })
 }
 
@@ -143,7 +143,13 @@ async fn part(
     let mut outcomes = cached(engine, plan, next, want);
     if outcomes.is_empty() {
         let engine = engine.clone();
-        outcomes = tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want)).await.ok()?;
+        let filled = tidemill_runtime::work::blocking(move || fill(&engine, plan, next, want)).await;
+        // The caller takes what stays unanswered for unknown.
+        outcomes = filled
+            .inspect_err(
+                |error| tracing::error!(ledger = %plan.ledger, entry = next, %error, "a read broke off"),
+            )
+            .ok()?;
     }
     let bytes = outcomes.iter().map(|(_, o)| RESULT_BYTES + len(o)).sum();
     Some((outcomes, bytes))
