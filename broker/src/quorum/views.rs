@@ -4,14 +4,15 @@ use futures::{StreamExt, future::join_all};
 use tidemill_ledger::MetaError;
 use tidemill_meta_client::{MetaClient, MetaError as ClientError};
 use tidemill_runtime::Supervisor;
-use tidemill_types::{PartitionId, meta::PartitionView};
+use tidemill_types::{
+    PartitionId,
+    meta::{MAX_VIEWS, PartitionView},
+};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::of_read;
 
-/// Most partitions in a query.
-const MOST: usize = 256;
 /// Queries under way; what comes meanwhile goes into the next.
 const AT_ONCE: usize = 4;
 
@@ -26,9 +27,9 @@ pub(super) struct Views {
 
 impl Views {
     pub(super) fn start(client: MetaClient, sup: &Supervisor) -> Self {
-        let (queue, rx) = mpsc::channel(MOST);
+        let (queue, rx) = mpsc::channel(MAX_VIEWS);
         sup.spawn_until_stop("partition reads", async move {
-            let queries = ReceiverStream::new(rx).ready_chunks(MOST);
+            let queries = ReceiverStream::new(rx).ready_chunks(MAX_VIEWS);
             queries.for_each_concurrent(AT_ONCE, |asked| answer(&client, asked)).await;
         });
         Self { queue }

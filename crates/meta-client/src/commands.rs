@@ -102,7 +102,7 @@ impl MetaClient {
         }
     }
 
-    /// [`MetaClient::partition`] for up to 10 000 in one read, in their order.
+    /// [`MetaClient::partition`] for up to [`tidemill_types::meta::MAX_VIEWS`] in one read, in their order.
     ///
     /// # Errors
     /// As [`MetaClient::read`]; [`MetaError::Refused`] also by a leader of an older version, and when the answer is too large.

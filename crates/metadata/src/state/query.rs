@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use tidemill_types::meta::{Answer, ClusterInfo, MetaView, PartitionView, Query};
+use tidemill_types::meta::{Answer, ClusterInfo, MAX_VIEWS, MetaView, PartitionView, Query};
 use tidemill_types::{GroupRecord, LedgerId, LedgerRecord, PartitionId, TopicRecord};
 
 use super::State;
@@ -35,9 +35,9 @@ impl State {
                     .collect(),
             ),
             Query::Partition(id) => Answer::Partition(self.partition_view(*id)),
-            Query::Partitions(ids) => Answer::Partitions(
-                ids.iter().take(page(u32::MAX)).map(|id| self.partition_view(*id)).collect(),
-            ),
+            Query::Partitions(ids) => {
+                Answer::Partitions(ids.iter().take(MAX_VIEWS).map(|id| self.partition_view(*id)).collect())
+            }
             Query::Ledger(id) => Answer::Ledger(self.ledger(*id).cloned()),
             Query::LedgersOf { bookie, after, limit } => {
                 Answer::Ledgers(self.ledgers_naming(*bookie, *after).take(page(*limit)).cloned().collect())

@@ -66,6 +66,9 @@ fn partitions_with_their_ledgers() {
     assert_eq!(c.state.query(&Query::Partition(p(5))), Answer::Partition(None));
     let many = c.state.query(&Query::Partitions(vec![p(5), p(0)]));
     assert_eq!(many, Answer::Partitions(vec![None, Some(view(&c))]));
+    let most = tidemill_types::meta::MAX_VIEWS;
+    let too_many = c.state.query(&Query::Partitions(vec![p(0); most + 1]));
+    assert_eq!(too_many, Answer::Partitions(vec![Some(view(&c)); most]));
     assert!(matches!(c.state.query(&Query::Ledger(ahead)), Answer::Ledger(Some(_))));
     assert_eq!(c.state.query(&Query::Ledger(LedgerId(99))), Answer::Ledger(None));
 }

@@ -25,6 +25,6 @@ pub use control::{
     ControlReply, TombstoneRef, TopicApplied, TopicDeletion, TopicDone, TopicTombstoned, TopicWish,
 };
 pub use force_close::ForceClose;
-pub use query::{Answer, ClusterInfo, MetaView, PartitionView, Query};
+pub use query::{Answer, ClusterInfo, MAX_VIEWS, MetaView, PartitionView, Query};
 pub use repair::{FinishRepair, RepairOutcome, StartRepair};
 pub use reply::{Rejection, Reply};

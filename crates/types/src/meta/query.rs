@@ -7,6 +7,9 @@ use crate::{
     PartitionRecord, Revision, TopicId, TopicName, TopicRecord,
 };
 
+/// Partitions that one [`Query::Partitions`] is answered for. Each comes with all its ledgers, so far fewer than a page.
+pub const MAX_VIEWS: usize = 256;
+
 /// A question. Lists come in pages of at most `limit` (1..=10 000) elements after the named one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
@@ -67,7 +70,7 @@ pub enum Query {
         /// At most so many.
         limit: u32,
     },
-    /// [`Query::Partition`] for many; those behind the first 10 000 are not answered.
+    /// [`Query::Partition`] for many; those behind the first 256 are not answered.
     Partitions(Vec<PartitionId>),
 }
 
