@@ -3,7 +3,7 @@
 use std::{
     future::Future,
     io,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -21,6 +21,8 @@ use tonic::transport::server::Connected;
 
 /// Bytes that one permit of the read budget stands for.
 const READ_UNIT: usize = 1 << 10;
+/// Reads of `ReadMany` that a connection may have under way. Each takes about 1 KiB while it waits.
+pub(crate) const SHARED_READS: usize = 32_000;
 
 /// What one connection may have under way. Clones share the budgets.
 #[derive(Clone, Debug)]
@@ -28,6 +30,7 @@ pub(crate) struct Budgets {
     adds: Arc<AddBudget>,
     reads: Arc<Semaphore>,
     read_units: u32,
+    shared_reads: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
@@ -51,6 +54,7 @@ impl Budgets {
             adds: Arc::new(AddBudget { used: AtomicUsize::new(0), limit: add_bytes }),
             reads: Arc::new(Semaphore::new(read_units as usize)),
             read_units,
+            shared_reads: Arc::new(Semaphore::new(SHARED_READS)),
         }
     }
 
@@ -62,10 +66,22 @@ impl Budgets {
         Some(AddPermit { budget: self.adds.clone(), bytes })
     }
 
-    /// Waits for room for an answer of so many bytes (at most the whole budget). `None` never happens while the connection
-    /// lives: the semaphore is not closed.
-    pub(crate) async fn read(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        self.reads.clone().acquire_many_owned(self.units(bytes)).await.ok()
+    /// Places for so many reads of one `ReadMany`, or nothing.
+    pub(crate) fn try_shared_reads(&self, reads: usize) -> Option<OwnedSemaphorePermit> {
+        self.shared_reads.clone().try_acquire_many_owned(u32::try_from(reads).ok()?).ok()
+    }
+
+    /// Waits for room for an answer of so many bytes (at most the whole budget). `None`: whoever wanted it is `gone`.
+    pub(crate) async fn read(
+        &self,
+        bytes: usize,
+        gone: impl Future<Output = ()>,
+    ) -> Option<OwnedSemaphorePermit> {
+        tokio::select! {
+            biased;
+            () = gone => None,
+            room = self.reads.clone().acquire_many_owned(self.units(bytes)) => room.ok(),
+        }
     }
 
     /// Makes an answer in room for `expected` bytes, and keeps as much as `make` says that it takes. Nobody waits for room with an answer
@@ -73,10 +89,12 @@ impl Budgets {
     pub(crate) async fn answer<T, F: Future<Output = Option<(T, usize)>>>(
         &self,
         mut expected: usize,
+        gone: impl Future<Output = ()>,
         make: impl Fn() -> F,
     ) -> Option<(T, OwnedSemaphorePermit)> {
+        let mut gone = pin!(gone);
         loop {
-            let mut room = self.read(expected).await?;
+            let mut room = self.read(expected, gone.as_mut()).await?;
             let (answer, bytes) = make().await?;
             if let Some(enough) = room.split(self.units(bytes) as usize) {
                 return Some((answer, enough));
@@ -167,6 +185,8 @@ impl AsyncWrite for Connection {
 
 #[cfg(test)]
 mod tests {
+    use std::future::pending;
+
     use super::*;
 
     #[test]
@@ -189,10 +209,10 @@ mod tests {
             let entry = &entry;
             move || std::future::ready(Some((entry.clone(), bytes)))
         };
-        let (_, small) = b.answer(4 << 10, of(10)).await.unwrap();
+        let (_, small) = b.answer(4 << 10, pending(), of(10)).await.unwrap();
         assert_eq!(small.num_permits(), 1);
-        assert_eq!(b.answer(1, of(3 << 10)).await.unwrap().1.num_permits(), 3);
-        let mut large = Box::pin(b.answer(1, of(1 << 20)));
+        assert_eq!(b.answer(1, pending(), of(3 << 10)).await.unwrap().1.num_permits(), 3);
+        let mut large = Box::pin(b.answer(1, pending(), of(1 << 20)));
         assert!(futures::poll!(&mut large).is_pending());
         assert_eq!(Arc::strong_count(&entry), 1);
         drop(small);
@@ -202,8 +222,8 @@ mod tests {
     #[tokio::test]
     async fn reads_wait_and_are_never_larger_than_the_budget() {
         let b = Budgets::new(1, 4 << 10);
-        let all = b.read(1 << 30).await.unwrap();
-        let mut second = Box::pin(b.read(1));
+        let all = b.read(1 << 30, pending()).await.unwrap();
+        let mut second = Box::pin(b.read(1, pending()));
         assert!(futures::poll!(&mut second).is_pending());
         drop(all);
         assert!(second.await.is_some());

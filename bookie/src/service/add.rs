@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{not_too_many, read, sink::MessageSink};
 use crate::{
     acks::{Acks, acks},
-    connection::Budgets,
+    connection::{Budgets, SHARED_READS},
     shared::Core,
     touch::Waiting,
 };
@@ -73,8 +73,13 @@ impl BookieData for AddService {
         let budgets = budgets(&request)?;
         let reads = request.into_inner().reads;
         not_too_many("reads", reads.len())?;
+        let places = budgets.try_shared_reads(reads.len()).ok_or_else(|| {
+            Status::resource_exhausted(format!(
+                "reads: at most {SHARED_READS} of a connection may be under way"
+            ))
+        })?;
         let none: Self::ReadManyStream = Box::pin(futures::stream::empty());
-        Ok(answer(none, read::start(&self.core, budgets, reads)))
+        Ok(answer(none, read::start(&self.core, budgets, reads, Some(places))))
     }
 }
 

@@ -6,10 +6,11 @@ use futures::{Stream, StreamExt, stream};
 use tidemill_proto::bookie::{Code, ReadManyResponse, ReadRequest, ReadResponse, ReadResult};
 use tidemill_storage::{Engine, ReadMode, ReadOutcome};
 use tidemill_types::{EntryId, LedgerId};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     fence,
-    read_answers::{self, MESSAGE_BYTES, Outlet, RESULT_BYTES},
+    read_answers::{self, InFlight, MESSAGE_BYTES, Outlet, RESULT_BYTES},
 };
 use crate::{
     codes,
@@ -30,24 +31,28 @@ pub(super) fn one(
     core: &Arc<Core>,
     budgets: Budgets,
     request: ReadRequest,
-) -> impl Stream<Item = ReadResponse> + use<> {
-    start(core, budgets, vec![request]).filter_map(|message| {
+) -> impl Stream<Item = InFlight<ReadResponse>> + use<> {
+    start(core, budgets, vec![request], None).filter_map(|InFlight { message, room }| {
         let results: Vec<_> = message.parts.into_iter().flat_map(|part| part.results).collect();
-        std::future::ready((!results.is_empty()).then_some(ReadResponse { results }))
+        std::future::ready(
+            (!results.is_empty()).then_some(InFlight { message: ReadResponse { results }, room }),
+        )
     })
 }
 
-/// Starts to answer `ReadMany`. A message has at most as many parts as there are requests.
+/// Starts to answer `ReadMany`. A message has at most as many parts as there are requests. `places` are kept until all have ended.
 pub(super) fn start(
     core: &Arc<Core>,
     budgets: Budgets,
     requests: Vec<ReadRequest>,
-) -> impl Stream<Item = ReadManyResponse> + use<> {
+    places: Option<OwnedSemaphorePermit>,
+) -> impl Stream<Item = InFlight<ReadManyResponse>> + use<> {
     let (outlets, answers) = read_answers::channel(requests.len());
     let (sup, core) = (core.sup.clone(), core.clone());
     sup.spawn_until_stop("read", async move {
         let each = stream::iter(requests.into_iter().zip(outlets));
         each.for_each_concurrent(None, |(request, to)| answer(&core, &budgets, request, to)).await;
+        drop(places);
     });
     answers
 }
@@ -99,7 +104,9 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
             let unknown =
                 |entry| ReadResult { entry, code: Code::Unknown.into(), bytes: bytes::Bytes::new() };
             for first in (plan.first..=plan.last).step_by(MESSAGE_RESULTS) {
-                let Some(room) = budgets.read(MESSAGE_RESULTS * RESULT_BYTES).await else { return };
+                let Some(room) = budgets.read(MESSAGE_RESULTS * RESULT_BYTES, to.gone()).await else {
+                    return;
+                };
                 if !to.send((first..=plan.last).take(MESSAGE_RESULTS).map(unknown).collect(), room).await {
                     return;
                 }
@@ -114,7 +121,7 @@ async fn run(core: &Core, serving: Arc<Serving>, plan: Plan, budgets: &Budgets, 
         let want = left.min(MESSAGE_BYTES);
         // Also where one byte is asked for: a whole entry comes, and its size is not known yet.
         let expected = MESSAGE_BYTES + MESSAGE_RESULTS * RESULT_BYTES;
-        let part = budgets.answer(expected, || part(&serving.engine, plan, next, want)).await;
+        let part = budgets.answer(expected, to.gone(), || part(&serving.engine, plan, next, want)).await;
         let Some((outcomes, permit)) = part else { return };
         let bytes: usize = outcomes.iter().map(|(_, o)| len(o)).sum();
         let Some(&(last, ref last_outcome)) = outcomes.last() else { return };

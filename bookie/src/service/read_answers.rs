@@ -6,7 +6,10 @@ use std::{
 };
 
 use futures::Stream;
-use tidemill_proto::bookie::{ReadManyResponse, ReadPart, ReadResult};
+use tidemill_proto::{
+    bookie::{ReadManyResponse, ReadPart, ReadResult},
+    direct::{Pieced, Pieces},
+};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 /// A message is filled up to so many bytes.
@@ -21,7 +24,7 @@ type Queued = (ReadPart, Option<OwnedSemaphorePermit>);
 pub(super) fn channel(reads: usize) -> (Vec<Outlet>, Answers) {
     let (tx, rx) = mpsc::channel(reads.max(1));
     let outlets = (0..).take(reads).map(|read| Outlet { read, tx: tx.clone() }).collect();
-    (outlets, Answers { rx, in_flight: Vec::new() })
+    (outlets, Answers { rx })
 }
 
 /// Where one read puts its results.
@@ -36,33 +39,49 @@ impl Outlet {
         self.tx.send((ReadPart { read: self.read, last: false, results }, Some(room))).await.is_ok()
     }
 
+    /// Ends when the caller is gone.
+    pub(super) async fn gone(&self) {
+        self.tx.closed().await;
+    }
+
     pub(super) async fn end(self, results: Vec<ReadResult>) {
         let _gone = self.tx.send((ReadPart { read: self.read, last: true, results }, None)).await;
     }
 }
 
-/// The answers of one call. A message counts as in flight until the transport asks for the next one.
+/// A message and its share of the connection's budget, which it keeps until its last byte has gone to the socket.
+pub(super) struct InFlight<M> {
+    pub(super) message: M,
+    pub(super) room: Vec<OwnedSemaphorePermit>,
+}
+
+impl<M: Pieced> Pieced for InFlight<M> {
+    fn put(self, out: &mut Pieces) {
+        self.message.put(out);
+        out.hold(self.room);
+    }
+}
+
+/// The answers of one call.
 pub(super) struct Answers {
     rx: mpsc::Receiver<Queued>,
-    in_flight: Vec<OwnedSemaphorePermit>,
 }
 
 impl Stream for Answers {
-    type Item = ReadManyResponse;
+    type Item = InFlight<ReadManyResponse>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.in_flight.clear();
         let mut next = ready!(self.rx.poll_recv(cx));
-        let (mut parts, mut bytes) = (Vec::new(), 0);
-        while let Some((part, room)) = next.take() {
+        let (mut parts, mut room, mut bytes) = (Vec::new(), Vec::new(), 0);
+        while let Some((part, share)) = next.take() {
             bytes += part.results.iter().map(|r| RESULT_BYTES + r.bytes.len()).sum::<usize>();
             parts.push(part);
-            self.in_flight.extend(room);
+            room.extend(share);
             if bytes < MESSAGE_BYTES && parts.len() < self.rx.max_capacity() {
                 next = self.rx.try_recv().ok();
             }
         }
-        Poll::Ready((!parts.is_empty()).then_some(ReadManyResponse { parts }))
+        Poll::Ready((!parts.is_empty()).then_some(InFlight { message: ReadManyResponse { parts }, room }))
     }
 }
 
@@ -78,6 +97,6 @@ mod tests {
         for outlet in outlets {
             outlet.end(vec![ReadResult::default(); MESSAGE_BYTES.div_ceil(3 * RESULT_BYTES)]).await;
         }
-        assert_eq!(answers.map(|m| m.parts.len()).collect::<Vec<_>>().await, [3, 3, 1]);
+        assert_eq!(answers.map(|m| m.message.parts.len()).collect::<Vec<_>>().await, [3, 3, 1]);
     }
 }

@@ -17,6 +17,7 @@ mod scrub;
 mod sessions;
 mod shelf;
 mod space;
+mod stalled;
 mod stop;
 mod touch;
 mod wait;

@@ -42,6 +42,16 @@ impl Pieces {
         }
     }
 
+    /// Keeps `guard` until the transport has let go of all that was put so far. It takes pieces long before it sends them, but in order.
+    pub fn hold(&mut self, guard: impl Send + 'static) {
+        self.cut();
+        // Or this call would keep the memory of those pieces.
+        self.small = BytesMut::new();
+        if let Some(piece) = self.ready.pop_back() {
+            self.ready.push_back(Bytes::from_owner(Guarded { piece, _guard: guard }));
+        }
+    }
+
     fn cut(&mut self) {
         if !self.small.is_empty() {
             self.waiting += self.small.len();
@@ -62,5 +72,41 @@ impl Pieces {
         let piece = self.ready.pop_front()?;
         self.waiting -= piece.len();
         Some(piece)
+    }
+}
+
+struct Guarded<G> {
+    piece: Bytes,
+    _guard: G,
+}
+
+impl<G> AsRef<[u8]> for Guarded<G> {
+    fn as_ref(&self) -> &[u8] {
+        &self.piece
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn a_guard_lives_as_long_as_the_last_piece_whether_that_is_copied_or_shared() {
+        for (len, pieces) in [(COPY_BELOW - 1, 1), (COPY_BELOW, 2)] {
+            let (mut out, guard, payload) = (Pieces::default(), Arc::new(()), Bytes::from(vec![7; len]));
+            out.begin(len);
+            out.payload(&payload);
+            out.hold(guard.clone());
+            let mut taken: Vec<_> = std::iter::from_fn(|| out.take()).collect();
+            assert_eq!((taken.len(), out.waiting()), (pieces, 0));
+            assert_eq!(taken.concat()[PREFIX..], payload);
+            let last = taken.pop();
+            drop((out, taken));
+            assert_eq!(Arc::strong_count(&guard), 2);
+            drop(last);
+            assert_eq!(Arc::strong_count(&guard), 1);
+        }
     }
 }
