@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: builds the release binaries and compares.
+//! `cargo xtask bench`: builds the binaries with the `dist` profile and compares.
 
 use crate::workspace::Workspace;
 
@@ -16,14 +16,13 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
 
 /// The same with these arguments.
 pub(crate) fn measure(workspace: &Workspace, args: &[String]) -> anyhow::Result<bool> {
-    let build = ["build", "--release", "-p", "tidemill", "-p", "tidemill-bench"];
+    let build = ["build", "--profile", "dist", "-p", "tidemill", "-p", "tidemill-bench"];
     if !workspace.cargo(&build).status()?.success() {
         return Ok(false);
     }
     // Not by `cargo run`, which would build the dependencies again with the features of one package alone.
-    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    let release = workspace.root().join(target).join("release");
-    let mut bench = std::process::Command::new(release.join("tidemill-bench"));
-    bench.current_dir(workspace.root()).env("BENCH_BINARY", release.join("tidemill"));
+    let dist = workspace.target()?.join("dist");
+    let mut bench = std::process::Command::new(dist.join("tidemill-bench"));
+    bench.current_dir(workspace.root()).env("BENCH_BINARY", dist.join("tidemill"));
     Ok(bench.args(args).status()?.success())
 }

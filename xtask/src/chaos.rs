@@ -17,13 +17,12 @@ pub(crate) struct Args {
 
 /// Builds the binary, runs the test for so long and says whether it held.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
-    let built =
-        workspace.cargo(&["build", "--package", "tidemill"]).status().context("cannot start cargo")?;
+    let built = workspace.cargo_dev("build", &["tidemill"]).status().context("cannot start cargo")?;
     if !built.success() {
         return Ok(false);
     }
-    let mut command =
-        workspace.cargo(&["test", "--package", "tidemill-e2e", "--test", "chaos", "--", "--nocapture"]);
+    let mut command = workspace.cargo_dev("test", &["tidemill-e2e"]);
+    command.args(["--test", "e2e", "chaos::", "--", "--nocapture"]);
     command.env("TIDEMILL_CHAOS_MINUTES", args.minutes.to_string());
     if let Some(seed) = args.seed {
         command.env("TIDEMILL_CHAOS_SEED", seed.to_string());

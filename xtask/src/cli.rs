@@ -3,10 +3,7 @@
 use clap::{Parser, Subcommand};
 
 use crate::workspace::Workspace;
-use crate::{
-    bench, chaos, e2e, fields, image, kube, layers, licences, messages, model, profile, sim, sizes, test,
-    verify,
-};
+use crate::{bench, chaos, e2e, features, image, kube, layers, model, pages, profile, sim, sizes, test};
 
 /// The command line.
 #[derive(Parser)]
@@ -18,10 +15,9 @@ pub(crate) struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run every test there is
+    /// Run every check and every test
+    #[command(alias = "verify")]
     Test(test::Args),
-    /// Everything that has to be green: format, lints, layers, licences, docs, file sizes, tests
-    Verify(verify::Args),
     /// The tests on Kubernetes, from a clean clone to a report
     E2e(e2e::Args),
     /// Build the container image
@@ -30,8 +26,8 @@ enum Command {
     Kube(kube::Args),
     /// Check that dependencies go downwards through the layers of the architecture
     Layers,
-    /// Check licences, banned packages and sources against deny.toml
-    Licences,
+    /// Check that tidemill-features covers the features of the workspace
+    Features,
     /// Check the sizes of source files
     Sizes,
     /// Write docs/protocol/messages.md out of the proto files
@@ -58,15 +54,14 @@ impl Cli {
         let workspace = Workspace::find()?;
         match &self.command {
             Command::Test(args) => test::run(&workspace, args),
-            Command::Verify(args) => verify::run(&workspace, args),
             Command::E2e(args) => e2e::run(&workspace, args),
             Command::Image(args) => image::run(&workspace, args),
             Command::Kube(args) => kube::run(&workspace, args),
             Command::Layers => layers::run(&workspace),
-            Command::Licences => licences::run(&workspace),
+            Command::Features => features::run(&workspace),
             Command::Sizes => sizes::run(&workspace),
-            Command::Messages => messages::run(&workspace),
-            Command::Fields => fields::run(&workspace),
+            Command::Messages => pages::write(&workspace, "messages"),
+            Command::Fields => pages::write(&workspace, "fields"),
             Command::Model(args) => model::run(&workspace, args),
             Command::Chaos(args) => chaos::run(&workspace, args),
             Command::Sim(args) => sim::run(&workspace, args),

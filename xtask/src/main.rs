@@ -1,8 +1,4 @@
-//! The project's own commands: `cargo xtask test` runs every test, `cargo xtask verify` is what has to be green before
-//! a change goes in.
-//!
-//! One command per module. Nothing here needs a network, except that `licences` and `image` read the metadata of all
-//! packages in the lock file, which cargo may have to fetch once, and that `kube` fetches the modules it builds from.
+//! The project's own commands, one per module. `cargo xtask test` runs every check and every test.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -13,20 +9,18 @@ mod bench;
 mod chaos;
 mod cli;
 mod e2e;
-mod fields;
+mod features;
 mod go_program;
 mod image;
 mod kube;
 mod layers;
-mod licences;
-mod messages;
-mod metadata;
 mod model;
+mod pages;
 mod profile;
 mod sim;
 mod sizes;
 mod test;
-mod verify;
+mod tree;
 mod workspace;
 
 use std::process::ExitCode;

@@ -1,5 +1,7 @@
 //! `cargo xtask model`: explores the models of the protocol and prints scopes, states and time.
 
+use std::process::Command;
+
 use anyhow::Context;
 
 use crate::workspace::Workspace;
@@ -18,16 +20,15 @@ pub(crate) struct Args {
 /// Runs the explorer, optimised, and says whether nothing broke.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let millions = args.millions.to_string();
-    let mut command = workspace.cargo(&[
-        "run",
-        "--release",
-        "--quiet",
-        "--package",
-        "tidemill-sim",
-        "--bin",
-        "model",
-        "--",
-        &millions,
-    ]);
-    Ok(command.args(&args.only).status().context("cannot start the explorer")?.success())
+    let mut build = workspace.cargo_dev("build", &["tidemill-sim"]);
+    if !build
+        .args(["--release", "--quiet", "--bin", "model"])
+        .status()
+        .context("cannot start cargo")?
+        .success()
+    {
+        return Ok(false);
+    }
+    let mut command = Command::new(workspace.target()?.join("release/model"));
+    Ok(command.arg(millions).args(&args.only).status().context("cannot start the explorer")?.success())
 }

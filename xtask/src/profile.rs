@@ -1,4 +1,4 @@
-//! `cargo xtask profile`: builds the release binaries and shows where the CPU time of the write path goes.
+//! `cargo xtask profile`: builds the binaries with the `dist` profile and shows where the CPU time of the write path goes.
 
 use crate::{bench, workspace::Workspace};
 

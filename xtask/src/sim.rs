@@ -106,14 +106,8 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
 
 /// Builds the simulation and gives it a name of its own: a build meanwhile does not change what a long run runs.
 fn build(workspace: &Workspace, args: &Args) -> anyhow::Result<Program> {
-    let selection: &[&str] = if args.release {
-        &["--release", "--package", "tidemill-sim-cluster", "--bin", "sim-cluster"]
-    } else {
-        // That of the tests, with dev-dependencies: another one has other features, and builds all dependencies a second time.
-        &["--workspace", "--bin", "sim-cluster", "--test", "runs"]
-    };
-    let mut command = workspace.cargo(&["build", "--quiet"]);
-    command.args(selection);
+    let mut command = workspace.cargo_dev("build", &["tidemill-sim-cluster"]);
+    command.args(["--quiet", "--bin", "sim-cluster"]).args(args.release.then_some("--release"));
     let built = command.status().context("cannot start cargo")?;
     ensure!(built.success(), "the simulation does not build");
     let target = workspace.target()?;

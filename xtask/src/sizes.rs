@@ -1,7 +1,6 @@
 //! `cargo xtask sizes`: files stay small. Lines of tests do not count.
 
 use std::fs;
-use std::path::Path;
 
 use anyhow::Context;
 
@@ -18,8 +17,7 @@ const MEDIAN: usize = 150;
 
 /// Checks all source files of the checkout and says whether none is too long.
 pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
-    let mut files = Vec::new();
-    collect(workspace.root(), workspace.root(), &mut files)?;
+    let mut files = collect(workspace)?;
     files.sort_unstable_by(|a, b| b.cmp(a));
     let mut clean = true;
     for (lines, path) in &files {
@@ -36,27 +34,18 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
     Ok(clean)
 }
 
-/// Source files under `dir` with their lines, except what is hidden, built, generated or a test.
-fn collect(root: &Path, dir: &Path, files: &mut Vec<(usize, String)>) -> anyhow::Result<()> {
-    for entry in fs::read_dir(dir).with_context(|| format!("cannot list {}", dir.display()))? {
-        let entry = entry?;
-        let (path, name) = (entry.path(), entry.file_name());
-        let name = name.to_string_lossy();
-        let kind = entry.file_type()?;
-        if kind.is_dir() {
-            let left_out =
-                name.starts_with('.') || name.starts_with("target") || ["tests", "gen"].contains(&&*name);
-            if !left_out && !path.join("CACHEDIR.TAG").exists() {
-                collect(root, &path, files)?;
-            }
-        } else if kind.is_file() && is_source(&name) {
-            let text =
-                fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
-            let shown = path.strip_prefix(root).unwrap_or(&path).display().to_string();
-            files.push((lines(&text), shown));
+/// The line counts and paths of the source files outside of `tests` folders.
+fn collect(workspace: &Workspace) -> anyhow::Result<Vec<(usize, String)>> {
+    let mut files = Vec::new();
+    for path in workspace.files()? {
+        let mut parts = path.rsplit('/');
+        if parts.next().is_some_and(is_source) && parts.all(|folder| folder != "tests") {
+            let text = fs::read_to_string(workspace.root().join(&path))
+                .with_context(|| format!("cannot read {path}"))?;
+            files.push((lines(&text), path));
         }
     }
-    Ok(())
+    Ok(files)
 }
 
 fn is_source(name: &str) -> bool {
@@ -106,9 +95,7 @@ mod tests {
 
     #[test]
     fn the_files_of_this_crate_are_found() {
-        let workspace = Workspace::find().unwrap();
-        let mut files = Vec::new();
-        collect(workspace.root(), &workspace.root().join("xtask"), &mut files).unwrap();
+        let files = collect(&Workspace::find().unwrap()).unwrap();
         assert!(files.iter().any(|(lines, path)| path == "xtask/src/sizes.rs" && *lines > 50), "{files:?}");
     }
 }

@@ -1,12 +1,14 @@
 //! Where the project lies, and how its commands start cargo.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 use anyhow::{Context, bail};
+use cargo_metadata::{Metadata, MetadataCommand};
 
-use crate::metadata::Metadata;
+/// The package that gives every development build the same features. See `xtask/features/Cargo.toml`.
+pub(crate) const FEATURES: &str = "tidemill-features";
 
 /// The checkout that the command works on.
 pub(crate) struct Workspace {
@@ -24,7 +26,7 @@ impl Workspace {
         };
         match start.ancestors().find(|dir| dir.join("xtask/Cargo.toml").is_file()) {
             Some(root) => Ok(Self { root: root.to_owned() }),
-            None => bail!("{} lies in no checkout of the project", start.display()),
+            None => bail!("{} is not in a checkout of the project", start.display()),
         }
     }
 
@@ -35,7 +37,38 @@ impl Workspace {
 
     /// The folder that cargo builds into.
     pub(crate) fn target(&self) -> anyhow::Result<PathBuf> {
-        Ok(Metadata::of_members(self)?.target_directory)
+        Ok(self.metadata()?.target_directory.into())
+    }
+
+    /// The members of the workspace, without their dependencies. Needs no network.
+    pub(crate) fn metadata(&self) -> anyhow::Result<Metadata> {
+        MetadataCommand::new().current_dir(&self.root).no_deps().exec().context("cargo metadata")
+    }
+
+    /// The sorted paths, relative to the top folder, of all files that are not hidden, built, generated or downloaded.
+    pub(crate) fn files(&self) -> anyhow::Result<Vec<String>> {
+        let (mut files, mut folders) = (Vec::new(), vec![self.root.clone()]);
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(&folder).with_context(|| format!("cannot list {}", folder.display()))? {
+                let entry = entry?;
+                let (path, kind) = (entry.path(), entry.file_type()?);
+                if kind.is_dir() && holds_sources(&path) {
+                    folders.push(path);
+                } else if kind.is_file() {
+                    files.push(path.strip_prefix(&self.root)?.to_string_lossy().into_owned());
+                }
+            }
+        }
+        files.sort();
+        Ok(files)
+    }
+
+    /// `cargo SUBCOMMAND` for some packages, with the features that all development builds share. These include test
+    /// features, so do not use it for binaries that are shipped or measured.
+    pub(crate) fn cargo_dev(&self, subcommand: &str, packages: &[&str]) -> Command {
+        let mut command = self.cargo(&[subcommand, "--package", FEATURES]);
+        command.args(packages.iter().flat_map(|package| ["--package", package]));
+        command
     }
 
     /// Cargo, started in the top folder.
@@ -56,6 +89,13 @@ impl Workspace {
         forget_own_build(&mut command);
         command
     }
+}
+
+fn holds_sources(folder: &Path) -> bool {
+    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+    let foreign =
+        name.starts_with('.') || name.starts_with("target") || ["gen", "node_modules"].contains(&&*name);
+    !foreign && !["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|marker| folder.join(marker).exists())
 }
 
 /// `cargo run` describes the package it runs in the environment. Handed on, that would look like a change of input to

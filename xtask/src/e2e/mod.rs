@@ -1,6 +1,6 @@
 //! `cargo xtask e2e`: the tests on Kubernetes, from a clean clone to a report.
 //!
-//! Builds the cluster's programs, the binaries and the image, starts a cluster, runs the tests against it, prints what was
+//! Installs the cluster's programs, builds the binaries and the images, starts a cluster, runs the tests against it, prints what was
 //! done and seen, and ends the cluster. With `KUBECONFIG` set, the tests run against that cluster instead, which has to
 //! have the image that `TIDEMILL_E2E_IMAGE` names.
 
@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, bail, ensure};
 
+use crate::image::Profile;
 use crate::kube::{self, Tools};
 use crate::workspace::Workspace;
 use crate::{go_program, image};
@@ -38,12 +39,15 @@ pub(crate) struct Args {
     /// Nodes of the cluster that is started
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     nodes: u8,
-    /// Test the optimised binaries, as they are shipped
+    /// Test the binaries of the `dist` profile, as they are shipped
     #[arg(long)]
     release: bool,
     /// Take the binaries as they are
     #[arg(long)]
     prebuilt: bool,
+    /// Run this build of e2e/tests/kubernetes instead of `cargo test`; implies --prebuilt
+    #[arg(long, value_name = "PATH", conflicts_with = "older")]
+    test_binary: Option<PathBuf>,
     /// Leave the cluster up at the end
     #[arg(long)]
     keep: bool,
@@ -52,6 +56,12 @@ pub(crate) struct Args {
     limit: Option<u64>,
     /// Only tests whose name contains one of these
     filters: Vec<String>,
+}
+
+impl Args {
+    fn compiles(&self) -> bool {
+        !self.prebuilt && self.test_binary.is_none()
+    }
 }
 
 /// Most time for the core set and for the full one.
@@ -67,14 +77,22 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let mut report = Report::default();
     let passed = match env::var_os("KUBECONFIG") {
         Some(kubeconfig) => {
-            let image = env::var("TIDEMILL_E2E_IMAGE")
-                .context("KUBECONFIG names a cluster: TIDEMILL_E2E_IMAGE must name an image that it has")?;
+            let image = env::var("TIDEMILL_E2E_IMAGE").context(
+                "KUBECONFIG is set: TIDEMILL_E2E_IMAGE must name an image available in that cluster",
+            )?;
             build(workspace, args, &mut report)?;
-            ensure!(args.older.is_none(), "--older makes an image for the cluster that this command starts");
+            ensure!(args.older.is_none(), "--older works only with a cluster that this command starts");
             let next_image = env::var("TIDEMILL_E2E_NEXT_IMAGE").ok();
             let older_image = env::var("TIDEMILL_E2E_OLDER_IMAGE").ok();
-            let cluster =
-                Cluster { kubeconfig: kubeconfig.into(), image, next_image, older_image, own: false };
+            let client_image = env::var("TIDEMILL_E2E_CLIENT_IMAGE").ok();
+            let cluster = Cluster {
+                kubeconfig: kubeconfig.into(),
+                image,
+                next_image,
+                older_image,
+                client_image,
+                own: false,
+            };
             tests(workspace, args, &mut report, &cluster)
         }
         None => on_own_cluster(workspace, args, &mut report),
@@ -85,14 +103,19 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
 
 fn on_own_cluster(workspace: &Workspace, args: &Args, report: &mut Report) -> anyhow::Result<bool> {
     let tools = Tools::new(workspace)?;
-    report.step("the cluster's programs", || tools.build(workspace))?;
+    report.step("install Kubernetes", || tools.build(workspace))?;
     let older = match &args.older {
-        Some(revision) => Some(report.step("the older image", || older::image(workspace, revision))?),
+        Some(revision) => Some(report.step("build the older image", || older::image(workspace, revision))?),
         None => None,
     };
     build(workspace, args, report)?;
-    let image = report.step("the image", || image::build(workspace, !args.release, None, None))?;
-    let state = report.step("the cluster's start", || kube::up(workspace, args.nodes))?;
+    if args.release && args.compiles() {
+        report.step("build the release binaries", || image::compile(workspace, Profile::Dist))?;
+    }
+    let profile = if args.release { Profile::Dist } else { Profile::Dev };
+    let image = report.step("build the image", || image::build(workspace, profile, None, None))?;
+    let client = report.step("build the test client image", || image::test_client(workspace))?;
+    let state = report.step("start the cluster", || kube::up(workspace, args.nodes))?;
     // The same bytes under another tag: what an upgrade looks like to a Cluster.
     let next = format!("{}-next", image.name);
     let cluster = Cluster {
@@ -100,21 +123,26 @@ fn on_own_cluster(workspace: &Workspace, args: &Args, report: &mut Report) -> an
         image: image.name.clone(),
         next_image: Some(next.clone()),
         older_image: older.as_ref().map(|older| older.name.clone()),
+        client_image: Some(client.name.clone()),
         own: true,
     };
     let from = image::full_name(&image.name);
     let load = || {
-        let archives: Vec<PathBuf> = [Some(image), older].into_iter().flatten().map(|i| i.archive).collect();
-        kube::load(&state, &tools, &archives)?;
-        kube::tag(&state, &tools, &from, &image::full_name(&next))
+        let archives: Vec<PathBuf> =
+            [Some(image), Some(client), older].into_iter().flatten().map(|i| i.archive).collect();
+        kube::load(&state, &archives)?;
+        kube::tag(&state, &from, &image::full_name(&next))
     };
-    let passed =
-        report.step("the image onto the nodes", load).and_then(|()| tests(workspace, args, report, &cluster));
+    let passed = report
+        .step("load the images onto the nodes", load)
+        .and_then(|()| tests(workspace, args, report, &cluster));
     if args.keep {
-        println!("the cluster goes on: eval \"$(cargo xtask kube env)\"; cargo xtask kube down ends it");
+        println!(
+            "the cluster is still running: eval \"$(cargo xtask kube env)\"; cargo xtask kube down stops it"
+        );
         return passed;
     }
-    let ended = report.step("the cluster's end", || kube::down(&state, &tools));
+    let ended = report.step("stop the cluster", || kube::down(&state, &tools));
     ended.and(passed)
 }
 
@@ -126,24 +154,30 @@ struct Cluster {
     next_image: Option<String>,
     /// One of an earlier version.
     older_image: Option<String>,
+    /// The image of the gRPC test client.
+    client_image: Option<String>,
     /// Its nodes may be killed.
     own: bool,
 }
 
-/// The same selection as the steps of `cargo xtask test`, so that nothing is built twice.
+/// Selects the tests with the workspace's feature set, so that nothing is built twice.
+const TESTS: [&str; 7] =
+    ["test", "--package", "tidemill-features", "--package", "tidemill-e2e", "--test", "kubernetes"];
+
 fn build(workspace: &Workspace, args: &Args, report: &mut Report) -> anyhow::Result<()> {
     let build = || {
-        let status = workspace.cargo(&["build", "--workspace", "--all-targets"]).status()?;
-        ensure!(status.success(), "the workspace does not build");
+        image::compile(workspace, Profile::Dev)?;
+        let status = workspace.cargo(&TESTS).arg("--no-run").status()?;
+        ensure!(status.success(), "the tests do not build");
         Ok(())
     };
-    if !args.prebuilt {
-        report.step("the binaries and tests", build)?;
+    if args.compiles() {
+        report.step("build the binaries and tests", build)?;
     }
-    report.step("the judge of health", || go_program::build(workspace, "kstatus").map(drop))?;
+    report.step("build kstatus", || go_program::build(workspace, "kstatus").map(drop))?;
     if args.gitops {
         let tools = Tools::new(workspace)?;
-        report.step("the GitOps controllers", || tools.build_gitops(workspace))?;
+        report.step("build the GitOps controllers", || tools.build_gitops(workspace))?;
     }
     Ok(())
 }
@@ -166,7 +200,19 @@ fn tests(workspace: &Workspace, args: &Args, report: &mut Report, cluster: &Clus
 
 fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) -> anyhow::Result<Command> {
     let tools = Tools::new(workspace)?;
-    let mut command = workspace.cargo(&["test", "--workspace", "--test", "kubernetes", "--"]);
+    let mut command = match &args.test_binary {
+        Some(binary) => {
+            let mut command =
+                Command::new(fs::canonicalize(binary).with_context(|| binary.display().to_string())?);
+            command.current_dir(workspace.root().join("e2e"));
+            command
+        }
+        None => {
+            let mut command = workspace.cargo(&TESTS);
+            command.arg("--");
+            command
+        }
+    };
     command.arg(format!("--test-threads={AT_ONCE}")).args(&args.filters);
     if args.full || args.gitops {
         command.arg("--include-ignored");
@@ -175,6 +221,10 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
         command.arg("gitops::");
     } else if !args.gitops {
         command.args(["--skip", "gitops::"]);
+    }
+    if cluster.older_image.is_none() && args.filters.is_empty() {
+        // The upgrade tests, which fail without an image to upgrade from.
+        command.args(["--skip", "an_earlier_version"]);
     }
     if args.filters.is_empty() {
         // A benchmark, which runs when it is named.
@@ -196,6 +246,9 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
     }
     if let Some(older) = &cluster.older_image {
         command.env("TIDEMILL_E2E_OLDER_IMAGE", older);
+    }
+    if let Some(client) = &cluster.client_image {
+        command.env("TIDEMILL_E2E_CLIENT_IMAGE", client);
     }
     if args.gitops {
         command.env("TIDEMILL_E2E_GITOPS", tools.dir());
@@ -224,7 +277,7 @@ fn run_within(command: &mut Command, limit: Duration) -> anyhow::Result<Vec<Stri
         if Instant::now() >= end {
             child.kill()?;
             child.wait()?;
-            bail!("the tests did not end in {limit:?}");
+            bail!("the tests did not finish within {limit:?}");
         }
         thread::park_timeout(Duration::from_millis(100));
     }

@@ -41,7 +41,7 @@ pub(super) fn image(workspace: &Workspace, revision: &str) -> anyhow::Result<Wri
 
     let written = Written { name: "tidemill:older".to_owned(), archive: target.join("image/older.tar") };
     let packed = Command::new(kube::this_program()?)
-        .args(["image", "--debug-binaries", "--name", &written.name, "--output"])
+        .args(["image", "--debug-binaries", "--prebuilt", "--name", &written.name, "--output"])
         .arg(&written.archive)
         .env("CARGO_MANIFEST_DIR", place.join("xtask"))
         .env("CARGO_TARGET_DIR", &target)

@@ -61,13 +61,13 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "\nWhat was done")?;
+        writeln!(f, "\nSteps")?;
         for (name, took, done) in &self.steps {
             let failed = if *done { "" } else { "  FAILED" };
             writeln!(f, "  {:>7.1} s  {name}{failed}", took.as_secs_f64())?;
         }
         if !self.seen.is_empty() {
-            writeln!(f, "What was seen, with the time that each test took")?;
+            writeln!(f, "Test results and durations")?;
         }
         for lines in self.seen.chunk_by(|a, b| a.test == b.test) {
             let (Some(first), Some(last)) = (lines.first(), lines.last()) else { continue };
@@ -105,7 +105,7 @@ mod tests {
         report.failed(vec!["c::d".to_owned()]);
         let shown = report.to_string();
         assert!(shown.contains("s  good\n") && shown.contains("s  bad  FAILED\n"), "{shown}");
-        let seen = shown.split_once("that each test took\n").unwrap().1;
+        let seen = shown.split_once("Test results and durations\n").unwrap().1;
         let seen: Vec<&str> = seen.lines().map(str::trim).collect();
         assert_eq!(seen, ["3.0 s  a", "1", "2", "7.0 s  b", "3", "What failed", "c::d"]);
     }

@@ -38,6 +38,21 @@ pub(super) fn of(binaries: &[PathBuf]) -> anyhow::Result<Vec<Library>> {
     paths.into_iter().map(describe).collect()
 }
 
+/// The public root certificates as one PEM file, and their package. The machine's own bundle is not used, because it may contain
+/// private authorities.
+pub(super) fn root_certificates() -> anyhow::Result<(Vec<u8>, Package)> {
+    let folder = Path::new("/usr/share/ca-certificates/mozilla");
+    let listed =
+        fs::read_dir(folder).with_context(|| format!("{} (Debian: ca-certificates)", folder.display()))?;
+    let files = listed.map(|entry| Ok(entry?.path())).collect::<anyhow::Result<BTreeSet<PathBuf>>>()?;
+    let mut bundle = Vec::new();
+    for file in &files {
+        bundle.extend(fs::read(file).with_context(|| file.display().to_string())?);
+        bundle.push(b'\n');
+    }
+    Ok((bundle, owner(&[folder])?))
+}
+
 /// The path in a line of ldd: `name => path (address)`, or `path (address)` for the loader.
 fn library(line: &str) -> anyhow::Result<Option<String>> {
     let line = line.trim();
@@ -60,20 +75,44 @@ fn owner(paths: &[&Path]) -> anyhow::Result<Package> {
     let mut asked = Vec::new();
     for path in paths {
         asked.push(path.to_path_buf());
+        if !path.starts_with("/usr") {
+            asked.extend(path.strip_prefix("/").ok().map(|rest| Path::new("/usr").join(rest)));
+        }
         asked.extend(path.strip_prefix("/usr").ok().map(|rest| Path::new("/").join(rest)));
     }
     for path in &asked {
         let Ok(told) = output(Command::new("dpkg-query").arg("--search").arg(path)) else { continue };
-        let Some((name, _)) = told.split_once([':', ' ']) else { continue };
+        let Some(name) = owning_package(&told) else { continue };
         let version = output(Command::new("dpkg-query").args(["--show", "--showformat=${Version}", name]))?;
+        let name = name.split_once(':').map_or(name, |(name, _architecture)| name);
         return Ok(Package { name: name.to_owned(), version });
     }
     bail!("no Debian package owns any of {asked:?}: the image takes its C library from one")
 }
 
+/// The first package in the output of `dpkg-query --search`, with its architecture if it has one. Lines about diversions
+/// name no owner; they start with several words, while an owner's line starts with `PACKAGE[, PACKAGE]: `.
+fn owning_package(search_output: &str) -> Option<&str> {
+    search_output.lines().find_map(|line| {
+        let first = line.split_once(": ")?.0.split(", ").next()?;
+        (!first.contains(' ')).then_some(first)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn diversions_are_not_taken_for_packages() {
+        let diversions = "diversion by libc6 from: /lib64/ld-linux-x86-64.so.2\n\
+                          diversion by libc6 to: /lib64/ld-linux-x86-64.so.2.usr-is-merged\n\
+                          local diversion from: /lib64/ld-linux-x86-64.so.2\n";
+        assert_eq!(owning_package(diversions), None);
+        let with_owner = format!("{diversions}libc6:amd64: /lib64/ld-linux-x86-64.so.2\n");
+        assert_eq!(owning_package(&with_owner), Some("libc6:amd64"));
+        assert_eq!(owning_package("libc6, libc-bin: /usr/lib/libc.so.6\n"), Some("libc6"));
+    }
 
     #[test]
     fn lines_of_ldd_are_read() {

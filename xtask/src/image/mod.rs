@@ -18,7 +18,7 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 use archive::Image;
 pub(crate) use archive::full_name;
-pub(crate) use root::single;
+pub(crate) use root::{compile, single};
 
 /// Above this size an image is not what a node should have to fetch.
 const LARGEST: u64 = 40 * 1024 * 1024;
@@ -26,9 +26,15 @@ const LARGEST: u64 = 40 * 1024 * 1024;
 /// Flags of `cargo xtask image`.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Take the unoptimised binaries of the test build, which must be there, instead of building optimised ones
+    /// Use the binaries of the development build instead of the `dist` profile
     #[arg(long)]
     debug_binaries: bool,
+    /// Do not build; use the binaries that are in the target folder
+    #[arg(long)]
+    prebuilt: bool,
+    /// Write the image of the Kubernetes tests' gRPC client instead; `cargo build --workspace` builds its program
+    #[arg(long, conflicts_with_all = ["debug_binaries", "name", "output", "root"])]
+    test_client: bool,
     /// The image's name; by default tidemill with the version of the workspace
     #[arg(long, value_name = "NAME:TAG")]
     name: Option<String>,
@@ -38,6 +44,24 @@ pub(crate) struct Args {
     /// Write the image's files into this folder instead of an archive: for a builder (see Containerfile)
     #[arg(long, value_name = "DIR", conflicts_with_all = ["output", "name"])]
     root: Option<PathBuf>,
+}
+
+/// The cargo profile of an image's binaries.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Profile {
+    /// The build that the tests use.
+    Dev,
+    /// The build that is shipped.
+    Dist,
+}
+
+impl Profile {
+    fn folder(self) -> &'static str {
+        match self {
+            Self::Dev => "debug",
+            Self::Dist => "dist",
+        }
+    }
 }
 
 /// An image that was written.
@@ -50,19 +74,28 @@ pub(crate) struct Written {
 
 /// Runs the command.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
+    if args.test_client {
+        let written = test_client(workspace)?;
+        println!("{}\n  {}", written.name, written.archive.display());
+        return Ok(true);
+    }
+    let profile = if args.debug_binaries { Profile::Dev } else { Profile::Dist };
+    if !args.prebuilt {
+        compile(workspace, profile)?;
+    }
     if let Some(dir) = &args.root {
-        root::write(&root::entries(workspace, args.debug_binaries)?, dir)?;
+        root::write(&root::entries(workspace, profile)?, dir)?;
         println!("wrote {}", dir.display());
         return Ok(true);
     }
-    build(workspace, args.debug_binaries, args.name.as_deref(), args.output.as_deref())?;
+    build(workspace, profile, args.name.as_deref(), args.output.as_deref())?;
     Ok(true)
 }
 
-/// Builds the image and says what it is.
+/// Packs the binaries, which must be built, into the image and prints its name, digest and size.
 pub(crate) fn build(
     workspace: &Workspace,
-    debug_binaries: bool,
+    profile: Profile,
     name: Option<&str>,
     output: Option<&Path>,
 ) -> anyhow::Result<Written> {
@@ -74,7 +107,7 @@ pub(crate) fn build(
         Some(output) => output.to_owned(),
         None => workspace.target()?.join("image/tidemill.tar"),
     };
-    let entries = root::entries(workspace, debug_binaries)?;
+    let entries = root::entries(workspace, profile)?;
     let bytes = image(&name, &version(workspace)?, &entries).archive()?;
     let folder = archive.parent().context("the archive needs a folder")?;
     fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
@@ -84,7 +117,20 @@ pub(crate) fn build(
     }
     let size = bytes.archive.len() as u64;
     println!("{name}\n  {}\n  {}\n  {size} bytes, {} files", archive.display(), bytes.digest, entries.len());
-    ensure!(debug_binaries || size <= LARGEST, "the image has {size} bytes, more than {LARGEST}");
+    ensure!(profile == Profile::Dev || size <= LARGEST, "the image has {size} bytes, more than {LARGEST}");
+    Ok(Written { name, archive })
+}
+
+/// Packs the Kubernetes tests' gRPC client, which must be built, into an image of its own.
+pub(crate) fn test_client(workspace: &Workspace) -> anyhow::Result<Written> {
+    let name = format!("{}:local", root::TEST_CLIENT);
+    let entries = root::test_client_entries(workspace)?;
+    let program = format!("/usr/bin/{}", root::TEST_CLIENT);
+    let packed = Image { entrypoint: &[program.as_str()], ..image(&name, "0", &entries) }.archive()?;
+    let folder = workspace.target()?.join("image");
+    fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+    let archive = folder.join("test-client.tar");
+    fs::write(&archive, packed.archive).with_context(|| archive.display().to_string())?;
     Ok(Written { name, archive })
 }
 
@@ -94,7 +140,7 @@ fn image<'a>(name: &'a str, version: &'a str, entries: &'a [root::Entry]) -> Ima
 }
 
 fn version(workspace: &Workspace) -> anyhow::Result<String> {
-    let metadata = crate::metadata::Metadata::of_members(workspace)?;
-    let package = metadata.packages.into_iter().find(|package| package.name == "tidemill");
-    Ok(package.context("the workspace has no package `tidemill`")?.version)
+    let metadata = workspace.metadata()?;
+    let package = metadata.packages.into_iter().find(|package| package.name.as_str() == "tidemill");
+    Ok(package.context("the workspace has no package `tidemill`")?.version.to_string())
 }

@@ -8,7 +8,8 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 
 use super::archive::Image;
-use super::{libraries, sbom};
+use super::libraries::{self, Package};
+use super::{Profile, sbom};
 use crate::workspace::Workspace;
 
 /// The binaries, as packages and programs are called alike.
@@ -37,9 +38,39 @@ impl Entry {
     }
 }
 
-/// Everything that goes into the image.
-pub(super) fn entries(workspace: &Workspace, debug: bool) -> anyhow::Result<Vec<Entry>> {
-    let built = binaries(workspace, debug)?;
+/// The test program that uses nothing but generated gRPC stubs.
+pub(super) const TEST_CLIENT: &str = "tidemill-e2e-client";
+
+/// Everything that goes into the image. The binaries must be built.
+pub(super) fn entries(workspace: &Workspace, profile: Profile) -> anyhow::Result<Vec<Entry>> {
+    let (mut entries, mut packages) = programs(workspace, profile, &BINARIES)?;
+    // Brokers verify the object store's certificate.
+    let (bundle, package) = libraries::root_certificates()?;
+    let copyright = format!("usr/share/doc/{}/copyright", package.name);
+    entries.push(Entry::file("etc/ssl/certs/ca-certificates.crt", bundle));
+    entries.push(Entry::file(&copyright, read(&Path::new("/").join(&copyright))?));
+    packages.push(package);
+    let list = sbom::cyclone_dx(workspace, &BINARIES, &packages)?;
+    entries.push(Entry::file("usr/share/tidemill/sbom.cdx.json", list));
+    Ok(with_parents(entries))
+}
+
+/// The files of the test client's image. It must be built.
+pub(super) fn test_client_entries(workspace: &Workspace) -> anyhow::Result<Vec<Entry>> {
+    Ok(with_parents(programs(workspace, Profile::Dev, &[TEST_CLIENT])?.0))
+}
+
+/// The named programs with the files that they need to run, and the packages that their libraries come from.
+fn programs(
+    workspace: &Workspace,
+    profile: Profile,
+    names: &[&str],
+) -> anyhow::Result<(Vec<Entry>, Vec<Package>)> {
+    let folder = workspace.target()?.join(profile.folder());
+    let built: Vec<PathBuf> = names.iter().map(|name| folder.join(name)).collect();
+    for path in &built {
+        ensure!(path.is_file(), "{} does not exist: run the command without --prebuilt", path.display());
+    }
     let found = libraries::of(&built)?;
     let mut entries = vec![
         Entry::folder("etc"),
@@ -48,7 +79,7 @@ pub(super) fn entries(workspace: &Workspace, debug: bool) -> anyhow::Result<Vec<
         Entry::file("etc/passwd", b"tidemill:x:65532:65532::/:/sbin/nologin\n".to_vec()),
         Entry { mode: 0o1777, ..Entry::folder("tmp") },
     ];
-    for (name, path) in BINARIES.iter().zip(&built) {
+    for (name, path) in names.iter().zip(&built) {
         entries.push(Entry::program(&format!("usr/bin/{name}"), stripped(path)?));
     }
     let mut packages = Vec::new();
@@ -63,9 +94,7 @@ pub(super) fn entries(workspace: &Workspace, debug: bool) -> anyhow::Result<Vec<
         entries.push(Entry::file(&format!("usr/share/doc/{}/copyright", package.name), read(&from)?));
     }
     entries.push(Entry::file("usr/share/doc/tidemill/LICENSE", read(&workspace.root().join("LICENSE"))?));
-    let list = sbom::cyclone_dx(workspace, &BINARIES, &packages)?;
-    entries.push(Entry::file("usr/share/tidemill/sbom.cdx.json", list));
-    Ok(with_parents(entries))
+    Ok((entries, packages))
 }
 
 /// Writes the files into an empty folder.
@@ -98,19 +127,17 @@ pub(crate) fn single(program: &Path, name: &str, to: &Path) -> anyhow::Result<()
     fs::write(to, image.archive()?.archive).with_context(|| to.display().to_string())
 }
 
-/// The two binaries, built when they are the optimised ones.
-fn binaries(workspace: &Workspace, debug: bool) -> anyhow::Result<Vec<PathBuf>> {
-    let folder = workspace.target()?.join(if debug { "debug" } else { "release" });
-    if !debug {
-        let mut build = workspace.cargo(&["build", "--release", "--locked"]);
-        let status = build.args(BINARIES.iter().flat_map(|name| ["--package", name])).status()?;
-        ensure!(status.success(), "the binaries did not build");
-    }
-    let paths: Vec<PathBuf> = BINARIES.iter().map(|name| folder.join(name)).collect();
-    for path in &paths {
-        ensure!(path.is_file(), "{} is not there: run `cargo build --workspace` first", path.display());
-    }
-    Ok(paths)
+/// Builds the image's binaries.
+pub(crate) fn compile(workspace: &Workspace, profile: Profile) -> anyhow::Result<()> {
+    let mut build = workspace.cargo(&["build", "--locked"]);
+    match profile {
+        // With the workspace's feature set, cargo reuses what the tests have built.
+        Profile::Dev => build.args(["--package", "tidemill-features"]),
+        Profile::Dist => build.args(["--profile", "dist"]),
+    };
+    let status = build.args(BINARIES.iter().flat_map(|name| ["--package", name])).status()?;
+    ensure!(status.success(), "the binaries did not build");
+    Ok(())
 }
 
 /// A binary without its symbols, which are two thirds of it.

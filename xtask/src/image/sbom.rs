@@ -1,51 +1,14 @@
 //! The list of everything in the image: CycloneDX 1.6, from cargo's own resolution.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::Context;
-use serde::Deserialize;
+use cargo_metadata::{MetadataCommand, Package as Crate};
 use serde_json::json;
 
 use super::libraries::Package;
+use crate::tree::{self, Node};
 use crate::workspace::Workspace;
-
-/// What `cargo metadata` says about the resolved packages.
-#[derive(Deserialize)]
-struct Resolved {
-    packages: Vec<Crate>,
-    resolve: Graph,
-}
-
-#[derive(Deserialize)]
-struct Crate {
-    id: String,
-    name: String,
-    version: String,
-    license: Option<String>,
-    source: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Graph {
-    nodes: Vec<Node>,
-}
-
-#[derive(Deserialize)]
-struct Node {
-    id: String,
-    deps: Vec<Edge>,
-}
-
-#[derive(Deserialize)]
-struct Edge {
-    pkg: String,
-    dep_kinds: Vec<EdgeKind>,
-}
-
-#[derive(Deserialize)]
-struct EdgeKind {
-    kind: Option<String>,
-}
 
 /// The document. It has no time and no serial number: equal input gives an equal list.
 pub(super) fn cyclone_dx(
@@ -54,25 +17,33 @@ pub(super) fn cyclone_dx(
     packages: &[Package],
 ) -> anyhow::Result<Vec<u8>> {
     let platform = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
-    let args = ["metadata", "--format-version", "1", "--locked", "--filter-platform", &platform];
-    let output = workspace.cargo(&args).output().context("cannot start cargo")?;
-    anyhow::ensure!(
-        output.status.success(),
-        "cargo metadata: {}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    let resolved: Resolved =
-        serde_json::from_slice(&output.stdout).context("cannot read the answer of cargo metadata")?;
-    document(&resolved, binaries, packages)
+    let options = ["--locked", "--filter-platform", &platform].map(String::from);
+    let all = MetadataCommand::new()
+        .current_dir(workspace.root())
+        .other_options(options)
+        .exec()
+        .context("cargo metadata")?;
+    // What only builds or tests need is not in the image.
+    let selection: Vec<&str> = binaries.iter().flat_map(|binary| ["--package", binary]).collect();
+    document(&all.packages, &tree::resolve(workspace, &selection, "normal")?, binaries, packages)
 }
 
-fn document(resolved: &Resolved, binaries: &[&str], packages: &[Package]) -> anyhow::Result<Vec<u8>> {
-    let linked = linked(resolved, binaries);
+fn document(
+    crates: &[Crate],
+    linked: &BTreeSet<Node>,
+    binaries: &[&str],
+    packages: &[Package],
+) -> anyhow::Result<Vec<u8>> {
+    let is_linked = |part: &&Crate| {
+        linked
+            .iter()
+            .any(|node| node.name == part.name.as_str() && node.version == format!("v{}", part.version))
+    };
     let mut components: Vec<(String, serde_json::Value)> = Vec::new();
-    let mut version = "";
-    for part in resolved.packages.iter().filter(|part| linked.contains(part.id.as_str())) {
-        if part.name == binaries[0] {
-            version = &part.version;
+    let mut version = String::new();
+    for part in crates.iter().filter(is_linked) {
+        if part.name.as_str() == binaries[0] {
+            version = part.version.to_string();
         }
         let url = format!("pkg:cargo/{}@{}", part.name, part.version);
         let mut component = json!({
@@ -111,50 +82,23 @@ fn document(resolved: &Resolved, binaries: &[&str], packages: &[Package]) -> any
     Ok(serde_json::to_vec_pretty(&document)?)
 }
 
-/// The packages that are linked into the binaries: what only builds or tests need is not in the image.
-fn linked<'a>(resolved: &'a Resolved, binaries: &[&str]) -> BTreeSet<&'a str> {
-    let nodes: BTreeMap<&str, &Node> =
-        resolved.resolve.nodes.iter().map(|node| (node.id.as_str(), node)).collect();
-    let start = resolved
-        .packages
-        .iter()
-        .filter(|part| part.source.is_none() && binaries.contains(&part.name.as_str()));
-    let mut open: Vec<&str> = start.map(|part| part.id.as_str()).collect();
-    let mut seen = BTreeSet::new();
-    while let Some(id) = open.pop() {
-        if !seen.insert(id) {
-            continue;
-        }
-        let Some(node) = nodes.get(id) else { continue };
-        let normal = node.deps.iter().filter(|edge| edge.dep_kinds.iter().any(|kind| kind.kind.is_none()));
-        open.extend(normal.map(|edge| edge.pkg.as_str()));
-    }
-    seen
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn what_is_linked_is_listed_and_nothing_else() {
-        let text = r#"{
-            "packages": [
-                {"id": "t", "name": "tidemill", "version": "1.0.0", "license": "Apache-2.0", "source": null},
-                {"id": "a", "name": "a", "version": "2.0.0", "license": "MIT/Apache-2.0", "source": "r"},
-                {"id": "b", "name": "b", "version": "3.0.0", "license": null, "source": "r"},
-                {"id": "x", "name": "x", "version": "4.0.0", "license": null, "source": "r"}
-            ],
-            "resolve": {"nodes": [
-                {"id": "t", "deps": [{"pkg": "a", "dep_kinds": [{"kind": null}]},
-                                     {"pkg": "x", "dep_kinds": [{"kind": "dev"}, {"kind": "build"}]}]},
-                {"id": "a", "deps": [{"pkg": "b", "dep_kinds": [{"kind": "build"}, {"kind": null}]}]},
-                {"id": "b", "deps": []}, {"id": "x", "deps": []}
-            ]}
-        }"#;
-        let resolved: Resolved = serde_json::from_str(text).unwrap();
+        let known = [("tidemill", "1.0.0"), ("a", "2.0.0"), ("b", "3.0.0"), ("b", "2.0.0"), ("x", "4.0.0")];
+        let crates = known.map(|(name, version)| {
+            let package = json!({
+                "name": name, "id": name, "version": version, "license": "MIT/Apache-2.0",
+                "manifest_path": "Cargo.toml", "targets": [], "features": {}, "dependencies": [],
+            });
+            serde_json::from_value(package).unwrap()
+        });
+        let linked = tree::parse("tidemill v1.0.0 (/cli)||\na v2.0.0|std|\nb v3.0.0||").unwrap();
         let packages = [Package { name: "libc6".to_owned(), version: "2.36+1".to_owned() }];
-        let made = document(&resolved, &["tidemill"], &packages).unwrap();
+        let made = document(&crates, &linked, &["tidemill"], &packages).unwrap();
         let made: serde_json::Value = serde_json::from_slice(&made).unwrap();
         let urls: Vec<&str> =
             made["components"].as_array().unwrap().iter().map(|c| c["purl"].as_str().unwrap()).collect();

@@ -47,6 +47,10 @@ pub(super) fn start_api_server(workspace: &Path, tools: &Tools, state: &State) -
     server.args(["--kubelet-preferred-address-types", "InternalIP"]);
     server.args(["--service-account-key-file", &key, "--service-account-signing-key-file", &key]);
     server.args(["--service-account-issuer", "https://kubernetes.default.svc"]);
+    // The first gate copies a node's zone label to its pods, which is the default from Kubernetes 1.35 on. The second lets a test
+    // rewrite objects as managed platforms do.
+    server.arg("--feature-gates=PodTopologyLabelsAdmission=true,MutatingAdmissionPolicy=true");
+    server.arg("--runtime-config=admissionregistration.k8s.io/v1beta1=true");
     start(state, "kube-apiserver", server)?;
 
     let template = fs::read_to_string(workspace.join("e2e/kube/config/kubeconfig.yaml"))?;

@@ -32,7 +32,7 @@ pub(super) fn down(state: &State, tools: &Tools) -> anyhow::Result<()> {
         stop(state, name, PATIENCE)?;
     }
     for number in state.nodes()? {
-        Node::existing(state, number)?.kill_containers(tools)?;
+        Node::existing(state, number)?.kill_containers()?;
     }
     for name in all.iter().filter(|name| *name != "etcd") {
         stop(state, name, PATIENCE)?;

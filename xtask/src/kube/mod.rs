@@ -1,7 +1,7 @@
 //! `cargo xtask kube`: a real Kubernetes cluster on this machine, of plain processes, for the tests in `e2e/`.
 //!
-//! The programs are built from the Go modules that `e2e/kube/modules` pins; see `e2e/README.md` for what the machine has
-//! to have. The cluster lives in a network namespace of its own: its addresses, ports and firewall rules meet nobody
+//! The programs come from conda-forge, and containerd from the machine; see `e2e/README.md` for the other
+//! prerequisites. The cluster lives in a network namespace of its own: its addresses, ports and firewall rules meet nobody
 //! else's, and go away with it.
 
 mod control_plane;
@@ -37,7 +37,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Build the cluster's programs, where that was not done yet
+    /// Install the cluster's programs into the cache, unless they are already there
     Build,
     /// Start a cluster
     Up {
@@ -81,10 +81,10 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         Command::Up { nodes } => {
             up(workspace, *nodes)?;
             println!(
-                "up: {nodes} node(s); eval \"$(cargo xtask kube env)\" for kubectl, helm, ctr and KUBECONFIG"
+                "up: {nodes} node(s); eval \"$(cargo xtask kube env)\" for kubectl, helm and KUBECONFIG"
             );
         }
-        Command::Load { archives } => load(&state, &tools, archives)?,
+        Command::Load { archives } => load(&state, archives)?,
         Command::Env => {
             println!("export KUBECONFIG={}", state.kubeconfig().display());
             println!("export PATH={}:$PATH", tools.dir().display());
@@ -99,7 +99,7 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
                 "wide",
             ]))?;
         }
-        Command::KillNode { number } => node::Node::existing(&state, *number)?.kill(&tools)?,
+        Command::KillNode { number } => node::Node::existing(&state, *number)?.kill()?,
         Command::StartNode { number } => node::Node::existing(&state, *number)?.start_again(&tools)?,
         Command::OpenVolumes => match volumes::open()? {},
         Command::Down => down(&state, &tools)?,
@@ -113,28 +113,28 @@ pub(crate) fn up(workspace: &Workspace, nodes: u8) -> anyhow::Result<State> {
     tools.build(workspace)?;
     let state = State::default_place();
     if process::all_died(&state)? {
-        println!("no process of the cluster in {} runs any more: it is removed", state.dir().display());
-        down(&state, &tools).context("what an earlier cluster left")?;
+        println!("no process of the cluster in {} is running; removing its directory", state.dir().display());
+        down(&state, &tools).context("cannot clean up an earlier cluster")?;
     }
-    ensure!(!state.is_up(), "{} is in use: end it with `cargo xtask kube down`", state.dir().display());
+    ensure!(!state.is_up(), "{} is in use: stop it with `cargo xtask kube down`", state.dir().display());
     if let Err(error) = up::up(workspace, &tools, &state, nodes) {
         let logs = state.last_lines();
         let error = error.context(format!("the cluster did not come up\n{logs}"));
         return match down(&state, &tools) {
             Ok(()) => Err(error),
-            Err(more) => Err(error.context(format!("and could not be ended: {more:#}"))),
+            Err(more) => Err(error.context(format!("and could not be stopped: {more:#}"))),
         };
     }
     Ok(state)
 }
 
 /// Brings images onto every node.
-pub(crate) fn load(state: &State, tools: &Tools, archives: &[PathBuf]) -> anyhow::Result<()> {
+pub(crate) fn load(state: &State, archives: &[PathBuf]) -> anyhow::Result<()> {
     state.must_be_up()?;
     for number in state.nodes()? {
         for archive in archives {
             node::Node::existing(state, number)?
-                .import(tools, archive)
+                .import(archive)
                 .with_context(|| format!("image {} on node {number}", archive.display()))?;
         }
     }
@@ -142,11 +142,11 @@ pub(crate) fn load(state: &State, tools: &Tools, archives: &[PathBuf]) -> anyhow
 }
 
 /// Gives an image another name on every node, as written out by container runtimes.
-pub(crate) fn tag(state: &State, tools: &Tools, from: &str, to: &str) -> anyhow::Result<()> {
+pub(crate) fn tag(state: &State, from: &str, to: &str) -> anyhow::Result<()> {
     state.must_be_up()?;
     for number in state.nodes()? {
         node::Node::existing(state, number)?
-            .tag(tools, from, to)
+            .tag(from, to)
             .with_context(|| format!("image {from} as {to} on node {number}"))?;
     }
     Ok(())

@@ -71,16 +71,16 @@ impl<'a> Node<'a> {
     /// Starts the container runtime.
     pub(super) fn start_runtime(&self, tools: &Tools) -> anyhow::Result<()> {
         add_node(self.number)?;
-        let mut containerd = inside(&tools.program("containerd"));
+        let mut containerd = inside(Path::new("containerd"));
         containerd.arg("--config").arg(self.dir().join("containerd.toml"));
-        // The runtime looks for its shim along the path.
+        // The shim looks for runc along the path when it cleans up.
         containerd.env("PATH", path_with(tools));
         start(self.state, &self.runtime(), containerd)
     }
 
     /// Waits for the container runtime, and starts the kubelet.
     pub(super) fn start_kubelet(&self, tools: &Tools) -> anyhow::Result<()> {
-        wait("the container runtime", LIMIT, || output(self.ctr(tools).arg("version")).map(drop))?;
+        wait("the container runtime", LIMIT, || output(self.ctr().arg("version")).map(drop))?;
         let dir = self.dir();
         let mut kubelet = inside(&tools.program("kubelet"));
         kubelet.arg("--config").arg(dir.join("kubelet.yaml"));
@@ -97,20 +97,20 @@ impl<'a> Node<'a> {
     }
 
     /// Brings an image onto the node. A killed one has no place for it.
-    pub(super) fn import(&self, tools: &Tools, archive: &Path) -> anyhow::Result<()> {
-        wait("the container runtime", LIMIT, || output(self.ctr(tools).arg("version")).map(drop))?;
-        output(self.ctr(tools).args(["images", "import", "--local"]).arg(archive)).map(drop)
+    pub(super) fn import(&self, archive: &Path) -> anyhow::Result<()> {
+        wait("the container runtime", LIMIT, || output(self.ctr().arg("version")).map(drop))?;
+        output(self.ctr().args(["images", "import"]).arg(archive)).map(drop)
     }
 
     /// Gives an image that the node has another name as well.
-    pub(super) fn tag(&self, tools: &Tools, from: &str, to: &str) -> anyhow::Result<()> {
-        output(self.ctr(tools).args(["images", "tag", "--force", from, to])).map(drop)
+    pub(super) fn tag(&self, from: &str, to: &str) -> anyhow::Result<()> {
+        output(self.ctr().args(["images", "tag", "--force", from, to])).map(drop)
     }
 
     /// Ends the node as a broken machine does: nothing is told to anybody.
-    pub(super) fn kill(&self, tools: &Tools) -> anyhow::Result<()> {
+    pub(super) fn kill(&self) -> anyhow::Result<()> {
         signal(self.state, &self.kubelet(), Signal::KILL)?;
-        self.kill_containers(tools)?;
+        self.kill_containers()?;
         signal(self.state, &self.runtime(), Signal::KILL)?;
         for name in [self.kubelet(), self.runtime()] {
             stop(self.state, &name, LIMIT)?;
@@ -125,14 +125,14 @@ impl<'a> Node<'a> {
     }
 
     /// Kills every container of the node.
-    pub(super) fn kill_containers(&self, tools: &Tools) -> anyhow::Result<()> {
-        let Ok(tasks) = output(self.ctr(tools).args(["tasks", "list", "-q"])) else {
+    pub(super) fn kill_containers(&self) -> anyhow::Result<()> {
+        let Ok(tasks) = output(self.ctr().args(["tasks", "list", "-q"])) else {
             // The runtime is gone: its shims are found by their command line.
             return super::process::kill_strays(&self.dir().display().to_string());
         };
         for task in tasks.lines() {
             // It may end by itself in between.
-            drop(output(self.ctr(tools).args(["tasks", "kill", "--signal", "SIGKILL", task])));
+            drop(output(self.ctr().args(["tasks", "kill", "--signal", "SIGKILL", task])));
         }
         super::process::kill_strays(&self.dir().display().to_string())
     }
@@ -149,8 +149,8 @@ impl<'a> Node<'a> {
         format!("kubelet-{}", self.number)
     }
 
-    fn ctr(&self, tools: &Tools) -> Command {
-        let mut command = Command::new(tools.program("ctr"));
+    fn ctr(&self) -> Command {
+        let mut command = Command::new("ctr");
         command.arg("--address").arg(self.dir().join("containerd.sock")).args(["--namespace", "k8s.io"]);
         command
     }

@@ -50,7 +50,7 @@ pub(crate) fn wait(
         match ready() {
             Ok(()) => return Ok(()),
             Err(error) if Instant::now() >= end => {
-                return Err(error.context(format!("{what}: not after {limit:?}")));
+                return Err(error.context(format!("timed out after {limit:?} waiting for {what}")));
             }
             Err(_) => thread::park_timeout(TICK),
         }
@@ -69,7 +69,7 @@ pub(super) fn start(state: &State, name: &str, mut command: Command) -> anyhow::
         .spawn()
         .with_context(|| format!("cannot start {command:?}"))?;
     let pid = child.id();
-    let born = birth(pid).with_context(|| format!("{name} ended at once"))?;
+    let born = birth(pid).with_context(|| format!("{name} exited immediately"))?;
     fs::write(state.processes().join(name), format!("{pid} {born}")).with_context(|| format!("pid of {name}"))
 }
 
@@ -203,6 +203,6 @@ mod tests {
     #[test]
     fn waiting_ends_with_the_last_reason() {
         let error = wait("door", Duration::ZERO, || bail!("locked")).unwrap_err();
-        assert_eq!(format!("{error:#}"), "door: not after 0ns: locked");
+        assert_eq!(format!("{error:#}"), "timed out after 0ns waiting for door: locked");
     }
 }

@@ -17,7 +17,7 @@ pub(super) fn up(workspace: &Workspace, tools: &Tools, state: &State, nodes: u8)
     for folder in [state.processes(), state.dir().join("logs")] {
         fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
     }
-    network::create().context("the network (this takes root, and Debian's iproute2)")?;
+    network::create().context("cannot set up the network (requires root and Debian's iproute2)")?;
     volumes::start_opener(state)?;
     let mut made = Vec::new();
     for number in 0..nodes {
@@ -30,7 +30,7 @@ pub(super) fn up(workspace: &Workspace, tools: &Tools, state: &State, nodes: u8)
     let pause = state.dir().join("pause.tar");
     image::single(&tools.program("pause"), SANDBOX, &pause)?;
     for node in &made {
-        node.import(tools, &pause)?;
+        node.import(&pause)?;
         node.start_kubelet(tools)?;
     }
     control_plane::ready(tools, state, nodes)
@@ -43,7 +43,7 @@ pub(super) fn render(template: &str, values: &[(&str, &str)]) -> anyhow::Result<
         text = text.replace(&format!("${{{name}}}"), value);
     }
     let rest = text.lines().find(|line| line.contains("${") && !line.starts_with('#'));
-    ensure!(rest.is_none(), "nothing was given for {}", rest.unwrap_or_default().trim());
+    ensure!(rest.is_none(), "no value was provided for {}", rest.unwrap_or_default().trim());
     Ok(text)
 }
 

@@ -1,16 +1,17 @@
 //! `cargo xtask layers`: dependencies go downwards through the layers of ARCHITECTURE.md, and some packages stay
 //! behind the crate that hides them.
 
+mod resolved;
 mod rules;
 mod table;
 
-use crate::metadata::Metadata;
 use crate::workspace::Workspace;
 
 /// Checks the workspace and says whether it is clean.
 pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
-    let members = Metadata::of_members(workspace)?.packages;
-    let violations = rules::check(&members);
+    let members = workspace.metadata()?.packages;
+    let mut violations: Vec<String> = rules::check(&members).iter().map(ToString::to_string).collect();
+    violations.extend(resolved::check(workspace)?);
     for violation in &violations {
         println!("layers: {violation}");
     }

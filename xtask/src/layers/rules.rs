@@ -1,7 +1,8 @@
 //! The rules, over the declared dependencies of the members.
 
-use super::table::{GUARDS, Guard, Layer, Only};
-use crate::metadata::{Dependency, Kind, Package};
+use cargo_metadata::{Dependency, DependencyKind as Kind, Package};
+
+use super::table::{FORBIDDEN, GUARDS, Layer, Only};
 
 /// A broken rule.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +22,9 @@ pub(super) enum Violation {
     /// A package that another crate hides.
     #[error("`{from}` may not name `{package}`: only {only} may")]
     Guarded { from: String, package: String, only: String },
+    /// A package that this crate has to stay independent of.
+    #[error("`{from}` may not depend on `{package}`: it must not know a wire protocol")]
+    Forbidden { from: String, package: String },
 }
 
 /// All violations, in the order of the members.
@@ -29,13 +33,15 @@ pub(super) fn check(members: &[Package]) -> Vec<Violation> {
 }
 
 fn check_member(member: &Package, members: &[Package]) -> Vec<Violation> {
-    let from = &member.name;
+    let from = &member.name.to_string();
     let Some(layer) = Layer::of(from) else { return vec![Violation::UnknownMember(from.clone())] };
     member
         .dependencies
         .iter()
         .filter_map(|dependency| {
-            if members.iter().any(|other| other.name == dependency.name) {
+            if is_forbidden(from, &dependency.name) {
+                Some(Violation::Forbidden { from: from.clone(), package: dependency.name.clone() })
+            } else if members.iter().any(|other| other.name.as_str() == dependency.name) {
                 // A member without a layer is reported once, by itself.
                 check_arrow(from, layer, dependency, Layer::of(&dependency.name)?)
             } else if dependency.path.is_some() {
@@ -55,15 +61,15 @@ fn check_arrow(from: &str, from_layer: Layer, dependency: &Dependency, to_layer:
         Kind::Normal | Kind::Build if to_layer >= from_layer => {
             Some(Violation::NotDown { from, from_layer: from_label, to, to_layer: to_label })
         }
-        Kind::Dev if to_layer > from_layer => {
+        Kind::Development if to_layer > from_layer => {
             Some(Violation::TestUp { from, from_layer: from_label, to, to_layer: to_label })
         }
-        Kind::Normal | Kind::Build | Kind::Dev => None,
+        _ => None,
     }
 }
 
 fn check_guards(from: &str, layer: Layer, package: &str) -> Option<Violation> {
-    let guard = GUARDS.iter().find(|guard| guard.covers(package))?;
+    let guard = GUARDS.iter().find(|guard| covers(guard.package, package))?;
     let only = match guard.only {
         _ if layer == Layer::Tools => return None,
         Only::Crates(crates) if !crates.contains(&from) => crates.join(" and "),
@@ -73,28 +79,30 @@ fn check_guards(from: &str, layer: Layer, package: &str) -> Option<Violation> {
     Some(Violation::Guarded { from: from.to_owned(), package: package.to_owned(), only })
 }
 
-impl Guard {
-    fn covers(&self, package: &str) -> bool {
-        package.strip_prefix(self.package).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-    }
+fn is_forbidden(from: &str, package: &str) -> bool {
+    FORBIDDEN
+        .iter()
+        .any(|(name, families)| *name == from && families.iter().any(|family| covers(family, package)))
+}
+
+/// Whether `package` is `family` itself or continues it with a dash.
+fn covers(family: &str, package: &str) -> bool {
+    package.strip_prefix(family).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn member(name: &str, dependencies: &[(&str, Kind)]) -> Package {
-        let dependencies = dependencies
-            .iter()
-            .map(|&(name, kind)| Dependency { name: name.to_owned(), kind, path: None })
-            .collect();
-        Package {
-            name: name.to_owned(),
-            version: "0.1.0".to_owned(),
-            license: None,
-            source: None,
-            dependencies,
-        }
+        let dependency = |(name, kind): &(&str, Kind)| json!({ "name": name, "kind": kind, "req": "*", "optional": false, "uses_default_features": true, "features": [] });
+        let package = json!({
+            "name": name, "id": name, "version": "0.1.0", "manifest_path": "Cargo.toml", "targets": [], "features": {},
+            "dependencies": dependencies.iter().map(dependency).collect::<Vec<_>>(),
+        });
+        serde_json::from_value(package).unwrap()
     }
 
     fn found(members: &[Package]) -> Vec<String> {
@@ -137,8 +145,8 @@ mod tests {
     #[test]
     fn tests_may_go_sideways_but_not_up() {
         let graph = [
-            member("tidemill-client", &[("tidemill-broker", Kind::Dev)]),
-            member("tidemill-broker", &[("tidemill", Kind::Dev)]),
+            member("tidemill-client", &[("tidemill-broker", Kind::Development)]),
+            member("tidemill-broker", &[("tidemill", Kind::Development)]),
             member("tidemill", &[]),
         ];
         assert_eq!(
@@ -152,7 +160,7 @@ mod tests {
         let graph = [
             member("tidemill-e2e", &[("tidemill-sim", Kind::Normal), ("kube", Kind::Normal)]),
             member("tidemill-sim", &[("tidemill-ledger", Kind::Normal)]),
-            member("tidemill-ledger", &[("tidemill-sim", Kind::Dev)]),
+            member("tidemill-ledger", &[("tidemill-sim", Kind::Development)]),
         ];
         assert_eq!(
             found(&graph),
@@ -169,7 +177,7 @@ mod tests {
     #[test]
     fn a_path_out_of_the_workspace_is_a_violation() {
         let mut outsider = member("tidemill-types", &[("fork", Kind::Normal)]);
-        outsider.dependencies[0].path = Some("../fork".to_owned());
+        outsider.dependencies[0].path = Some("../fork".into());
         assert_eq!(
             found(&[outsider]),
             ["`tidemill-types` depends on `fork`, which lies outside of the workspace"]
@@ -177,10 +185,26 @@ mod tests {
     }
 
     #[test]
+    fn the_broker_core_names_no_wire_protocol() {
+        let names = ["tidemill-partition-log", "tidemill-proto", "tonic", "prost-types"];
+        let graph = [
+            member("tidemill-broker-core", &names.map(|name| (name, Kind::Normal))),
+            member("tidemill-partition-log", &[]),
+            member("tidemill-proto", &[]),
+            member("tidemill-broker", &[("tidemill-broker-core", Kind::Normal), ("tonic", Kind::Normal)]),
+        ];
+        let forbidden = |name: &&str| Violation::Forbidden {
+            from: "tidemill-broker-core".to_owned(),
+            package: (*name).to_owned(),
+        };
+        assert_eq!(check(&graph), names[1..].iter().map(forbidden).collect::<Vec<_>>());
+    }
+
+    #[test]
     fn hidden_packages_stay_hidden() {
         let graph = [
             member("tidemill-broker", &[("openraft", Kind::Normal), ("openraftish", Kind::Normal)]),
-            member("tidemill-client", &[("kube-client", Kind::Dev), ("object_store", Kind::Normal)]),
+            member("tidemill-client", &[("kube-client", Kind::Development), ("object_store", Kind::Normal)]),
             member("tidemill-ledger", &[("tonic-health", Kind::Normal)]),
         ];
         assert_eq!(

@@ -13,6 +13,8 @@ pub(super) enum Layer {
     Clients,
     /// 4: a partition.
     PartitionLog,
+    /// 4b: the broker without any wire protocol.
+    BrokerCore,
     /// 5: the roles and the client library. They never depend on each other.
     Roles,
     /// 5b: what a user starts.
@@ -30,6 +32,7 @@ impl Layer {
             Self::Engines => "2",
             Self::Clients => "3",
             Self::PartitionLog => "4",
+            Self::BrokerCore => "4b",
             Self::Roles => "5",
             Self::Binaries => "5b",
             Self::Tools => "6",
@@ -43,12 +46,23 @@ impl Layer {
     pub(super) fn of(package: &str) -> Option<Self> {
         Some(match package {
             "tidemill-types" | "base2histogram" => Self::Words,
-            "tidemill-runtime" | "tidemill-proto" | "tidemill-record" | "tidemill-placement"
-            | "tidemill-group" | "tidemill-history" | "tidemill-chart" | "tidemill-commit" => Self::Base,
+            "tidemill-runtime"
+            | "tidemill-proto"
+            | "tidemill-record"
+            | "tidemill-placement"
+            | "tidemill-transaction"
+            | "tidemill-queue"
+            | "tidemill-kafka-wire"
+            | "tidemill-group"
+            | "tidemill-history"
+            | "tidemill-chart"
+            | "tidemill-commit" => Self::Base,
             "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" => Self::Engines,
             "tidemill-ledger" | "tidemill-offload" | "tidemill-meta-client" => Self::Clients,
             "tidemill-partition-log" => Self::PartitionLog,
-            "tidemill-bookie" | "tidemill-broker" | "tidemill-meta" | "tidemill-client" => Self::Roles,
+            "tidemill-broker-core" => Self::BrokerCore,
+            "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs"
+            | "tidemill-console" | "tidemill-meta" | "tidemill-client" => Self::Roles,
             "tidemill" | "tidemill-operator" => Self::Binaries,
             "tidemill-sim"
             | "tidemill-sim-cache"
@@ -58,6 +72,7 @@ impl Layer {
             | "tidemill-sim-storage"
             | "tidemill-e2e"
             | "tidemill-bench"
+            | "tidemill-features"
             | "xtask" => Self::Tools,
             _ => return None,
         })
@@ -90,3 +105,18 @@ pub(super) const GUARDS: &[Guard] = &[
     Guard { package: "tonic-health", only: Only::From(Layer::Roles) },
     Guard { package: "tonic-reflection", only: Only::From(Layer::Roles) },
 ];
+
+/// Crates that no wire protocol may leak into, with the packages that each may not depend on directly. A name also covers
+/// the packages that continue it with a dash.
+pub(super) const FORBIDDEN: &[(&str, &[&str])] =
+    &[("tidemill-broker-core", &["tonic", "prost", "tidemill-proto"])];
+
+/// The library that applications link.
+pub(super) const CLIENT: &str = "tidemill-client";
+
+/// Libraries that only servers need. [`CLIENT`] may not depend on them, even indirectly.
+pub(super) const SERVER_LIBRARIES: [&str; 4] =
+    ["axum", "serde-saphyr", "prometheus-client", "tracing-subscriber"];
+
+/// The packages whose binaries are shipped. They may not contain test support.
+pub(super) const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];

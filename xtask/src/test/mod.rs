@@ -1,118 +1,142 @@
-//! `cargo xtask test`: every test there is, as a table of named steps that share one target folder.
+//! `cargo xtask test`: every check and every test, as a table of named steps.
 
-mod failures;
+mod job;
 mod lanes;
-mod run;
+mod lints;
+mod needs;
+mod output;
 mod steps;
+mod suites;
 mod summary;
-mod totals;
+
+use std::env;
 
 use anyhow::bail;
 
 use crate::workspace::Workspace;
+use job::Job;
+use needs::Need;
 use steps::{STEPS, Step};
-use summary::Summary;
-
-/// Processors from which steps run side by side.
-const SIDE_BY_SIDE: usize = 2;
+use summary::{Outcome, Summary};
 
 /// Flags of `cargo xtask test`.
 #[derive(clap::Args, Default)]
 pub(crate) struct Args {
-    /// Leave out what takes minutes
+    /// Run only the tests of this crate
+    #[arg(short, long, value_name = "CRATE", conflicts_with_all = ["quick", "only", "list"])]
+    package: Option<String>,
+    /// With --package: run only tests whose name contains one of these strings
+    #[arg(requires = "package", value_name = "FILTER")]
+    filters: Vec<String>,
+    /// Leave out the simulation and the steps that start clusters
     #[arg(long)]
     quick: bool,
-    /// Give the tests that can fill any time their full length
+    /// Run the long form of each suite that has one
     #[arg(long, conflicts_with = "quick")]
     full: bool,
-    /// Stop at the first failure; steps run one after another, as they do on a single processor
+    /// Run one step at a time and stop at the first failure
     #[arg(long)]
     fail_fast: bool,
-    /// Run only this step (may be given several times)
-    #[arg(long, value_name = "NAME")]
+    /// Run only this step, after the builds that it depends on (repeatable)
+    #[arg(long, value_name = "STEP")]
     only: Vec<String>,
-    /// Show the steps and run nothing
+    /// List the steps and their missing prerequisites, and run nothing
     #[arg(long)]
     list: bool,
 }
 
-impl Args {
-    /// The flags that `cargo xtask verify` hands on.
-    pub(crate) fn quick(quick: bool) -> Self {
-        Self { quick, ..Self::default() }
-    }
-}
-
-/// Runs the chosen steps and says whether all of them passed.
+/// Runs the selected steps and returns whether none of them failed.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
-    let chosen = choose(STEPS, args)?;
+    let in_ci = env::var("CI").is_ok_and(|value| value == "true");
+    let nextest = needs::NEXTEST.is_met();
+    if !nextest {
+        println!("note: using `cargo test`; for a faster run: {}", needs::NEXTEST.command);
+    }
+    let job = Job::new(workspace, args, nextest);
+    if let Some(package) = &args.package {
+        return suites::package(&job, package, in_ci);
+    }
+    let selected = select(args)?;
+    let missing = |step: &Step| needs::missing(step.needs);
     if args.list {
-        for step in &chosen {
+        for step in selected {
             println!("{:<16} {}", step.name, step.about);
+            missing(step).iter().for_each(|need| println!("{:<16}   {need}", ""));
         }
         return Ok(true);
     }
-    let mut summary = Summary::default();
-    let processors = std::thread::available_parallelism().map_or(1, Into::into);
-    if args.fail_fast || processors < SIDE_BY_SIDE {
-        for step in chosen {
-            let outcome = run::run(workspace, step, args, false);
-            let stop = args.fail_fast && !outcome.passed();
-            summary.add(step.name, outcome);
-            if stop {
-                break;
-            }
-        }
-    } else {
-        for (name, outcome) in
-            lanes::side_by_side(&chosen, |step, several| run::run(workspace, step, args, several))?
-        {
-            summary.add(name, outcome);
-        }
-    }
+    let plan = Plan::new(&selected, missing);
+    let parallel = !args.fail_fast && std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);
+    let mut outcomes =
+        lanes::run(&plan.runnable, parallel, args.fail_fast, |step, shared| job.run_step(step, shared));
+    outcomes.extend(plan.skipped.into_iter().map(|(step, needs)| Outcome::skipped(step.name, needs, in_ci)));
+    let summary = Summary::new(outcomes);
     print!("{summary}");
     Ok(summary.passed())
 }
 
-fn choose(steps: &'static [Step], args: &Args) -> anyhow::Result<Vec<&'static Step>> {
-    if let Some(unknown) = args.only.iter().find(|only| steps.iter().all(|step| step.name != only.as_str())) {
-        let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-        bail!("there is no step `{unknown}`: the steps are {}", names.join(", "));
+fn select(args: &Args) -> anyhow::Result<Vec<&'static Step>> {
+    if let Some(unknown) = args.only.iter().find(|name| STEPS.iter().all(|step| step.name != *name)) {
+        let names: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
+        bail!("unknown step `{unknown}`: expected one of {}", names.join(", "));
     }
-    let named = |step: &Step| args.only.iter().any(|only| only == step.name);
-    Ok(steps
-        .iter()
-        .filter(|step| if args.only.is_empty() { step.runs(args.quick) } else { named(step) })
-        .collect())
+    let selected = |step: &&Step| match args.only.as_slice() {
+        [] => !args.quick || step.is_quick(),
+        names => names.iter().any(|name| name == step.name),
+    };
+    Ok(STEPS.iter().filter(selected).collect())
+}
+
+/// What a run does on this machine.
+struct Plan {
+    /// The selected steps whose prerequisites are met, and the steps that they depend on, in table order.
+    runnable: Vec<&'static Step>,
+    /// The other selected steps, with what they lack.
+    skipped: Vec<(&'static Step, Vec<&'static Need>)>,
+}
+
+impl Plan {
+    fn new(selected: &[&'static Step], missing: impl Fn(&Step) -> Vec<&'static Need>) -> Self {
+        let (ready, skipped): (Vec<_>, Vec<_>) =
+            selected.iter().map(|step| (*step, missing(step))).partition(|(_, missing)| missing.is_empty());
+        let wanted = |name| ready.iter().any(|(step, _)| step.name == name || step.after.contains(&name));
+        Self { runnable: STEPS.iter().filter(|step| wanted(step.name)).collect(), skipped }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn names(args: &Args) -> Vec<&'static str> {
-        choose(STEPS, args).unwrap().iter().map(|step| step.name).collect()
+    fn only(name: &str) -> anyhow::Result<Vec<&'static Step>> {
+        select(&Args { only: vec![name.to_owned()], ..Args::default() })
+    }
+
+    fn names(steps: &[&'static Step]) -> Vec<&'static str> {
+        steps.iter().map(|step| step.name).collect()
     }
 
     #[test]
-    fn all_steps_run_unless_some_are_named() {
-        assert_eq!(names(&Args::default()).len(), STEPS.len());
-        let only = Args { only: vec!["workspace".to_owned()], ..Args::default() };
-        assert_eq!(names(&only), ["workspace"]);
+    fn all_steps_run_by_default() {
+        let plan = Plan::new(&select(&Args::default()).unwrap(), |_| Vec::new());
+        assert_eq!((plan.runnable.len(), plan.skipped.len()), (STEPS.len(), 0));
     }
 
     #[test]
-    fn an_unknown_step_is_refused_and_the_known_ones_are_named() {
-        let args = Args { only: vec!["nothing".to_owned()], ..Args::default() };
-        let error = choose(STEPS, &args).err().unwrap().to_string();
-        assert!(error.contains("nothing") && error.contains("workspace"), "{error}");
+    fn a_named_step_brings_the_steps_that_it_depends_on() {
+        let plan = Plan::new(&only("examples-go").unwrap(), |_| Vec::new());
+        assert_eq!(names(&plan.runnable), ["build", "venv", "examples-go"]);
     }
 
     #[test]
-    fn names_of_steps_are_unique() {
-        let mut all = names(&Args::default());
-        all.sort_unstable();
-        all.dedup();
-        assert_eq!(all.len(), STEPS.len());
+    fn nothing_is_built_for_a_skipped_step() {
+        let plan = Plan::new(&only("kubernetes").unwrap(), |step| step.needs.to_vec());
+        assert_eq!((plan.runnable.len(), plan.skipped[0].0.name), (0, "kubernetes"));
+    }
+
+    #[test]
+    fn an_unknown_step_is_rejected_with_the_known_names() {
+        let error = only("nothing").err().unwrap().to_string();
+        assert!(error.contains("`nothing`") && error.contains("clippy"), "{error}");
     }
 }

@@ -1,224 +1,354 @@
-//! The table of test steps. A new suite is one entry here.
+//! The table of steps.
+
+use super::job::Job;
+use super::lanes::Lane;
+use super::needs::{
+    BASH, CLIPPY, DENY, GO, JAVA, KCAT, LUA, MICROMAMBA, NETWORK_TOOLS, NODE, NODE_TOOLS, Need, PYTHON, ROOT,
+    RUSTFMT,
+};
+use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
+use super::{lints, suites};
 
 /// One entry of the table.
 pub(super) struct Step {
-    /// Short name, for `--only`.
+    /// The name for `--only`.
     pub(super) name: &'static str,
-    /// What it covers, for `--list`.
+    /// What it checks.
     pub(super) about: &'static str,
-    /// What it may run beside.
     pub(super) lane: Lane,
-    /// What to start.
-    pub(super) command: Command,
-    /// The arguments that `--quick` adds; without any list, `--quick` leaves the step out.
-    pub(super) quick: Option<&'static [&'static str]>,
-    /// How its tests are counted.
-    pub(super) counts: Counts,
-}
-
-/// Steps of one lane run one after another, lanes side by side.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lane {
-    /// Before all others, alone: what they need.
-    First,
-    /// Works on the processors; gives way to the other lanes, which have deadlines to keep.
-    Code,
-    /// Waits for clusters of processes most of the time.
-    Clusters,
-    /// Waits for pods most of the time. Goes before the others: a Kubernetes cluster that gets no processor loses leases and nodes.
-    Pods,
-}
-
-impl Lane {
-    /// What `nice` takes off the priority of its steps while other lanes run.
-    pub(super) fn gives_way(self) -> u8 {
-        match self {
-            Self::Code => 15,
-            Self::Clusters => 5,
-            Self::First | Self::Pods => 0,
-        }
-    }
-}
-
-/// What a step starts, in the top folder of the checkout unless it says otherwise.
-pub(super) enum Command {
-    /// Cargo with these arguments; those after the `--` go to the test harness.
-    Cargo { args: &'static [&'static str], harness: &'static [&'static str] },
-    /// Another program with its arguments, in a folder of the checkout.
-    Program { program: &'static str, args: &'static [&'static str], dir: &'static str },
-}
-
-/// How the tests of a step are counted.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Counts {
-    /// By the `test result:` lines of Rust's test harness. A step without a single test counts as failed.
-    Harness,
-    /// As one test, by the exit code.
-    One,
+    /// The step is skipped if one of these is missing.
+    pub(super) needs: &'static [&'static Need],
+    /// Steps that must pass first: earlier ones, of the first lane or of this step's lane.
+    pub(super) after: &'static [&'static str],
+    pub(super) run: fn(&Job<'_>) -> anyhow::Result<()>,
 }
 
 impl Step {
-    /// Whether the step takes part in this run.
-    pub(super) fn runs(&self, quick: bool) -> bool {
-        !quick || self.quick.is_some()
+    /// Whether `--quick` includes the step.
+    pub(super) fn is_quick(&self) -> bool {
+        matches!(self.lane, Lane::First | Lane::Code) && !["build", "simulation"].contains(&self.name)
     }
 }
 
-/// All steps, in the order in which each lane runs its own.
-///
-/// The steps of cargo select the whole workspace wherever they can: another selection may unify features in another
-/// way, and dependencies would be built twice.
-pub(super) const STEPS: &[Step] = &[
+/// All steps. Each lane runs its steps in this order.
+pub(super) static STEPS: &[Step] = &[
     Step {
-        name: "scripts",
-        about: "the shell scripts parse",
+        name: "fmt",
+        about: "Rust code is formatted",
         lane: Lane::First,
-        command: Command::Program {
-            program: "bash",
-            args: &[
-                "-c",
-                "for s in .ci/run examples/run.sh examples/go/generate.sh; do bash -n $s || exit 1; done",
-            ],
-            dir: ".",
-        },
-        quick: Some(&[]),
-        counts: Counts::One,
+        needs: &[&RUSTFMT],
+        after: &[],
+        run: |job| job.cargo(&["fmt", "--all", "--check"]),
     },
     Step {
-        name: "checks",
-        about: "format, layers, licences and sizes of files",
+        name: "layers",
+        about: "dependencies follow the architecture",
         lane: Lane::First,
-        command: Command::Program { program: "cargo", args: &["xtask", "verify", "--fast"], dir: "." },
-        quick: Some(&[]),
-        counts: Counts::One,
+        needs: &[],
+        after: &[],
+        run: |job| job.xtask(&["layers"]),
+    },
+    Step {
+        name: "features",
+        about: "all development builds use one feature set",
+        lane: Lane::First,
+        needs: &[],
+        after: &[],
+        run: |job| job.xtask(&["features"]),
+    },
+    Step {
+        name: "sizes",
+        about: "source files stay within the size limit",
+        lane: Lane::First,
+        needs: &[],
+        after: &[],
+        run: |job| job.xtask(&["sizes"]),
+    },
+    Step {
+        name: "deny",
+        about: "licences, banned packages and sources match deny.toml",
+        lane: Lane::First,
+        needs: &[&DENY],
+        after: &[],
+        run: lints::deny,
+    },
+    Step {
+        name: "scripts",
+        about: "shell scripts parse",
+        lane: Lane::First,
+        needs: &[&BASH],
+        after: &[],
+        run: lints::scripts,
     },
     Step {
         name: "build",
-        about: "everything builds: the steps with whole clusters start the binary",
+        about: "the binaries, the examples and the tests that start clusters compile",
         lane: Lane::First,
-        command: Command::Cargo { args: &["build", "--workspace", "--all-targets"], harness: &[] },
-        quick: None,
-        counts: Counts::One,
+        needs: &[],
+        after: &[],
+        run: suites::build_for_clusters,
+    },
+    Step {
+        name: "venv",
+        about: "the Python environment in the target folder is up to date",
+        lane: Lane::First,
+        needs: &[&BASH, &PYTHON],
+        after: &[],
+        run: |job| job.examples(&["venv"]),
+    },
+    Step {
+        name: "ruff",
+        about: "Python code passes ruff",
+        lane: Lane::First,
+        needs: &[&BASH, &PYTHON],
+        after: &["venv"],
+        run: lints::ruff,
+    },
+    Step {
+        name: "mypy",
+        about: "Python code other than tests passes mypy",
+        lane: Lane::First,
+        needs: &[&BASH, &PYTHON],
+        after: &["venv"],
+        run: lints::mypy,
+    },
+    // Compiling comes first in this lane: it has no deadlines, so it can use whatever CPU time the clusters leave.
+    Step {
+        name: "build-tests",
+        about: "all other tests compile",
+        lane: Lane::Code,
+        needs: &[],
+        after: &[],
+        run: |job| job.cargo(&["build", "--locked", "--workspace", "--tests", "--examples"]),
+    },
+    Step {
+        name: "clippy",
+        about: "all targets pass clippy without warnings",
+        lane: Lane::Code,
+        needs: &[&CLIPPY],
+        after: &[],
+        run: |job| {
+            job.cargo(&["clippy", "--workspace", "--all-targets", "--keep-going", "--", "--deny", "warnings"])
+        },
+    },
+    // Every other step builds with the test-only features, which would hide code that needs them by mistake.
+    Step {
+        name: "release-features",
+        about: "the binaries compile without test-only features",
+        lane: Lane::Code,
+        needs: &[],
+        after: &[],
+        run: |job| job.cargo(&["check", "--locked", "--package=tidemill", "--package=tidemill-operator"]),
+    },
+    Step {
+        name: "rustdoc",
+        about: "the API documentation builds without warnings",
+        lane: Lane::Code,
+        needs: &[],
+        after: &[],
+        run: lints::rustdoc,
+    },
+    Step {
+        name: "doctests",
+        about: "the examples in the API documentation",
+        lane: Lane::Code,
+        needs: &[],
+        after: &[],
+        run: suites::doctests,
     },
     Step {
         name: "workspace",
-        about: "unit, integration and documentation tests of every crate",
+        about: "the unit and integration tests of all crates, and the model checks",
         lane: Lane::Code,
-        command: Command::Cargo { args: &["test", "--workspace", "--exclude", "tidemill-e2e"], harness: &[] },
-        // Asked for by --lib, the sources under shuttle's locks would be tested without its schedules.
-        quick: Some(&[
-            "--lib",
-            "--bins",
-            "--exclude=tidemill-sim-cache",
-            "--exclude=tidemill-sim-ledger",
-            "--exclude=tidemill-sim-locks",
-            "--exclude=tidemill-sim-storage",
-        ]),
-        counts: Counts::Harness,
+        needs: &[],
+        after: &["build-tests"],
+        run: suites::workspace,
     },
-    // Seeds that once failed, then some others; many more: cargo xtask sim --seeds N.
+    Step {
+        name: "instructions",
+        about: "the instruction counts of the write path",
+        lane: Lane::Code,
+        needs: INSTRUCTIONS.needs,
+        after: &[],
+        run: |job| INSTRUCTIONS.run(job),
+    },
+    Step {
+        name: "argocd",
+        about: "the health scripts for Argo CD",
+        lane: Lane::Code,
+        needs: ARGOCD.needs,
+        after: &[],
+        run: |job| ARGOCD.run(job),
+    },
+    Step {
+        name: "checkout",
+        about: "the commit in --version is read correctly from git checkouts",
+        lane: Lane::Code,
+        needs: CHECKOUT.needs,
+        after: &[],
+        run: |job| CHECKOUT.run(job),
+    },
     Step {
         name: "simulation",
-        about: "whole clusters in one process each; network, disks, clocks, processes fail as each seed says",
+        about: "simulated clusters with network, disk, clock and process faults",
         lane: Lane::Code,
-        command: Command::Program {
-            program: "cargo",
-            args: &["xtask", "sim", "--seeds", "40", "--within", "60"],
-            dir: ".",
+        needs: &[],
+        after: &[],
+        run: |job| {
+            let length: &[&str] =
+                if job.args.full { &["--seeds", "200"] } else { &["--seeds", "40", "--within", "60"] };
+            job.xtask(&[&["sim"], length].concat())
         },
-        quick: None,
-        counts: Counts::One,
     },
-    // Each of these tests runs a cluster of many processes: more at once only wait for each other.
     Step {
         name: "e2e",
-        about: "clusters of real processes, with kills, frozen members, full disks",
+        about: "clusters of real processes, with kills, frozen members and damaged disks",
         lane: Lane::Clusters,
-        command: Command::Cargo {
-            args: &[
-                "test",
-                "--workspace",
-                "--test",
-                "checker",
-                "--test",
-                "compaction",
-                "--test",
-                "chaos",
-                "--test",
-                "faults",
-                "--test",
-                "groups",
-                "--test",
-                "repair",
-                "--test",
-                "usage",
-                "--test",
-                "declared",
-                "--test",
-                "declared_groups",
-            ],
-            harness: &["--test-threads=2"],
-        },
-        quick: None,
-        counts: Counts::Harness,
+        needs: &[],
+        after: &["build"],
+        run: suites::e2e,
     },
-    // Starts a cluster of its own where KUBECONFIG names none.
+    Step {
+        name: "e2e-root",
+        about: "clusters of real processes, with full disks and cut network links",
+        lane: Lane::Clusters,
+        needs: PRIVILEGED.needs,
+        after: &["build"],
+        run: |job| PRIVILEGED.run(job),
+    },
+    Step {
+        name: "e2e-terminal",
+        about: "the CLI on a terminal",
+        lane: Lane::Clusters,
+        needs: TERMINAL.needs,
+        after: &["build"],
+        run: |job| TERMINAL.run(job),
+    },
+    Step {
+        name: "console",
+        about: "the web console in a browser",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &NODE, &super::needs::CHROMIUM],
+        after: &["build"],
+        run: |job| job.examples(&["console"]),
+    },
+    Step {
+        name: "monitoring",
+        about: "the dashboards and alerts in Prometheus",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &super::needs::PROMETHEUS],
+        after: &["build"],
+        run: |job| job.examples(&["monitoring"]),
+    },
+    Step {
+        name: "e2e-minio",
+        about: "tiered storage on MinIO",
+        lane: Lane::Clusters,
+        needs: BUCKET.needs,
+        after: &["build"],
+        run: |job| BUCKET.run(job),
+    },
+    Step {
+        name: "examples-rust",
+        about: "the Rust examples against a cluster",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["rust"]),
+    },
+    Step {
+        name: "examples-python",
+        about: "the Python examples against a cluster",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["python"]),
+    },
+    Step {
+        name: "examples-go",
+        about: "the Go examples against a cluster",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &GO],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["go"]),
+    },
+    Step {
+        name: "go-vet",
+        about: "Go code passes go vet",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &GO],
+        after: &["venv"],
+        run: lints::go_vet,
+    },
+    Step {
+        name: "examples-java",
+        about: "the Java examples against a cluster",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &JAVA],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["java"]),
+    },
+    Step {
+        name: "examples-node",
+        about: "the Node.js examples against a cluster",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &NODE],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["node"]),
+    },
+    Step {
+        name: "examples-docs",
+        about: "the code blocks of the README and the guides",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &KCAT],
+        after: &["build", "venv"],
+        run: |job| job.examples(&["docs"]),
+    },
+    Step {
+        name: "sqs-clients",
+        about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &JAVA, &NODE],
+        after: &["build"],
+        run: |job| {
+            let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
+            job.exec(&job.workspace.program("sqs/tests/run.sh", args, "."))
+        },
+    },
+    Step {
+        name: "kafka-clients",
+        about: "the Kafka listener with kcat, confluent-kafka and kafkajs",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &NODE, &KCAT],
+        after: &["build"],
+        run: |job| job.exec(&job.workspace.program("kafka/tests/run.sh", &[], ".")),
+    },
     Step {
         name: "kubernetes",
         about: "the image, the charts and the operator on a Kubernetes cluster",
         lane: Lane::Pods,
-        command: Command::Program { program: "cargo", args: &["xtask", "e2e"], dir: "." },
-        quick: None,
-        counts: Counts::Harness,
-    },
-    Step {
-        name: "examples-rust",
-        about: "the Rust example against a cluster",
-        lane: Lane::Clusters,
-        command: Command::Program { program: "examples/run.sh", args: &["rust"], dir: "." },
-        quick: None,
-        counts: Counts::One,
-    },
-    Step {
-        name: "examples-python",
-        about: "the Python example against a cluster",
-        lane: Lane::Clusters,
-        command: Command::Program { program: "examples/run.sh", args: &["python"], dir: "." },
-        quick: None,
-        counts: Counts::One,
-    },
-    Step {
-        name: "examples-go",
-        about: "the Go example against a cluster",
-        lane: Lane::Clusters,
-        command: Command::Program { program: "examples/run.sh", args: &["go"], dir: "." },
-        quick: None,
-        counts: Counts::One,
+        needs: &[&ROOT, &NETWORK_TOOLS, &NODE_TOOLS, &MICROMAMBA, &GO, &LUA],
+        after: &["build"],
+        run: suites::kubernetes,
     },
 ];
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-    use std::path::Path;
-
     use super::*;
 
     #[test]
-    fn every_test_with_clusters_is_chosen_by_its_step() {
-        let step = STEPS.iter().find(|step| step.name == "e2e").unwrap();
-        let Command::Cargo { args, .. } = step.command else { panic!("not a step of cargo") };
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../e2e/tests");
-        let mut found = 0;
-        for entry in fs::read_dir(folder).unwrap() {
-            let path = entry.unwrap().path();
-            let name = path.file_stem().unwrap().to_str().unwrap();
-            // Has a step of its own, `cargo xtask e2e`.
-            if name != "kubernetes" {
-                assert!(args.contains(&name), "e2e/tests has `{name}`, the step has not");
-                found += 1;
+    fn a_step_depends_only_on_steps_that_have_finished_and_that_need_no_more_than_it() {
+        for (index, step) in STEPS.iter().enumerate() {
+            let earlier = |name: &str| STEPS[..index].iter().find(|other| other.name == name);
+            assert!(earlier(step.name).is_none(), "two steps are called {}", step.name);
+            for name in step.after {
+                let before = earlier(name).unwrap_or_else(|| panic!("{name} is not before {}", step.name));
+                assert!([Lane::First, step.lane].contains(&before.lane), "{} after {name}", step.name);
+                assert!(before.after.is_empty(), "dependencies are not followed transitively");
+                let shared = |need: &&Need| step.needs.iter().any(|own| std::ptr::eq(*own, *need));
+                assert!(before.needs.iter().all(shared), "{} lacks a need of {name}", step.name);
             }
         }
-        assert!(found > 0);
     }
 }

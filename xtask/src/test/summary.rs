@@ -1,103 +1,154 @@
-//! The table at the end of a run, and its closing line.
+//! The outcome of each step, and the report at the end of a run.
 
 use std::fmt;
+use std::time::Duration;
 
-use super::run::Outcome;
-use super::totals::Totals;
+use super::needs::Need;
+use super::output::{Output, Totals};
 
-/// The outcomes of the steps that ran.
-#[derive(Default)]
-pub(super) struct Summary {
-    steps: Vec<(&'static str, Outcome)>,
+/// Most failed tests that are named per step.
+const NAMED_TESTS: usize = 30;
+
+/// The result of one step.
+pub(super) struct Outcome {
+    pub(super) step: &'static str,
+    /// A step that does not report single tests counts as one test.
+    pub(super) totals: Totals,
+    pub(super) took: Duration,
+    output: Output,
+    error: Option<String>,
+    /// The prerequisites whose absence made the step skip.
+    missing: Vec<&'static Need>,
 }
 
+impl Outcome {
+    pub(super) fn new(step: &'static str) -> Self {
+        let (totals, took, output) = Default::default();
+        Self { step, totals, took, output, error: None, missing: Vec::new() }
+    }
+
+    pub(super) fn finished(
+        step: &'static str,
+        took: Duration,
+        output: Output,
+        result: anyhow::Result<()>,
+    ) -> Self {
+        let error = result.err().map(|error| format!("{error:#}"));
+        let mut totals = output.totals;
+        if error.is_some() {
+            totals.failed = totals.failed.max(1);
+        } else if totals == Totals::default() {
+            totals.passed = 1;
+        }
+        Self { totals, took, output, error, ..Self::new(step) }
+    }
+
+    /// A step that could not run because `dependency` failed.
+    pub(super) fn blocked(step: &'static str, dependency: &str) -> Self {
+        Self::not_run(step, format!("not run because `{dependency}` failed"))
+    }
+
+    /// A step whose prerequisites are missing. In CI that is a failure.
+    pub(super) fn skipped(step: &'static str, missing: Vec<&'static Need>, in_ci: bool) -> Self {
+        let outcome = if in_ci {
+            Self::not_run(step, "CI=true allows no skipped step".to_owned())
+        } else {
+            Self::new(step)
+        };
+        Self { missing, ..outcome }
+    }
+
+    fn not_run(step: &'static str, error: String) -> Self {
+        Self { totals: Totals { passed: 0, failed: 1 }, error: Some(error), ..Self::new(step) }
+    }
+
+    pub(super) fn failed(&self) -> bool {
+        self.totals.failed > 0
+    }
+}
+
+/// The report. Its last line is `N passed, N failed`, which CI reads.
+pub(super) struct Summary(Vec<Outcome>);
+
 impl Summary {
-    pub(super) fn add(&mut self, name: &'static str, outcome: Outcome) {
-        self.steps.push((name, outcome));
+    pub(super) fn new(outcomes: Vec<Outcome>) -> Self {
+        Self(outcomes)
     }
 
     /// Whether something ran and nothing failed.
     pub(super) fn passed(&self) -> bool {
-        !self.steps.is_empty() && self.steps.iter().all(|(_, outcome)| outcome.passed())
+        self.0.iter().any(|outcome| outcome.totals.passed > 0) && !self.0.iter().any(Outcome::failed)
     }
 }
 
-/// The last line is `N passed, N failed`, summed over the steps: continuous integration reads it.
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut sum = Totals::default();
-        let failed = || self.steps.iter().filter(|(_, outcome)| !outcome.passed());
-        for (name, outcome) in failed() {
-            write!(f, "\n{name} failed\n{}", outcome.failures)?;
+        let failed = || self.0.iter().filter(|outcome| outcome.failed());
+        for outcome in failed().filter(|outcome| !outcome.took.is_zero()) {
+            write!(f, "\n== from the output of {}\n{}", outcome.step, outcome.output)?;
         }
-        // Once more and short, for whoever sees only the last lines.
-        for (name, outcome) in failed() {
-            outcome.failures.headlines().try_for_each(|line| write!(f, "\nFAILED {name} {line}"))?;
+        writeln!(f, "\n{:<16} {:>7} {:>7} {:>8}", "step", "passed", "failed", "seconds")?;
+        for Outcome { step, totals: Totals { passed, failed }, took, missing, .. } in &self.0 {
+            let skipped = if missing.is_empty() { "" } else { "  skipped" };
+            writeln!(f, "{step:<16} {passed:>7} {failed:>7} {:>8.1}{skipped}", took.as_secs_f64())?;
         }
-        writeln!(f, "\n{:<16} {:>7} {:>7} {:>7} {:>9}", "step", "passed", "failed", "ignored", "seconds")?;
-        for (name, outcome) in &self.steps {
-            let Totals { passed, failed, ignored } = outcome.totals;
-            let seconds = outcome.took.as_secs_f64();
-            write!(f, "{name:<16} {passed:>7} {failed:>7} {ignored:>7} {seconds:>9.1}")?;
-            match &outcome.why {
-                Some(why) => writeln!(f, "  {why}")?,
-                None => writeln!(f)?,
-            }
-            sum += outcome.totals;
+        writeln!(f)?;
+        for Outcome { step, missing, .. } in &self.0 {
+            missing.iter().try_for_each(|need| writeln!(f, "SKIPPED {step}: {need}"))?;
         }
-        writeln!(f, "\n{} passed, {} failed", sum.passed, sum.failed)
+        for Outcome { step, output, error, .. } in failed() {
+            let tests = output.failed_tests.iter().take(NAMED_TESTS);
+            let error = error.iter().filter(|_| output.failed_tests.is_empty());
+            tests.chain(error).try_for_each(|what| writeln!(f, "FAILED {step}: {what}"))?;
+        }
+        let sum =
+            |count: fn(&Totals) -> u64| self.0.iter().map(|outcome| count(&outcome.totals)).sum::<u64>();
+        writeln!(f, "{} passed, {} failed", sum(|totals| totals.passed), sum(|totals| totals.failed))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
+    use anyhow::anyhow;
 
-    use super::super::failures::Failures;
+    use super::super::needs::VALGRIND;
     use super::*;
 
-    fn outcome(passed: u64, failed: u64) -> Outcome {
-        Outcome {
-            totals: Totals { passed, failed, ignored: 0 },
-            took: Duration::from_millis(1500),
-            why: None,
-            failures: Failures::default(),
+    fn finished(step: &'static str, text: &str, result: anyhow::Result<()>) -> Outcome {
+        let mut output = Output::default();
+        text.lines().for_each(|line| output.read(line));
+        Outcome::finished(step, Duration::from_millis(1500), output, result)
+    }
+
+    #[test]
+    fn the_report_ends_with_the_failed_tests_and_the_totals() {
+        let summary = Summary::new(vec![
+            finished("lint", "", Ok(())),
+            finished(
+                "unit",
+                "test a ... FAILED\ntest result: FAILED. 4 passed; 1 failed;",
+                Err(anyhow!("exit 101")),
+            ),
+            finished("crash", "test result: ok. 2 passed; 0 failed;", Err(anyhow!("exit 1"))),
+        ]);
+        let report = summary.to_string();
+        assert!(report.ends_with("FAILED unit: a\nFAILED crash: exit 1\n7 passed, 2 failed\n"), "{report}");
+        assert!(report.contains(" 1.5\n") && !summary.passed(), "{report}");
+    }
+
+    #[test]
+    fn a_skipped_step_names_its_command_and_fails_only_in_ci() {
+        for (in_ci, last) in [(false, "1 passed, 0 failed\n"), (true, "1 passed, 1 failed\n")] {
+            let skipped = Outcome::skipped("instructions", vec![&VALGRIND], in_ci);
+            let summary = Summary::new(vec![finished("lint", "", Ok(())), skipped]);
+            let report = summary.to_string();
+            assert!(report.contains(VALGRIND.command) && report.ends_with(last), "{report}");
+            assert_eq!(summary.passed(), !in_ci);
         }
     }
 
     #[test]
-    fn the_closing_line_sums_over_the_steps() {
-        let mut summary = Summary::default();
-        summary.add("one", outcome(3, 0));
-        assert!(summary.passed());
-        summary.add("two", outcome(4, 1));
-        assert!(!summary.passed());
-        assert_eq!(summary.to_string().lines().last(), Some("7 passed, 1 failed"));
-    }
-
-    #[test]
-    fn a_failed_test_is_named_right_above_the_table() {
-        let mut failed = outcome(0, 1);
-        ["---- two stdout ----", "why", "and where", "a log"].iter().for_each(|l| failed.failures.take(l));
-        let mut summary = Summary::default();
-        summary.add("one", failed);
-        assert!(summary.to_string().contains("\nFAILED one two: why and where\nstep "), "{summary}");
-    }
-
-    #[test]
-    fn the_error_of_a_step_whose_tests_passed_stands_right_above_the_table() {
-        let mut summary = Summary::default();
-        for (name, failed) in [("one", 1), ("two", 0)] {
-            let mut step = outcome(3, failed);
-            step.failures.take("error: no end");
-            (0..100).for_each(|_| step.failures.take("a report"));
-            summary.add(name, step);
-        }
-        assert!(summary.to_string().contains("\nFAILED one error: no end\nstep "), "{summary}");
-    }
-
-    #[test]
-    fn nothing_run_is_not_a_success() {
-        assert!(!Summary::default().passed());
+    fn a_run_in_which_nothing_ran_does_not_pass() {
+        assert!(!Summary::new(vec![Outcome::skipped("instructions", vec![&VALGRIND], false)]).passed());
     }
 }

@@ -34,8 +34,11 @@ fn functions(folder: &Path, out: &mut BTreeSet<String>) {
     }
 }
 
-/// Bugs of other systems whose layers exist here: producers, groups, offsets, retention, compaction, readers.
-const BUGS: [u32; 23] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 44, 45, 47, 53, 54];
+/// Bugs of other systems whose layers exist here: producers, groups, offsets, queues, retention, compaction, readers.
+const BUGS: [u32; 45] = [
+    1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28,
+    29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 44, 45, 47, 53, 54,
+];
 
 fn number_of_bug(test: &str) -> Option<u32> {
     test.strip_prefix("bug_")?.split('_').next()?.parse().ok()

@@ -63,7 +63,7 @@ fn named<'a>(types: &Types, name: &str, bytes: &'a [u8]) -> anyhow::Result<&'a [
             return Ok(rest);
         }
         "u8" => return Ok(take(bytes, 1)?.1),
-        "u16" | "u32" | "u64" | "i64" => return Ok(varint(bytes)?.1),
+        "u16" | "u32" | "u64" | "i16" | "i32" | "i64" => return Ok(varint(bytes)?.1),
         "String" | "Uuid" => {
             let (n, rest) = varint(bytes)?;
             let (text, rest) = take(rest, usize::try_from(n)?)?;
@@ -75,9 +75,16 @@ fn named<'a>(types: &Types, name: &str, bytes: &'a [u8]) -> anyhow::Result<&'a [
     match &types.get(name).context("no such type")?.body {
         Body::Same(of) => value(types, of, bytes),
         Body::Fields(fields) => {
-            let short = name == "TopicConfig" && bytes.first().is_some_and(|b| b & 0x80 == 0);
-            let fields = fields.iter().filter(|f| !(short && f.name == "cleanup"));
-            fields.into_iter().try_fold(bytes, |b, f| value(types, &f.of, b).with_context(|| f.name.clone()))
+            let flags = bytes.first().copied().filter(|_| name == "TopicConfig" || name == "GroupConfig");
+            let absent =
+                |field: &str, bit: u8, f: &str| f == field && flags.is_some_and(|flags| flags & bit == 0);
+            let mut fields = fields
+                .iter()
+                .filter(|f| !absent("cleanup", 0x80, &f.name) && !absent("settings", 0x40, &f.name));
+            // The mode is a variant number only without the flag.
+            let bytes =
+                if name == "GroupConfig" && fields.next().is_some() { take(bytes, 1)?.1 } else { bytes };
+            fields.try_fold(bytes, |b, f| value(types, &f.of, b).with_context(|| f.name.clone()))
         }
         Body::Variants(variants) => {
             let (n, rest) = varint(bytes)?;
@@ -122,6 +129,12 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             7 => "GroupRecord",
             8 => "TopicControl",
             9 => "OperatorEpoch",
+            10 => "BrokerListeners",
+            11 => "TierRecord",
+            12 => "Garbage",
+            20 => "RestoreRecord",
+            21 => "(u32, Vec<u8>)",
+            22 => "GroupOffsets",
             other => bail!("section {other}"),
         };
         for _ in 0..count {

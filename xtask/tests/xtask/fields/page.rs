@@ -9,38 +9,45 @@ use super::parse::{Body, Field, Of, Type, Variant};
 
 /// How things are written down, the same on all pages.
 const NOTATION: &str = "
-## How it is written down
+## Encoding
 
-A value is its parts one behind the other, with nothing between and no lengths but those that are named here.
+A value is the concatenation of its parts. There is no padding, and there are no lengths other than those listed here.
 
 | type | bytes |
 | --- | --- |
 | `bool` | one, 0 or 1 |
 | `u8` | one |
-| `u16`, `u32`, `u64` | varint: 7 bits a byte, the low ones first, the top bit set on all bytes but the last |
-| `i64` | zigzag, then varint: 0, -1, 1, -2 are written as 0, 1, 2, 3 |
+| `u16`, `u32`, `u64` | varint: 7 bits per byte, least significant first, with the top bit set on all bytes but the last |
+| `i16`, `i32`, `i64` | zigzag, then varint: 0, -1, 1, -2 are written as 0, 1, 2, 3 |
 | `String` | length in bytes as varint, then UTF-8 |
 | `Uuid` | `10` (the length as varint), then its 16 bytes |
 | optional X | `00`; or `01`, then X |
-| list of X | how many as varint, then each |
-| map of K to V | how many as varint, then each key with its value, keys ascending |
+| list of X | the count as varint, then each element |
+| map of K to V | the count as varint, then each key and value in ascending key order |
 | X else Y | `00`, then X; or `01`, then Y |
 | (X, Y) | X, then Y |
 | nothing | none |
 | a type with fields | its fields, in the order of the table |
 | a type with variants | the number of the variant as varint, then its fields |
 
-`None` in a text is an optional value that is not there. Numbers like R16, M22 or 1.6 are rules of the [ledger protocol](../protocol/ledger.md).
+`None` means an absent optional value. References such as R16, M22 and 1.6 are [numbered rules](../protocol/rules.md).
 ";
 
 /// Types without an end of their own.
-const PLAIN: [&str; 7] = ["bool", "u8", "u16", "u32", "u64", "i64", "String"];
+const PLAIN: [&str; 9] = ["bool", "u8", "u16", "u32", "u64", "i16", "i32", "i64", "String"];
 
 /// Types whose bytes are written by hand, and what is different.
-const BY_HAND: [(&str, &str); 1] = [(
-    "TopicConfig",
-    "The top bit of the first byte, that of `copies`, tells whether `cleanup` is there. It is only when it differs from a `Cleanup` of zeros.",
-)];
+const BY_HAND: [(&str, &str); 2] = [
+    (
+        "TopicConfig",
+        "In the first byte, that of `copies`, bit 0x80 is set if `cleanup` is present, and bit 0x40 if `settings` is. An all-zero \
+         `Cleanup` and empty settings are omitted.",
+    ),
+    (
+        "GroupConfig",
+        "In the first byte, that of `mode`, bit 0x40 is set if `settings` is present. Empty settings are omitted.",
+    ),
+];
 
 /// Writes all types that the `roots` lead to, in the order in which they are met.
 pub(crate) fn page(head: &str, types: &BTreeMap<String, Type>, roots: &[&str]) -> anyhow::Result<String> {
@@ -48,8 +55,9 @@ pub(crate) fn page(head: &str, types: &BTreeMap<String, Type>, roots: &[&str]) -
     for root in roots {
         walk(&Of::Name((*root).to_owned()), types, &mut met)?;
     }
-    let mut out =
-        format!("{head}{NOTATION}\n## Ids and names\n\n| type | written as | what |\n| --- | --- | --- |\n");
+    let mut out = format!(
+        "{head}{NOTATION}\n## Ids and names\n\n| type | encoded as | description |\n| --- | --- | --- |\n"
+    );
     let mut same: Vec<_> = met.iter().filter(|(_, t)| matches!(t.body, Body::Same(_))).collect();
     same.sort_by_key(|(name, _)| *name);
     for (name, t) in same {
@@ -64,14 +72,16 @@ pub(crate) fn page(head: &str, types: &BTreeMap<String, Type>, roots: &[&str]) -
             Body::Same(_) => continue,
             Body::Fields(fields) => {
                 let _ = write!(out, "\n### `{name}`\n\n{}\n", [&*t.doc, by_hand].join(" ").trim());
-                out.push_str("\n| field | type | what |\n| --- | --- | --- |\n");
+                out.push_str("\n| field | type | description |\n| --- | --- | --- |\n");
                 for f in fields {
                     out.push_str(&line(f, types));
                 }
             }
             Body::Variants(variants) => {
                 let _ = write!(out, "\n### `{name}`\n\n{}\n", t.doc);
-                out.push_str("\n| no. | variant, its fields | type | what |\n| ---: | --- | --- | --- |\n");
+                out.push_str(
+                    "\n| number | variant or field | type | description |\n| ---: | --- | --- | --- |\n",
+                );
                 for (n, v) in variants.iter().enumerate() {
                     out.push_str(&variant(n, v, types));
                 }

@@ -3,7 +3,6 @@
 
 mod page;
 mod parse;
-#[cfg(test)]
 mod read;
 
 use std::collections::BTreeMap;
@@ -13,7 +12,6 @@ use std::path::Path;
 use anyhow::Context;
 
 use self::parse::Type;
-use crate::workspace::Workspace;
 
 /// One page.
 struct Page {
@@ -29,12 +27,12 @@ struct Page {
 const PAGES: [Page; 2] = [
     Page {
         path: "docs/formats/metadata-fields.md",
-        head: "# Fields of the metadata
+        head: "# Metadata fields
 
-Written by `cargo xtask fields` out of the declarations; a test compares the two, and reads the golden bytes with nothing but what stands here.
+`cargo xtask fields` generates this page from the Rust types. A test checks that it is current and sufficient to decode the golden bytes.
 
-Every type of the commands, answers, events and snapshots of the quorum. [metadata.md](metadata.md) says with which of them a value begins, and
-what stands in front of it; [the protocol](../protocol/metadata.md), what each command asks for.
+It lists every type in the quorum's commands, responses, events and snapshots. [Metadata encoding](metadata.md) describes the framing, and
+[metadata commands](../protocol/metadata.md) gives each command's preconditions.
 ",
         sources: &["crates/types/src", "crates/metadata/src/state/mod.rs", "crates/metadata/src/state/session.rs"],
         roots: &[
@@ -55,36 +53,26 @@ what stands in front of it; [the protocol](../protocol/metadata.md), what each c
             "GroupRecord",
             "TopicControl",
             "OperatorEpoch",
+            "BrokerListeners",
+            "TierRecord",
+            "Garbage",
+            "RestoreRecord",
+            "GroupOffsets",
         ],
     },
     Page {
         path: "docs/formats/offsets-fields.md",
-        head: "# Fields of the offsets topic
+        head: "# Offsets topic fields
 
-Written by `cargo xtask fields` out of the declarations; a test compares the two, and reads the golden bytes with nothing but what stands here.
+`cargo xtask fields` generates this page from the Rust types. A test checks that it is current and sufficient to decode the golden bytes.
 
-Every type in the records of `__consumer_offsets`. A key is a version byte, 1, and a [`Key`](#key); a value a version byte, 1, and a
-[`Value`](#value) with the number that its key has. What they mean: [offsets.md](offsets.md).
+It lists every type in the [records of `__consumer_offsets`](offsets.md). A key is a version byte, 1, followed by a [`Key`](#key). A value is
+a version byte, 1, followed by the [`Value`](#value) variant that belongs to its key.
 ",
-        sources: &["crates/group/src/log/mod.rs", "crates/group/src/model.rs", "crates/types/src"],
+        sources: &["crates/group/src/log/mod.rs", "crates/group/src/model.rs", "crates/group/src/classic/model.rs", "crates/types/src"],
         roots: &["Key", "Value"],
     },
 ];
-
-/// Writes the pages. Green when they were so already, or are now.
-pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
-    for page in &PAGES {
-        let path = workspace.root().join(page.path);
-        let text = render(workspace.root(), page)?;
-        if fs::read_to_string(&path).is_ok_and(|old| old == text) {
-            println!("fields: {} is as the declarations say", page.path);
-        } else {
-            fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-            println!("fields: {} was written", page.path);
-        }
-    }
-    Ok(true)
-}
 
 fn render(root: &Path, page: &Page) -> anyhow::Result<String> {
     page::page(page.head, &types(root, page)?, page.roots).with_context(|| page.path)
@@ -114,11 +102,8 @@ fn collect(path: &Path, types: &mut BTreeMap<String, Type>) -> anyhow::Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::generated::{self, root};
     use parse::{Body, Of, of_type};
-
-    fn root() -> std::path::PathBuf {
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-    }
 
     fn unhex(s: &str) -> Vec<u8> {
         let s = s.replace(' ', "");
@@ -128,12 +113,7 @@ mod tests {
     #[test]
     fn the_pages_are_what_the_declarations_say() {
         for page in &PAGES {
-            let text = render(&root(), page).unwrap();
-            let there = fs::read_to_string(root().join(page.path)).unwrap_or_default();
-            assert!(text == there, "{} is not up to date: run `cargo xtask fields`", page.path);
-            let silent: Vec<&str> =
-                text.lines().filter(|l| l.starts_with("| ") && l.ends_with("|  |")).collect();
-            assert!(silent.is_empty(), "say at the declaration what they are: {silent:#?}");
+            generated::check(page.path, &render(&root(), page).unwrap(), "fields").unwrap();
         }
     }
 

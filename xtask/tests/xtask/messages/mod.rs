@@ -9,27 +9,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use crate::workspace::Workspace;
-
 /// The page, from the top of the checkout.
 const PAGE: &str = "docs/protocol/messages.md";
 
-/// Writes the page. Green when it was so already, or is now.
-pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
-    let path = workspace.root().join(PAGE);
-    let page = render(workspace.root())?;
-    if fs::read_to_string(&path).is_ok_and(|old| old == page) {
-        println!("messages: {PAGE} is as the proto files say");
-    } else {
-        fs::write(&path, page).with_context(|| format!("cannot write {}", path.display()))?;
-        println!("messages: {PAGE} was written");
-    }
-    Ok(true)
-}
-
 fn render(root: &Path) -> anyhow::Result<String> {
     let mut paths = Vec::new();
-    collect(&root.join("proto"), &mut paths)?;
+    collect(&root.join("proto/tidemill"), &mut paths)?;
     paths.sort();
     let mut files = Vec::new();
     for path in paths {
@@ -55,21 +40,13 @@ fn collect(dir: &Path, out: &mut Vec<PathBuf>) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::generated::{self, root};
 
     #[test]
     fn the_page_is_what_the_proto_files_say() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let page = render(&root).unwrap();
-        let there = fs::read_to_string(root.join(PAGE)).unwrap();
-        assert!(page == there, "{PAGE} is not up to date: run `cargo xtask messages`");
+        let page = render(&root()).unwrap();
+        generated::check(PAGE, &page, "messages").unwrap();
         assert!(page.matches("\n### ").count() > 150, "few messages were found");
-    }
-
-    #[test]
-    fn no_field_is_left_without_a_word() {
-        let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE)).unwrap();
-        let silent: Vec<&str> = page.lines().filter(|l| l.starts_with("| ") && l.ends_with("|  |")).collect();
-        assert!(silent.is_empty(), "say in the proto file or in words.rs what they are: {silent:#?}");
     }
 
     #[test]

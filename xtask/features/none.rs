@@ -1,0 +1,3 @@
+//! Cargo requires one target per package. See `Cargo.toml` for what this package does.
+
+fn main() {}

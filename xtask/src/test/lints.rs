@@ -1,0 +1,88 @@
+//! The lint steps that take more than one command.
+
+use std::collections::BTreeSet;
+
+use super::job::Job;
+
+/// The Python and Go files that predate their linters. No file is ever added here.
+const NOT_LINTED: [&str; 9] = [
+    "e2e/kube/kstatus/main.go",
+    "e2e/kube/modules/coredns/main.go",
+    "examples/go/group.go",
+    "examples/go/main.go",
+    "examples/python/files.py",
+    "examples/python/group.py",
+    "examples/python/reflect.py",
+    "examples/python/roundtrip.py",
+    "examples/python/stubs.py",
+];
+
+/// Leaves out the advisories, which need a database from the network and change without a commit.
+pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
+    // The check covers the packages of all platforms, and a build fetches only those of this one.
+    job.cargo(&["fetch", "--locked", "--quiet"])?;
+    job.cargo(&[
+        "deny",
+        "--offline",
+        "--workspace",
+        "check",
+        "--hide-inclusion-graph",
+        "licenses",
+        "bans",
+        "sources",
+    ])
+}
+
+pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
+    let mut command = job.workspace.cargo(&["doc", "--workspace", "--no-deps", "--keep-going"]);
+    job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))
+}
+
+pub(super) fn scripts(job: &Job<'_>) -> anyhow::Result<()> {
+    let mut scripts = files(job, ".sh")?.into_iter().chain([".ci/run".to_owned()]);
+    scripts.try_for_each(|script| job.exec(&job.workspace.program("bash", &["-n", &script], ".")))
+}
+
+pub(super) fn ruff(job: &Job<'_>) -> anyhow::Result<()> {
+    let ruff = job.workspace.target()?.join("venv/bin/ruff");
+    let mut command = job.workspace.program(&ruff.to_string_lossy(), &["check", "--no-cache"], ".");
+    job.exec(command.args(files(job, ".py")?))
+}
+
+/// Goes through `examples/run.sh`, which generates the gRPC stubs that the code imports.
+pub(super) fn mypy(job: &Job<'_>) -> anyhow::Result<()> {
+    let files = files(job, ".py")?;
+    let sources = files.iter().map(String::as_str).filter(|file| !is_python_test(file));
+    job.examples(&["mypy"].into_iter().chain(sources).collect::<Vec<_>>())
+}
+
+pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
+    job.examples(&["vet"])?;
+    let files = files(job, ".go")?;
+    let others = files.iter().filter(|file| !file.starts_with("examples/"));
+    let packages: BTreeSet<&str> =
+        others.map(|file| file.rsplit_once('/').map_or(".", |(dir, _)| dir)).collect();
+    packages.into_iter().try_for_each(|dir| job.exec(&job.workspace.program("go", &["vet", "."], dir)))
+}
+
+fn files(job: &Job<'_>, extension: &str) -> anyhow::Result<Vec<String>> {
+    let mut files = job.workspace.files()?;
+    files.retain(|file| file.ends_with(extension) && !NOT_LINTED.contains(&file.as_str()));
+    Ok(files)
+}
+
+fn is_python_test(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    name.starts_with("test_") || name.ends_with("_test.py") || path.split('/').any(|part| part == "tests")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn python_tests_are_recognised_by_name_or_folder() {
+        assert!(["a/test_b.py", "a/b_test.py", "a/tests/b.py"].into_iter().all(is_python_test));
+        assert!(!["a/latest_b.py", "test_a/b.py"].into_iter().any(is_python_test));
+    }
+}

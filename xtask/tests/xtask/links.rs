@@ -1,0 +1,98 @@
+//! Links between the pages of the project lead to a file, and to a heading in it.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+fn pages(dir: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        if path.is_dir() {
+            let foreign = name.starts_with('.') || name.starts_with("target") || name == "node_modules";
+            if !foreign && !path.join("CACHEDIR.TAG").exists() {
+                pages(&path, found)?;
+            }
+        } else if name.ends_with(".md") {
+            found.push(path);
+        }
+    }
+    Ok(())
+}
+
+/// The lines outside of fenced code blocks.
+fn prose(text: &str) -> impl Iterator<Item = &str> {
+    let mut fenced = false;
+    text.lines().filter(move |line| {
+        fenced ^= line.trim_start().starts_with("```");
+        !fenced
+    })
+}
+
+/// The targets of `[text](target)` within the project, as a file and an anchor. Either may be empty.
+fn targets(text: &str) -> Vec<(&str, &str)> {
+    prose(text)
+        .flat_map(|line| line.split("](").skip(1))
+        .filter_map(|rest| rest.split(')').next())
+        .filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
+        .map(|target| target.split_once('#').unwrap_or((target, "")))
+        .collect()
+}
+
+/// The anchors that GitHub gives the headings.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let mut anchors = BTreeSet::new();
+    for heading in
+        prose(text).filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '))
+    {
+        // Of a link in a heading, only the text counts.
+        let mut parts = heading.trim().split("](");
+        let first = parts.next().into_iter();
+        let text: String = first.chain(parts.filter_map(|part| Some(part.split_once(')')?.1))).collect();
+        let slug = text
+            .to_lowercase()
+            .replace(' ', "-")
+            .replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "");
+        let (mut anchor, mut repeats) = (slug.clone(), 0);
+        while !anchors.insert(anchor) {
+            repeats += 1;
+            anchor = format!("{slug}-{repeats}");
+        }
+    }
+    anchors
+}
+
+#[test]
+fn targets_are_found() {
+    let text = "[a](b.md) and [c](../d/e.md#f), [g](https://h.example/), [i](#j)\n```\n[k](l)\n```";
+    assert_eq!(targets(text), [("b.md", ""), ("../d/e.md", "f"), ("", "j")]);
+}
+
+#[test]
+fn headings_become_anchors() {
+    let text = "# `A_b`, c\n## D\n```\n# e\n```\n### D\n## [F](g.md) h";
+    assert_eq!(Vec::from_iter(anchors(text)), ["a_b-c", "d", "d-1", "f-h"]);
+}
+
+#[test]
+fn every_link_leads_to_a_file_folder_or_heading() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut found = Vec::new();
+    pages(&root, &mut found).unwrap();
+    assert!(found.iter().any(|page| page.ends_with("ARCHITECTURE.md")), "{found:?}");
+    let mut broken = Vec::new();
+    for page in &found {
+        let text = fs::read_to_string(page).unwrap();
+        for (file, anchor) in targets(&text) {
+            let target = if file.is_empty() { page.clone() } else { page.parent().unwrap().join(file) };
+            let has_headings =
+                !anchor.is_empty() && target.extension().is_some_and(|extension| extension == "md");
+            if !target.exists()
+                || has_headings && !anchors(&fs::read_to_string(&target).unwrap()).contains(anchor)
+            {
+                broken.push(format!("{}: {file}#{anchor}", page.strip_prefix(&root).unwrap().display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}

@@ -1,0 +1,9 @@
+//! Checks that the documentation and the fuzz targets match the code.
+
+mod error_codes;
+mod fields;
+mod fuzz;
+mod generated;
+mod links;
+mod messages;
+mod safety;

@@ -1,0 +1,70 @@
+//! Fields that the proto files leave to their names: the same word means the same everywhere (docs/glossary.md).
+
+/// What a field is, by `Message.field` or by its name alone; a message, by its name.
+const WORDS: &[(&str, &str)] = &[
+    ("BookieControl", "Everything except adds and reads, so that a fence never waits behind them."),
+    ("BookieData", "Adds and reads."),
+    ("ChangeMembersResponse.done", "Committed."),
+    ("COMPRESSION_GZIP", "gzip."),
+    ("COMPRESSION_ZSTD", "Zstandard."),
+    ("GetInfoResponse.groups", "Commit groups written since the start."),
+    ("GetInfoResponse.ledgers", "Ledgers held."),
+    ("GetInfoResponse.segments", "Segment files."),
+    ("GetInfoResponse.written_bytes", "Bytes written since the start."),
+    ("ListLedgersRequest.after", "Only ledgers with a higher id."),
+    ("Meta", "The metadata quorum."),
+    ("Raft", "Used between quorum members. [Raft messages](raft.md) describes `payload`."),
+    ("Raft.AppendEntries", "Entries and heartbeats."),
+    ("Raft.PreVote", "Asks whether a vote could be won, without raising the term."),
+    ("Raft.TransferLeader", "The leader asks this member to start an election."),
+    ("Raft.Vote", "Asks for a vote."),
+    ("ReadLacResponse.lac", "Highest LAC that this bookie knows; -1 = none."),
+    ("ReadRequest.cluster", "Cluster uuid, 16 bytes."),
+    ("SnapshotPiece.done", "The last piece."),
+    ("SnapshotPiece.target", "The recipient's node id."),
+    ("WatchEvent.more", "Further messages of the same revision follow."),
+    ("WriteLacRequest.lac", "The LAC to store."),
+    ("address", "`host:port`."),
+    ("applied", "Index of the last raft entry that was applied."),
+    ("cluster", "Cluster uuid."),
+    ("code", "Outcome."),
+    ("data", "The bytes."),
+    ("fenced", "Only recovery adds are accepted."),
+    ("first", "First entry."),
+    ("free_bytes", "Bytes that can still be used."),
+    ("group", "Name of the group."),
+    ("holder", "Who acquired it."),
+    ("identity", "The expected bookie in a request, or the actual one in a response."),
+    ("lac", "Highest known LAC, or -1."),
+    ("last", "Last entry."),
+    ("last_log", "Index of the last raft entry."),
+    ("leader", "The last known leader. Retry there."),
+    ("ledger", "The ledger."),
+    ("ledgers", "The ledgers, or how many there are."),
+    ("member", "The member's id."),
+    ("name", "Its name."),
+    ("node", "Raft node id."),
+    ("offset", "The offset or position."),
+    ("partition", "Index of the partition, from 0."),
+    ("payload", "The message."),
+    ("quorum_jumped_ms", "Quorum time of the last tick that was a jump, ms since the Unix epoch."),
+    ("ranges", "Sorted and not adjacent."),
+    ("read_only", "The bookie rejects normal adds."),
+    ("results", "One per element, in the same order unless said otherwise."),
+    ("revision", "Revision of the state that was read."),
+    ("session", "The session."),
+    ("snapshot", "Index of the last raft entry in the newest snapshot."),
+    ("snapshot_bytes", "Size of the newest snapshot."),
+    ("term", "Raft term."),
+    ("total_bytes", "Bytes of the file system."),
+    ("version", "Version of the record or program."),
+    ("voters", "The voters."),
+];
+
+/// What `item.field` is when its file says nothing.
+pub(super) fn meaning(item: &str, field: &str) -> Option<&'static str> {
+    let own = |word: &str| word.strip_prefix(item).and_then(|r| r.strip_prefix('.')) == Some(field);
+    let found =
+        WORDS.iter().find(|(word, _)| own(word)).or_else(|| WORDS.iter().find(|(word, _)| *word == field));
+    found.map(|(_, what)| *what)
+}
