@@ -4,7 +4,10 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message;
 
-const FILES: [&str; 10] = [
+const FILES: &[&str] = &[
+    // For reflection only: tools need them to decode error details.
+    "google/rpc/status.proto",
+    "google/rpc/error_details.proto",
     "tidemill/v1/common.proto",
     "tidemill/v1/producer.proto",
     "tidemill/v1/consumer.proto",
@@ -12,13 +15,17 @@ const FILES: [&str; 10] = [
     "tidemill/v1/admin.proto",
     "tidemill/v1/control.proto",
     "tidemill/v1/group.proto",
+    "tidemill/v1/queues.proto",
+    "tidemill/v1/messages.proto",
+    "tidemill/v1/transactions.proto",
     "tidemill/bookie/v1/bookie.proto",
     "tidemill/meta/v1/meta.proto",
+    "tidemill/queue/v1/peer.proto",
     "tidemill/raft/v1/raft.proto",
 ];
 
 /// Fields that stay `Bytes`: no copy between the transport's buffer and the disk or the cache.
-const BYTES: [&str; 12] = [
+const BYTES: &[&str] = &[
     ".tidemill.bookie.v1.AddEntry.entry",
     ".tidemill.bookie.v1.ReadResult.bytes",
     ".tidemill.bookie.v1.RecoveryAddRequest.entries",
@@ -27,8 +34,13 @@ const BYTES: [&str; 12] = [
     ".tidemill.v1.FetchedBatch.batch",
     ".tidemill.v1.Record",
     ".tidemill.v1.Header",
+    ".tidemill.v1.TransactionPeerMessage",
+    ".tidemill.v1.OutgoingMessage",
+    ".tidemill.v1.QueueMessage",
+    ".tidemill.v1.ConsumedRecord",
     ".tidemill.meta.v1.ProposeRequest.request",
     ".tidemill.meta.v1.WatchEvent",
+    ".tidemill.queue.v1.Payload",
     ".tidemill.raft.v1.Envelope.payload",
     ".tidemill.raft.v1.SnapshotPiece.data",
 ];

@@ -3,6 +3,10 @@
 
 pub mod convert;
 pub mod direct;
+pub mod publish;
+
+/// gRPC metadata with the id of the cluster that a request is meant for. A broker of another cluster refuses the request.
+pub const CLUSTER_ID: &str = "tidemill-cluster-id";
 
 /// Encoded `FileDescriptorSet` of all services, for reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptor.bin"));
@@ -10,7 +14,7 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 macro_rules! package {
     ($(#[$doc:meta])* $name:ident, $package:literal) => {
         $(#[$doc])*
-        #[expect(missing_docs, reason = "generated: the comments stand in the .proto files")]
+        #[allow(missing_docs, reason = "generated: the comments stand in the .proto files")]
         #[allow(clippy::all, clippy::pedantic, unreachable_pub, unused_qualifications, reason = "generated")]
         pub mod $name {
             tonic::include_proto!($package);
@@ -29,6 +33,10 @@ package!(
 package!(
     /// The metadata quorum's service.
     meta, "tidemill.meta.v1"
+);
+package!(
+    /// Queue requests between brokers.
+    queue_peer, "tidemill.queue.v1"
 );
 package!(
     /// Between members of the quorum.

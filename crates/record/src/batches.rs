@@ -24,6 +24,28 @@ impl Batch {
         check(&self.bytes, limits)
     }
 
+    /// Like [`Self::check`], but first fills in a max timestamp of -1 from the records. Some Kafka clients, such as Sarama up
+    /// to 1.45.0, leave it unset, and searches by time rely on it. Only such a batch is opened and copied.
+    ///
+    /// # Errors
+    /// As [`crate::check()`] and [`crate::records()`].
+    pub fn complete_and_check(&mut self, limits: &Limits) -> Result<BatchHeader, BatchError> {
+        if self.header.max_timestamp == -1 && self.header.base_timestamp >= 0 {
+            // The original CRC is verified before a new one is computed.
+            crate::check::intact(&self.bytes, limits)?;
+            let base = self.header.base_timestamp;
+            let max =
+                self.records(limits)?.try_fold(base, |max, record| record.map(|r| max.max(r.timestamp)))?;
+            let mut bytes = self.bytes.to_vec();
+            if let Some(head) = bytes.first_chunk_mut() {
+                BatchHeader { max_timestamp: max, ..self.header }.write(head);
+            }
+            crate::header::seal(&mut bytes);
+            *self = Self { header: BatchHeader::parse(&bytes)?, bytes: bytes.into() };
+        }
+        self.check(limits)
+    }
+
     /// Opens the batch: [`crate::records()`].
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Batches as the body of an entry, without reading them a second time (ADR 0021).
+//! Batches as the body of an entry, without reading them a second time (docs/data-path.md).
 
 use bytes::Bytes;
 use tidemill_types::{

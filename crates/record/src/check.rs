@@ -53,7 +53,7 @@ pub(crate) fn create_time(header: &BatchHeader, delta: i64) -> Result<i64, Batch
     header.base_timestamp.checked_add(delta).ok_or(BatchError::Timestamp {
         field: "timestamp delta",
         found: delta,
-        allowed: "base timestamp plus delta fits 64 bits",
+        allowed: "a timestamp that fits in 64 bits",
     })
 }
 
@@ -76,7 +76,7 @@ pub fn check_stored(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchE
 }
 
 /// Size limit, length and CRC.
-fn intact(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
+pub(crate) fn intact(batch: &[u8], limits: &Limits) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse(batch)?;
     let size = header.size();
     if size > limits.batch {
@@ -116,7 +116,7 @@ fn check_attributes(header: &BatchHeader) -> Result<(), BatchError> {
         return refuse("no delete horizon from a producer");
     }
     if attributes.has_unused() {
-        return refuse("bits 7 to 15 are 0");
+        return refuse("0 in bits 7 to 15");
     }
     Ok(())
 }
@@ -155,10 +155,10 @@ fn check_producer(header: &BatchHeader) -> Result<(), BatchError> {
     let (id, epoch, sequence) = (header.producer_id, header.producer_epoch, header.base_sequence);
     if id < 0 {
         if id != -1 {
-            return refuse("producer id", id, "-1 for none, or from 0");
+            return refuse("producer id", id, "-1 for none, or 0 or more");
         }
         if header.attributes.is_transactional() {
-            return refuse("producer id", id, "from 0 in a transaction");
+            return refuse("producer id", id, "0 or more in a transaction");
         }
         if !(-1..=0).contains(&epoch) {
             return refuse("producer epoch", epoch.into(), "-1 or 0 without a producer id");
@@ -169,14 +169,14 @@ fn check_producer(header: &BatchHeader) -> Result<(), BatchError> {
         return Ok(());
     }
     if epoch < 0 {
-        return refuse("producer epoch", epoch.into(), "from 0 with a producer id");
+        return refuse("producer epoch", epoch.into(), "0 or more with a producer id");
     }
     if header.attributes.is_control() {
         if sequence != -1 {
             return refuse("base sequence", sequence.into(), "-1 in a control batch");
         }
     } else if sequence < 0 {
-        return refuse("base sequence", sequence.into(), "from 0 with a producer id");
+        return refuse("base sequence", sequence.into(), "0 or more with a producer id");
     }
     Ok(())
 }
@@ -187,14 +187,14 @@ fn check_times(header: &BatchHeader) -> Result<(), BatchError> {
         return Err(BatchError::Timestamp {
             field: "base timestamp",
             found: base,
-            allowed: "-1 for none, or from 0",
+            allowed: "-1 for none, or 0 or more",
         });
     }
     if max < base {
         return Err(BatchError::Timestamp {
             field: "max timestamp",
             found: max,
-            allowed: "not before the base timestamp",
+            allowed: "a time at or after the base timestamp",
         });
     }
     Ok(())

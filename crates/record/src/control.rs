@@ -74,7 +74,7 @@ pub fn marker_batch(
 ) -> Result<Bytes, BatchError> {
     if marker.coordinator_epoch < 0 {
         let found = marker.coordinator_epoch.into();
-        return Err(BatchError::Control { field: "coordinator epoch", found, allowed: "from 0" });
+        return Err(BatchError::Control { field: "coordinator epoch", found, allowed: "0 or more" });
     }
     let mut key = [0; 4];
     key[..2].copy_from_slice(&VERSION.to_be_bytes());
@@ -132,7 +132,7 @@ pub fn parse(batch: &Bytes, limits: &Limits) -> Result<ControlRecord, BatchError
 
 fn version(field: &'static str, found: i16) -> Result<(), BatchError> {
     if found < VERSION {
-        return Err(BatchError::Control { field, found: found.into(), allowed: "from 0" });
+        return Err(BatchError::Control { field, found: found.into(), allowed: "0 or more" });
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use tidemill_types::ErrorCode;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes end before the field does.
-    #[error("{field} needs {needed} bytes, {have} are there")]
+    #[error("{field} is truncated: it has {have} of {needed} bytes")]
     Truncated {
         /// What was being read.
         field: &'static str,
@@ -24,13 +24,13 @@ pub enum BatchError {
         bytes: u64,
     },
     /// Another format version.
-    #[error("magic is {found}, allowed is 2")]
+    #[error("invalid magic {found}: expected 2")]
     Magic {
         /// The magic byte.
         found: i8,
     },
     /// The bytes are not those that the producer wrote.
-    #[error("crc32c is {computed:#010x}, the header says {stored:#010x}")]
+    #[error("checksum mismatch: the computed crc32c is {computed:#010x}, but the header has {stored:#010x}")]
     Crc {
         /// As in the header.
         stored: u32,
@@ -38,7 +38,7 @@ pub enum BatchError {
         computed: u32,
     },
     /// A length that cannot be.
-    #[error("{field} is {found}, allowed is {min} to {max}")]
+    #[error("invalid {field} {found}: expected {min} to {max}")]
     Length {
         /// The length field.
         field: &'static str,
@@ -50,7 +50,7 @@ pub enum BatchError {
         max: i64,
     },
     /// Above a size limit.
-    #[error("{field} has {bytes} bytes, allowed are {max}")]
+    #[error("{field} has {bytes} bytes; the maximum is {max}")]
     TooLarge {
         /// What is too large.
         field: &'static str,
@@ -60,7 +60,7 @@ pub enum BatchError {
         max: u64,
     },
     /// A count that contradicts another field or the bytes.
-    #[error("{field} is {found}, allowed is {min} to {max}")]
+    #[error("invalid {field} {found}: expected {min} to {max}")]
     Count {
         /// The count field.
         field: &'static str,
@@ -72,7 +72,7 @@ pub enum BatchError {
         max: i64,
     },
     /// More records than can come out of the bytes.
-    #[error("record count is {found}, at most {fitting} records can come out of {bytes} bytes")]
+    #[error("invalid record count {found}: {bytes} bytes can hold at most {fitting} records")]
     CountForBytes {
         /// The record count.
         found: i64,
@@ -92,7 +92,7 @@ pub enum BatchError {
         max_bits: u8,
     },
     /// More headers than a record may have.
-    #[error("a record has {found} headers, allowed are {max}")]
+    #[error("a record has {found} headers; the maximum is {max}")]
     Headers {
         /// Headers that the record claims.
         found: u64,
@@ -100,19 +100,19 @@ pub enum BatchError {
         max: u64,
     },
     /// A compression that nobody knows.
-    #[error("compression is {found}, allowed are 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")]
+    #[error("invalid compression {found}: expected 0 (none), 1 (gzip), 2 (snappy), 3 (lz4) or 4 (zstd)")]
     UnknownCompression {
         /// The value of attribute bits 0 to 2.
         found: u8,
     },
     /// The records would need more memory than is allowed.
-    #[error("the records inflate to more than {max} bytes")]
+    #[error("the records decompress to more than {max} bytes")]
     Inflated {
         /// Bytes allowed.
         max: u64,
     },
     /// The codec refused the bytes.
-    #[error("the {codec} data is broken: {reason}")]
+    #[error("the {codec} data is corrupt: {reason}")]
     Compressed {
         /// Name of the codec.
         codec: &'static str,
@@ -120,7 +120,7 @@ pub enum BatchError {
         reason: String,
     },
     /// Attribute bits that this batch must not have.
-    #[error("attributes are {found:#06x}, allowed: {allowed}")]
+    #[error("invalid attributes {found:#06x}: expected {allowed}")]
     Attributes {
         /// The attribute bits.
         found: u16,
@@ -128,7 +128,7 @@ pub enum BatchError {
         allowed: &'static str,
     },
     /// Producer id, epoch and sequence contradict each other or the attributes.
-    #[error("{field} is {found}, allowed: {allowed}")]
+    #[error("invalid {field} {found}: expected {allowed}")]
     Producer {
         /// The field.
         field: &'static str,
@@ -138,7 +138,7 @@ pub enum BatchError {
         allowed: &'static str,
     },
     /// A time that cannot be.
-    #[error("{field} is {found} ms, allowed: {allowed}")]
+    #[error("invalid {field} {found} ms: expected {allowed}")]
     Timestamp {
         /// The field.
         field: &'static str,
@@ -148,7 +148,7 @@ pub enum BatchError {
         allowed: &'static str,
     },
     /// Offsets that go back, repeat or leave the range of the batch.
-    #[error("{field} is {found}, allowed is {min} to {max}")]
+    #[error("invalid {field} {found}: expected {min} to {max}")]
     OffsetDelta {
         /// The field.
         field: &'static str,
@@ -160,7 +160,7 @@ pub enum BatchError {
         max: i64,
     },
     /// Not a marker of the end of a transaction.
-    #[error("{field} is {found}, allowed: {allowed}")]
+    #[error("invalid {field} {found}: expected {allowed}")]
     Control {
         /// The field.
         field: &'static str,
@@ -201,7 +201,7 @@ impl BatchError {
     pub fn allowed(&self) -> String {
         match self {
             Self::Truncated { field, needed, .. } => format!("{field} of {needed} bytes"),
-            Self::Trailing { field, .. } => format!("nothing behind the end of {field}"),
+            Self::Trailing { field, .. } => format!("nothing after the end of {field}"),
             Self::Magic { .. } => "magic 2".to_owned(),
             Self::Crc { computed, .. } => format!("crc32c {computed:#010x}"),
             Self::Length { field, min, max, .. }

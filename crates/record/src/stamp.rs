@@ -31,3 +31,16 @@ pub fn set_append_time(batch: &mut [u8], append_time: i64) -> Result<(), BatchEr
     seal(batch);
     Ok(())
 }
+
+/// Turns a batch of a committed transaction into an ordinary one, so that it no longer needs its marker. Recomputes the CRC.
+///
+/// # Errors
+/// As [`set_append_time`].
+pub fn clear_transactional(batch: &mut [u8]) -> Result<(), BatchError> {
+    let header = BatchHeader::parse(batch)?;
+    crate::check::framing(&header, batch.len())?;
+    let attributes = header.attributes.0 & !Attributes::TRANSACTIONAL;
+    put_at(batch, ATTRIBUTES..ATTRIBUTES + 2, &attributes.to_be_bytes());
+    seal(batch);
+    Ok(())
+}

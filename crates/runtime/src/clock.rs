@@ -11,6 +11,12 @@ use std::{
 
 use rustix::time::{ClockId, clock_gettime};
 
+#[cfg(target_os = "linux")]
+const BOOTTIME: ClockId = ClockId::Boottime;
+/// On macOS the monotonic clock includes suspended time.
+#[cfg(not(target_os = "linux"))]
+const BOOTTIME: ClockId = ClockId::Monotonic;
+
 /// A monotonic clock and a wall clock.
 pub trait Clock: Send + Sync + Debug + 'static {
     /// Time since boot, suspended time included (CLOCK_BOOTTIME); never goes back.
@@ -25,7 +31,7 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn boottime(&self) -> Duration {
-        let t = clock_gettime(ClockId::Boottime);
+        let t = clock_gettime(BOOTTIME);
         Duration::new(u64::try_from(t.tv_sec).unwrap_or(0), u32::try_from(t.tv_nsec).unwrap_or(0))
     }
 

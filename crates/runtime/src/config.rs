@@ -1,10 +1,14 @@
 //! Configuration in layers: defaults, a YAML file, environment variables `TIDEMILL_*`, flags; later ones win. Keys are
 //! flat and kebab-case (`data-dir`, `TIDEMILL_DATA_DIR`, `--data-dir`). An unknown key is an error.
 
+mod value;
+
 use std::{collections::BTreeMap, fmt, path::Path};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
+
+pub use self::value::yaml_reason;
 
 /// Largest configuration file, bytes.
 pub const MAX_FILE: u64 = 1 << 20;
@@ -70,6 +74,8 @@ pub enum ConfigError {
 #[derive(Clone, Debug)]
 pub struct Layers {
     values: BTreeMap<String, (Value, Source)>,
+    /// They give each key its type.
+    defaults: serde_json::Map<String, Value>,
 }
 
 impl Layers {
@@ -79,9 +85,10 @@ impl Layers {
     /// The struct does not serialise to a map.
     pub fn new<T: Serialize>(defaults: &T) -> Result<Self, ConfigError> {
         match serde_json::to_value(defaults) {
-            Ok(Value::Object(map)) => {
-                Ok(Self { values: map.into_iter().map(|(k, v)| (k, (v, Source::Default))).collect() })
-            }
+            Ok(Value::Object(map)) => Ok(Self {
+                values: map.iter().map(|(k, v)| (k.clone(), (v.clone(), Source::Default))).collect(),
+                defaults: map,
+            }),
             Ok(_) => Err(value_error("", &Source::Default, "defaults are not a map")),
             Err(e) => Err(value_error("", &Source::Default, &e.to_string())),
         }
@@ -96,17 +103,18 @@ impl Layers {
         let fail = |why: String| ConfigError::File { path: shown.clone(), why };
         let len = std::fs::metadata(path).map_err(|e| fail(e.to_string()))?.len();
         if len > MAX_FILE {
-            return Err(fail(format!("{len} bytes, at most {MAX_FILE} allowed")));
+            return Err(fail(format!("the file has {len} bytes; the limit is {MAX_FILE}")));
         }
-        let text = std::fs::read_to_string(path).map_err(|e| fail(e.to_string()))?;
-        let map: BTreeMap<String, Value> = serde_saphyr::from_str(&text).map_err(|e| fail(e.to_string()))?;
+        let bytes = std::fs::read(path).map_err(|e| fail(e.to_string()))?;
+        let map = value::parse_file(&bytes).map_err(fail)?;
         for (key, value) in map {
             self.set(&key, value, Source::File(shown.clone()))?;
         }
         Ok(())
     }
 
-    /// Adds variables that begin with `TIDEMILL_`; `ignore` names variables that mean something else.
+    /// Adds variables that begin with `TIDEMILL_`; `ignore` names variables that mean something else. The variables that
+    /// Kubernetes sets for a Service named `tidemill` or `tidemill-*` are skipped too.
     ///
     /// # Errors
     /// [`ConfigError`] naming the variable.
@@ -116,7 +124,7 @@ impl Layers {
     {
         for (name, text) in vars {
             let Some(rest) = name.strip_prefix("TIDEMILL_") else { continue };
-            if ignore.contains(&name.as_str()) {
+            if ignore.contains(&name.as_str()) || is_service_link(&name, &text) {
                 continue;
             }
             let key = rest.to_ascii_lowercase().replace('_', "-");
@@ -133,32 +141,16 @@ impl Layers {
         self.set_text(key, text, Source::Flag)
     }
 
-    /// Text takes the type of the default: a number where the default is one, a list (comma-separated) where it is one.
     fn set_text(&mut self, key: &str, text: &str, source: Source) -> Result<(), ConfigError> {
-        let parse_error = |why: String| value_error(key, &source, &why);
-        let value = match self.values.get(key).map(|(v, _)| v) {
-            Some(Value::Number(_)) => serde_json::from_str::<serde_json::Number>(text.trim())
-                .map(Value::Number)
-                .map_err(|_| parse_error(format!("{text:?} is not a number")))?,
-            Some(Value::Bool(_)) => match text.trim() {
-                "true" | "1" => Value::Bool(true),
-                "false" | "0" => Value::Bool(false),
-                _ => return Err(parse_error(format!("{text:?} is not true or false"))),
-            },
-            Some(Value::Array(_)) => text
-                .split(',')
-                .map(str::trim)
-                .filter(|s| !s.is_empty())
-                .map(|s| Value::String(s.to_owned()))
-                .collect(),
-            _ => Value::String(text.to_owned()),
-        };
-        self.set(key, value, source)
+        self.set(key, Value::String(text.to_owned()), source)
     }
 
     fn set(&mut self, key: &str, value: Value, source: Source) -> Result<(), ConfigError> {
         match self.values.get_mut(key) {
             Some(slot) => {
+                let default = self.defaults.get(key).unwrap_or(&Value::Null);
+                let value =
+                    value::convert(key, default, value).map_err(|why| value_error(key, &source, &why))?;
                 *slot = (value, source);
                 Ok(())
             }
@@ -176,7 +168,7 @@ impl Layers {
     /// A value of the wrong type, with the key that holds it.
     pub fn build<T: DeserializeOwned + Serialize>(&self) -> Result<T, ConfigError> {
         let map = self.values.iter().map(|(k, (v, _))| (k.clone(), v.clone())).collect();
-        serde_json::from_value(Value::Object(map)).map_err(|e| self.blame::<T>(&e.to_string()))
+        serde_json::from_value(Value::Object(map)).map_err(|e| self.blame::<T>(&value::type_reason(&e)))
     }
 
     /// Finds the key whose value does not fit: the first that fits when put back to its default cannot be it, so each
@@ -201,6 +193,19 @@ impl Layers {
     pub fn print(&self) -> String {
         self.values.iter().map(|(k, (v, s))| format!("{k}: {v}  # {s}\n")).collect()
     }
+}
+
+/// Whether a variable is one of those that the kubelet sets for each Service of a pod's namespace (`enableServiceLinks`).
+fn is_service_link(name: &str, value: &str) -> bool {
+    const PROTOCOLS: [&str; 3] = ["TCP", "UDP", "SCTP"];
+    let words: Vec<&str> = name.split('_').collect();
+    let is_url = value.split_once("://").is_some_and(|(p, _)| PROTOCOLS.contains(&p.to_uppercase().as_str()));
+    name.ends_with("_SERVICE_HOST")
+        || (name.ends_with("_PORT") && is_url)
+        || words.windows(2).any(|w| w == ["SERVICE", "PORT"])
+        || words
+            .windows(3)
+            .any(|w| w[0] == "PORT" && w[1].parse::<u16>().is_ok() && PROTOCOLS.contains(&w[2]))
 }
 
 fn value_error(key: &str, source: &Source, why: &str) -> ConfigError {
@@ -241,6 +246,31 @@ mod tests {
         let shown = l.print();
         assert!(shown.contains("data-dir: \"/flag\"  # flag"), "{shown}");
         assert!(shown.contains("# environment TIDEMILL_META"), "{shown}");
+    }
+
+    #[test]
+    fn service_links_are_skipped_but_typos_are_not() {
+        let links = [
+            ("SERVICE_HOST", "10.96.0.7"),
+            ("SERVICE_PORT", "7450"),
+            ("SERVICE_PORT_GRPC", "7450"),
+            ("PORT", "tcp://10.96.0.7:7450"),
+            ("PORT_7450_TCP", "tcp://10.96.0.7:7450"),
+            ("PORT_7450_TCP_PROTO", "tcp"),
+            ("PORT_7450_TCP_PORT", "7450"),
+            ("PORT_53_UDP_ADDR", "fd00::7"),
+        ];
+        for service in ["TIDEMILL", "TIDEMILL_META", "TIDEMILL_OPERATOR_METRICS"] {
+            let mut layers = base();
+            layers
+                .env(links.map(|(name, value)| (format!("{service}_{name}"), value.to_owned())), &[])
+                .unwrap();
+            assert_eq!(layers.print(), base().print());
+        }
+        for typo in ["TIDEMILL_PORT", "TIDEMILL_COPIS"] {
+            let error = base().env([(typo.to_owned(), "3".to_owned())], &[]).unwrap_err();
+            assert!(error.to_string().contains(typo), "{error}");
+        }
     }
 
     #[test]

@@ -106,6 +106,9 @@ pub const CONNECTION_WINDOW: u32 = 32 << 20;
 pub const FRAME_BYTES: u32 = 1 << 20;
 /// Keep-alive interval and time-out: a black-holed link is seen before the ensemble changes.
 pub const KEEP_ALIVE: Duration = Duration::from_secs(2);
+/// Keepalive interval and timeout of a broker towards clients. An application may be busy for seconds, and on a slow link a ping
+/// waits behind megabytes of data. Together they stay below [`GROUP_SESSION`].
+pub const CLIENT_KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// gRPC port of `tidemill up`.
 pub const PORT_GRPC: u16 = 7450;
 /// HTTP port of `tidemill up`.

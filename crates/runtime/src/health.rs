@@ -49,7 +49,7 @@ impl Health {
     /// `what` is there.
     pub fn has(&self, what: &str) {
         if self.inner.waits.lock().remove(what).is_some() {
-            tracing::info!(what, "is there");
+            tracing::info!(what, "ready");
             self.inner.changed.send_modify(|v| *v += 1);
         }
     }

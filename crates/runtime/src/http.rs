@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 
 use axum::{Router, extract::State, http::StatusCode, http::header, response::IntoResponse, routing::get};
-use tokio::net::TcpListener;
 
 use crate::{health::Health, net, shutdown::Supervisor, telemetry::Metrics};
 
@@ -25,20 +24,35 @@ pub async fn serve(
     health: Health,
     metrics: Metrics,
 ) -> Result<SocketAddr, net::BindError> {
-    let refused = |e| net::BindError::other("http", listen, &e);
-    let listener = TcpListener::bind(listen).await.map_err(refused)?;
-    let addr = listener.local_addr().map_err(refused)?;
+    serve_with(sup, listen, title, health, metrics, Router::new()).await
+}
+
+/// Like [`serve`], with further routes.
+///
+/// # Errors
+/// The address cannot be bound.
+pub async fn serve_with(
+    sup: &Supervisor,
+    listen: SocketAddr,
+    title: &str,
+    health: Health,
+    metrics: Metrics,
+    routes: Router,
+) -> Result<SocketAddr, net::BindError> {
+    let (listener, addr) =
+        net::bind_tcp(listen).await.map_err(|e| net::BindError::other("http", listen, &e))?;
     let app = Router::new()
         .route("/", get(index))
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape))
-        .with_state(Pages { health, metrics, title: title.to_owned() });
+        .with_state(Pages { health, metrics, title: title.to_owned() })
+        .merge(routes);
     let token = sup.token().clone();
     sup.spawn("http", async move {
         let done = axum::serve(listener, app).with_graceful_shutdown(async move { token.cancelled().await });
         if let Err(e) = done.await {
-            tracing::warn!(error = %e, "http server ended");
+            tracing::warn!(error = %e, "the HTTP server stopped");
         }
     });
     Ok(addr)

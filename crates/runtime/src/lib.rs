@@ -1,21 +1,45 @@
-//! What every role stands on: supervisor, clock, disk, configuration, telemetry, health.
+//! What every role stands on: supervisor, clock, disk, network, configuration, telemetry, health.
+//!
+//! | feature | adds |
+//! | --- | --- |
+//! | none | [`defaults`], [`retry`] and dialling in [`net`]: what the client library needs |
+//! | `server` (default) | everything else that the roles need |
+//! | `test-util` | the simulated disk and tokio's paused clock; never in a release binary |
 
+#[cfg(feature = "server")]
 pub mod clock;
+#[cfg(feature = "server")]
 pub mod config;
 pub mod defaults;
+#[cfg(test)]
+mod feature_tests;
+#[cfg(feature = "server")]
 pub mod health;
+#[cfg(feature = "server")]
 pub mod heap;
+#[cfg(feature = "server")]
 pub mod http;
+#[cfg(feature = "server")]
 pub mod io;
+#[cfg(feature = "server")]
+pub mod memory;
 pub mod net;
+#[cfg(feature = "server")]
 mod pace;
+pub mod retry;
+#[cfg(feature = "server")]
 pub mod shutdown;
+#[cfg(feature = "server")]
 pub mod telemetry;
+#[cfg(feature = "server")]
 pub mod work;
 pub mod world;
 
-pub use clock::{Clock, ManualClock, SystemClock};
-pub use health::Health;
-pub use pace::Pace;
-pub use shutdown::Supervisor;
-pub use telemetry::Metrics;
+#[cfg(feature = "server")]
+pub use self::{
+    clock::{Clock, ManualClock, SystemClock},
+    health::Health,
+    pace::Pace,
+    shutdown::Supervisor,
+    telemetry::Metrics,
+};

@@ -81,7 +81,7 @@ impl Metrics {
     pub fn encode(&self) -> String {
         let mut out = String::new();
         if let Err(e) = prometheus_client::encoding::text::encode(&mut out, &self.registry.lock()) {
-            tracing::warn!(error = %e, "metrics could not be encoded");
+            tracing::warn!(error = %e, "cannot encode metrics");
         }
         merge_families(&out)
     }

@@ -4,23 +4,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::{TopicId, Version};
 
-/// Who a topic belongs to.
+/// Identifies the owner of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// Identity of the object that claims: the uid of a custom resource, or a name that the caller keeps the same.
+    /// Identity of the claiming object: the UID of a custom resource, or a stable name that the caller chooses.
     pub uid: String,
-    /// For people, such as `Topic default/orders`. The same owner may undelete what it deleted.
+    /// Human-readable owner, such as `Topic default/orders`. The same owner may restore what it deleted.
     pub owner: String,
 }
 
-/// A deleted topic whose data is still there.
+/// A deleted topic whose data has not been purged yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
     /// Quorum time of the deletion, ms since the Unix epoch.
     pub deleted_ms: i64,
-    /// Quorum time from which on it may be purged.
+    /// Quorum time from which the topic may be purged.
     pub purge_at_ms: i64,
-    /// Whose claim it had.
+    /// The claim that the topic had before it was deleted.
     pub former: Option<Claim>,
 }
 
@@ -29,11 +29,11 @@ pub struct Tombstone {
 pub struct TopicControl {
     /// The topic.
     pub topic: TopicId,
-    /// Goes up with every change of this record.
+    /// Incremented on every change to this record.
     pub version: Version,
-    /// Whose it is.
+    /// The owner's claim.
     pub claim: Option<Claim>,
-    /// Deleted, not yet purged.
+    /// Set if the topic is deleted but not yet purged.
     pub tombstone: Option<Tombstone>,
 }
 
@@ -42,6 +42,6 @@ pub struct TopicControl {
 pub struct OperatorEpoch {
     /// 0 = never acquired.
     pub epoch: u64,
-    /// Who acquired it, for people.
+    /// Human-readable name of the holder.
     pub holder: String,
 }

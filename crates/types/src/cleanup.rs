@@ -8,17 +8,17 @@ use serde::{
     ser::SerializeStruct,
 };
 
-use crate::{Replication, TopicConfig};
+use crate::{Replication, Settings, TopicConfig};
 
-/// What happens to old records.
+/// How old records are removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CleanupPolicy {
-    /// They go by time and size.
+    /// Records are deleted by age and size.
     #[default]
     Delete,
-    /// The last record of each key stays, for ever.
+    /// The latest record of each key is kept indefinitely.
     Compact,
-    /// Both.
+    /// Both compaction and deletion apply.
     CompactAndDelete,
 }
 
@@ -36,21 +36,23 @@ impl CleanupPolicy {
     }
 }
 
-/// Cleaning of a topic. `None` means: the default.
+/// Cleanup settings of a topic. `None` means the default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Cleanup {
-    /// What happens to old records.
+    /// The cleanup policy.
     pub policy: CleanupPolicy,
-    /// Compaction begins when so many thousandths of the closed ledgers' bytes were not compacted yet; `None` = 500.
+    /// Compaction starts when this share of the closed ledgers' bytes, in thousandths, is not yet compacted; `None` = 500.
     pub min_dirty_permille: Option<u16>,
-    /// Tombstones live so long after they were first compacted, ms; `None` = 24 h.
+    /// How long tombstones are kept after they are first compacted, in ms; `None` = 24 h.
     pub delete_horizon_ms: Option<u64>,
 }
 
 /// Set in the first byte when the fields of [`Cleanup`] follow the others: a configuration without them has the bytes that
 /// it had before they existed.
 const WITH_CLEANUP: u8 = 0x80;
-const FIELDS: [&str; 8] = [
+/// Set in the first byte when settings follow all other fields.
+const WITH_SETTINGS: u8 = 0x40;
+const FIELDS: [&str; 9] = [
     "copies",
     "ack_quorum",
     "retention_ms",
@@ -59,16 +61,19 @@ const FIELDS: [&str; 8] = [
     "roll_bytes",
     "roll_ms",
     "cleanup",
+    "settings",
 ];
 
 impl Serialize for TopicConfig {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let more = self.cleanup != Cleanup::default();
-        if self.replication.copies & WITH_CLEANUP != 0 {
-            return Err(serde::ser::Error::custom("copies is above 127"));
+        if self.replication.copies >= WITH_SETTINGS {
+            return Err(serde::ser::Error::custom("copies is above 63"));
         }
-        let mut s = serializer.serialize_struct("TopicConfig", FIELDS.len() - usize::from(!more))?;
-        let flag = if more { WITH_CLEANUP } else { 0 };
+        let settings = !self.settings.is_empty();
+        let count = FIELDS.len() - usize::from(!more) - usize::from(!settings);
+        let mut s = serializer.serialize_struct("TopicConfig", count)?;
+        let flag = if more { WITH_CLEANUP } else { 0 } | if settings { WITH_SETTINGS } else { 0 };
         s.serialize_field(FIELDS[0], &(self.replication.copies | flag))?;
         s.serialize_field(FIELDS[1], &self.replication.ack_quorum)?;
         s.serialize_field(FIELDS[2], &self.retention_ms)?;
@@ -78,6 +83,9 @@ impl Serialize for TopicConfig {
         s.serialize_field(FIELDS[6], &self.roll_ms)?;
         if more {
             s.serialize_field(FIELDS[7], &self.cleanup)?;
+        }
+        if settings {
+            s.serialize_field(FIELDS[8], &self.settings)?;
         }
         s.end()
     }
@@ -101,13 +109,14 @@ impl<'de> Visitor<'de> for Fields {
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<TopicConfig, A::Error> {
         let (copies, ack_quorum): (u8, u8) = (next(&mut seq, 0)?, next(&mut seq, 1)?);
         let mut config = TopicConfig {
-            replication: Replication { copies: copies & !WITH_CLEANUP, ack_quorum },
+            replication: Replication { copies: copies & !(WITH_CLEANUP | WITH_SETTINGS), ack_quorum },
             retention_ms: next(&mut seq, 2)?,
             retention_bytes: next(&mut seq, 3)?,
             max_message_bytes: next(&mut seq, 4)?,
             roll_bytes: next(&mut seq, 5)?,
             roll_ms: next(&mut seq, 6)?,
             cleanup: Cleanup::default(),
+            settings: Settings::default(),
         };
         if copies & WITH_CLEANUP != 0 {
             config.cleanup = next(&mut seq, 7)?;
@@ -115,10 +124,19 @@ impl<'de> Visitor<'de> for Fields {
                 return Err(de::Error::custom("fields of the cleanup that need not be there"));
             }
         }
+        if copies & WITH_SETTINGS != 0 {
+            config.settings = next(&mut seq, 8)?;
+            if config.settings.is_empty() {
+                return Err(de::Error::custom("the settings flag is set, but there are no settings"));
+            }
+        }
         Ok(config)
     }
 }
 
-fn next<'de, A: SeqAccess<'de>, T: Deserialize<'de>>(seq: &mut A, at: usize) -> Result<T, A::Error> {
+pub(crate) fn next<'de, A: SeqAccess<'de>, T: Deserialize<'de>>(
+    seq: &mut A,
+    at: usize,
+) -> Result<T, A::Error> {
     seq.next_element()?.ok_or_else(|| de::Error::invalid_length(at, &"a field more"))
 }

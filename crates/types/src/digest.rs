@@ -1,4 +1,4 @@
-//! CRC-32C of pieces, some of whose own CRCs are known: those need not be read again (ADR 0021).
+//! CRC-32C of pieces, some of whose own CRCs are known: those need not be read again (docs/data-path.md).
 //!
 //! The CRC of `a` followed by `b` is `crc(a) · x^(8·len(b)) + crc(b)` modulo the polynomial; zlib's `crc32_combine` rests on the same.
 //! The combination of `crc-fast` squares matrices in each call, which takes longer than to read an entry.

@@ -36,7 +36,7 @@ const VERSION: u8 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EntryError {
     /// Fewer bytes than the header or than the lengths in it say.
-    #[error("entry is cut off: {have} bytes, {need} needed")]
+    #[error("entry is truncated: it has {have} of {need} bytes")]
     Truncated {
         /// Bytes present.
         have: usize,
@@ -44,10 +44,10 @@ pub enum EntryError {
         need: usize,
     },
     /// Wrong magic, version or flags.
-    #[error("entry header is not known (magic, version or flags)")]
+    #[error("entry header has an unknown magic number, version or flag")]
     BadHeader,
     /// A length above its ceiling.
-    #[error("entry length field {field} is {value}, at most {max} allowed")]
+    #[error("entry length field {field} is {value}; the maximum is {max}")]
     TooLong {
         /// Which field.
         field: &'static str,

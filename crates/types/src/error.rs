@@ -119,6 +119,14 @@ codes! {
     GroupNotEmpty = "GROUP_NOT_EMPTY", FailedPrecondition, false;
     /// Somebody else declared the group.
     GroupClaimed = "GROUP_CLAIMED", FailedPrecondition, false;
+    /// No queue has this name.
+    UnknownQueue = "UNKNOWN_QUEUE", NotFound, false;
+    /// A queue or a consumer group with this name exists.
+    QueueExists = "QUEUE_EXISTS", AlreadyExists, false;
+    /// The receipt is malformed, or belongs to another queue.
+    InvalidReceipt = "INVALID_RECEIPT", InvalidArgument, false;
+    /// The lease of the receipt has ended.
+    ReceiptExpired = "RECEIPT_EXPIRED", FailedPrecondition, false;
     /// Nothing of the request was written.
     NotWritten = "NOT_WRITTEN", Unavailable, true;
     /// The request may or may not have been written.
@@ -131,6 +139,16 @@ codes! {
     UnknownProducer = "UNKNOWN_PRODUCER", FailedPrecondition, false;
     /// The batch is a duplicate whose offset is no longer known.
     DuplicateSequence = "DUPLICATE_SEQUENCE", AlreadyExists, false;
+    /// The transactional id or its producer id was never initialised, or has expired.
+    UnknownTransaction = "UNKNOWN_TRANSACTION", NotFound, false;
+    /// The transaction was aborted, for example by its timeout.
+    TransactionAborted = "TRANSACTION_ABORTED", FailedPrecondition, false;
+    /// The request does not fit the state of the transaction.
+    InvalidTransactionState = "INVALID_TRANSACTION_STATE", FailedPrecondition, false;
+    /// The previous transaction of this transactional id is still being completed.
+    ConcurrentTransactions = "CONCURRENT_TRANSACTIONS", Unavailable, true;
+    /// An unfinished transaction has offsets for this group.
+    UnstableOffsets = "UNSTABLE_OFFSETS", Unavailable, true;
     /// A memory or queue limit; the details carry a retry delay.
     Overloaded = "OVERLOADED", ResourceExhausted, true;
     /// Not enough writable bookies for the ack quorum.

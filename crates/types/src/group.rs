@@ -5,10 +5,13 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{TopicName, Version};
+use crate::{Settings, TopicName, Version};
 
 /// The internal topic that holds members, assignments and committed offsets of all groups.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The internal topic that holds the state of all queues.
+pub const QUEUE_STATE_TOPIC: &str = "__queue_state";
 
 /// A valid group name: 1 to 249 printable ASCII characters without a space.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -17,7 +20,7 @@ pub struct GroupName(String);
 
 /// Why a name was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("group name {name:?} is not valid: 1 to 249 printable ASCII characters without a space")]
+#[error("invalid group name {name:?}: expected 1 to 249 printable ASCII characters without spaces")]
 pub struct InvalidGroupName {
     /// The refused name, cut at 64 characters.
     pub name: String,
@@ -66,45 +69,45 @@ impl From<GroupName> for String {
     }
 }
 
-/// What a group delivers.
+/// The delivery mode of a group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GroupMode {
-    /// Partitions are assigned to members, positions are committed offsets.
+    /// Partitions are assigned to members, and positions are committed offsets.
     #[default]
     Stream,
-    /// Messages are leased and acknowledged one by one.
+    /// Messages are leased and acknowledged individually.
     Queue,
-    /// The same, in order per message group.
+    /// Like `Queue`, but ordered within each message group.
     FifoQueue,
 }
 
-/// How partitions are shared out.
+/// The partition assignment strategy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Assignor {
-    /// Per topic: neighbouring partitions to members in order of their ids. The same index of two topics goes to one
-    /// member.
+    /// For each topic, assigns contiguous partitions to members in member ID order. The same partition index of two topics goes
+    /// to the same member.
     Range,
-    /// All partitions as evenly as can be, counts within one.
+    /// Spreads all partitions as evenly as possible, so that counts differ by at most one.
     Uniform,
-    /// As `Uniform`, and a partition stays where it is unless that is too many.
+    /// Like `Uniform`, but a partition stays with its member unless that member has too many.
     #[default]
     CooperativeSticky,
-    /// What the configuration says, by instance id; the other partitions are not assigned.
+    /// Assigns partitions by instance ID, as configured. Other partitions are not assigned.
     Static,
 }
 
-/// Where a member begins in a partition without a committed offset.
+/// Where a member starts in a partition that has no committed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StartAt {
     /// At the log start.
     Earliest,
-    /// Behind the last record.
+    /// After the last record.
     Latest,
     /// At the first record whose timestamp is at or after this, ms since the Unix epoch.
     Timestamp(i64),
 }
 
-/// What one instance gets.
+/// The partitions of one topic that are assigned to one instance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StaticAssignment {
     /// The instance id of the member.
@@ -115,25 +118,27 @@ pub struct StaticAssignment {
     pub partitions: Vec<u32>,
 }
 
-/// Configuration of a group. `None` means: the cluster's default.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Configuration of a group. `None` means the cluster default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupConfig {
-    /// What it delivers.
+    /// The delivery mode.
     pub mode: GroupMode,
-    /// How partitions are shared out.
+    /// The partition assignment strategy.
     pub assignor: Assignor,
-    /// With [`Assignor::Static`]: who gets what. A partition stands in it once.
+    /// The partitions of each instance, for [`Assignor::Static`]. A partition may appear only once.
     pub static_assignment: Vec<StaticAssignment>,
-    /// Where to begin without a committed offset; `None`: the member decides.
+    /// Where to start if there is no committed offset. With `None`, the member decides.
     pub start_at: Option<StartAt>,
-    /// A member that is not heard for so long is removed, ms.
+    /// Session timeout in ms. A member that is silent for this long is removed.
     pub session_ms: Option<u32>,
-    /// A member that does not confirm a revocation for so long is removed, ms.
+    /// Rebalance timeout in ms. A member that does not confirm a revocation within this time is removed.
     pub rebalance_ms: Option<u32>,
-    /// Committed offsets of an empty group are forgotten after, ms.
+    /// How long the committed offsets of an empty group are retained, in ms.
     pub offsets_retention_ms: Option<u64>,
-    /// Id of the last reset that was asked for declaratively: each new id is carried out once.
+    /// ID of the last declaratively requested reset. Each new ID is executed once.
     pub last_reset: Option<String>,
+    /// Further options, such as those of queues.
+    pub settings: Settings,
 }
 
 /// The record of a configured group.
@@ -141,7 +146,7 @@ pub struct GroupConfig {
 pub struct GroupRecord {
     /// Its name.
     pub name: GroupName,
-    /// Goes up with every change.
+    /// Incremented on every change.
     pub version: Version,
     /// Configuration.
     pub config: GroupConfig,

@@ -49,7 +49,8 @@ macro_rules! uuid_id {
 }
 
 uuid_id!(
-    /// Identity of a cluster, drawn once at bootstrap; stands in the quorum, in every cookie and in every stream's opening.
+    /// The cluster ID, generated once at bootstrap. It is stored in the quorum and in every cookie, and sent when a stream
+    /// opens.
     ClusterId
 );
 uuid_id!(
@@ -57,23 +58,23 @@ uuid_id!(
     MemberId
 );
 
-/// A bookie's uuid. Fragments name bookies by it, never by address (R26).
+/// A bookie's UUID. Fragments refer to bookies by UUID, never by address (R26).
 pub type BookieId = MemberId;
 
 number!(
-    /// A ledger. Handed out by the quorum, increasing, never reused.
+    /// A ledger ID. The quorum allocates IDs in increasing order and never reuses them.
     LedgerId(u64)
 );
 number!(
-    /// A topic. Handed out by the quorum, increasing, never reused.
+    /// A topic ID. The quorum allocates IDs in increasing order and never reuses them.
     TopicId(u64)
 );
 number!(
-    /// Ownership epoch of a partition; every `Acquire` raises it by one.
+    /// Ownership epoch of a partition. Every `Acquire` increments it.
     Epoch(u64)
 );
 number!(
-    /// Random per boot of a process; never persisted before the boot that drew it.
+    /// A random number generated at each process start. It is never persisted before the boot that generated it.
     Incarnation(u64)
 );
 number!(
@@ -81,15 +82,15 @@ number!(
     SessionId(u64)
 );
 number!(
-    /// Id of one request within a session; a retry carries the same one (R9).
+    /// ID of a request within a session. A retry uses the same ID (R9).
     RequestId(u64)
 );
 number!(
-    /// Version of a metadata record; goes up by one with every change.
+    /// Version of a metadata record. Every change increments it.
     Version(u64)
 );
 number!(
-    /// Revision of the whole metadata state: the raft log index of the command that made it.
+    /// Revision of the whole metadata state: the Raft log index of the command that produced it.
     Revision(u64)
 );
 number!(
@@ -101,7 +102,7 @@ number!(
     Offset(i64)
 );
 number!(
-    /// Position of an entry in a ledger, from 0. [`EntryId::NONE`] (-1) stands for "no entry yet".
+    /// Position of an entry in a ledger, from 0. [`EntryId::NONE`] (-1) means "no entry yet".
     EntryId(i64)
 );
 

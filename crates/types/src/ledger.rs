@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::{BookieId, EntryId, Epoch, FragmentSeq, LedgerId, PartitionId, Version};
 
-/// Where a ledger stands in its life. CLOSED is final.
+/// The lifecycle state of a ledger. CLOSED is final.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LedgerState {
-    /// One writer adds to it.
+    /// A single writer appends to the ledger.
     Open,
-    /// A recoverer decides its end.
+    /// Recovery is determining the ledger's last entry.
     InRecovery,
-    /// Its end never changes any more.
+    /// The ledger's last entry is final.
     Closed,
 }
 
@@ -24,25 +24,25 @@ pub struct EntryRange {
     pub last: EntryId,
 }
 
-/// A run of entries with one ensemble. An entry belongs to the last fragment whose `first_entry` is not above it.
+/// A range of entries with one ensemble. An entry belongs to the last fragment whose `first_entry` is not above it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Fragment {
     /// First entry of the fragment.
     pub first_entry: EntryId,
     /// Bookie uuids, E of them, in index order (R26).
     pub ensemble: Vec<BookieId>,
-    /// Entries that are on fewer than Qw bookies.
+    /// Entries that are stored on fewer than Qw bookies.
     pub under: Vec<EntryRange>,
 }
 
-/// A repair under way (R23).
+/// A repair in progress (R23).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Repair {
-    /// The bookie that gets the copies.
+    /// The bookie that receives the replicas.
     pub target: BookieId,
     /// The target's limbo count when it was chosen.
     pub limbo_count: u32,
-    /// Who copies.
+    /// The bookie that copies the entries.
     pub worker: BookieId,
     /// Quorum time of the start, ms since the Unix epoch.
     pub since_ms: i64,
@@ -53,30 +53,30 @@ pub struct Repair {
 pub struct LedgerRecord {
     /// Its id.
     pub id: LedgerId,
-    /// Goes up with every change.
+    /// Incremented on every change.
     pub version: Version,
     /// The partition that it was created for.
     pub partition: PartitionId,
     /// The epoch in which it was created.
     pub epoch: Epoch,
-    /// Qa.
+    /// The ack quorum, Qa. 0 if the record stands for a manifest in object storage.
     pub ack_quorum: u8,
     /// OPEN, IN_RECOVERY, CLOSED.
     pub state: LedgerState,
-    /// Set when CLOSED: the last entry, [`EntryId::NONE`] when it closed empty.
+    /// Set when CLOSED: the last entry, or [`EntryId::NONE`] if the ledger is empty.
     pub last_entry: Option<EntryId>,
     /// Set when CLOSED: sum of the payload bytes of all entries.
     pub length: Option<u64>,
-    /// Set when CLOSED: number of offsets that it covers, so that the next base offset can be checked. That is the number of
-    /// records in its `data` entries, unless compaction wrote it: then records are missing between.
+    /// Set when CLOSED: the number of offsets that the ledger covers, used to validate the next base offset. It equals the
+    /// number of records in its `data` entries, except in a ledger written by compaction, which has gaps.
     pub records: Option<u64>,
-    /// At least one.
+    /// The fragments. There is at least one, unless the ledger is stored only in object storage.
     pub fragments: Vec<Fragment>,
-    /// Number of ensemble changes so far; also goes up when a fragment's ensemble is replaced in place.
+    /// Number of ensemble changes so far. Also incremented when a fragment's ensemble is replaced in place.
     pub fragment_seq: FragmentSeq,
-    /// Nobody has looked below recovery's base yet: work for the auditor (1.6).
+    /// The auditor has yet to check the entries below the point where recovery started (1.6).
     pub unchecked: bool,
-    /// A repair that is under way.
+    /// The repair in progress, if any.
     pub repair: Option<Repair>,
     /// Quorum time at creation, ms since the Unix epoch.
     pub created_ms: i64,
@@ -85,7 +85,7 @@ pub struct LedgerRecord {
 impl LedgerRecord {
     /// The last fragment.
     ///
-    /// `None` only for a record that breaks its own invariant (no fragment).
+    /// `None` only for a tier-only ledger.
     #[must_use]
     pub fn last_fragment(&self) -> Option<&Fragment> {
         self.fragments.last()

@@ -1,5 +1,5 @@
 //! The words of Tidemill as types: ids and positions, quorum arithmetic, the records that the metadata quorum keeps,
-//! the format of a ledger entry, and the error codes that reach a user.
+//! the format of a ledger entry, the error codes that reach a user, and the parsers for values that users type.
 //!
 //! Nothing here does I/O, reads a clock or knows a transport.
 
@@ -9,27 +9,38 @@ pub mod digest;
 pub mod entry;
 pub mod error;
 pub mod group;
+mod group_encoding;
 pub mod ids;
 pub mod ledger;
+pub mod listeners;
 pub mod member;
 pub mod meta;
 pub mod partition;
 pub mod quorum;
+pub mod restore;
+mod safety_rules;
+pub mod settings;
+pub mod text;
+pub mod tier;
 pub mod topic;
+pub mod units;
 
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};
 pub use entry::{Body, Entry, EntryError, EntryHeader};
 pub use error::{ErrorCode, StatusClass};
 pub use group::{
-    Assignor, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, StartAt, StaticAssignment,
+    Assignor, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, QUEUE_STATE_TOPIC, StartAt,
+    StaticAssignment,
 };
 pub use ids::{
     BookieId, ClusterId, EntryId, Epoch, FragmentSeq, Incarnation, LedgerId, MemberId, Offset, PartitionId,
     RequestId, Revision, SessionId, TopicId, Version,
 };
 pub use ledger::{EntryRange, Fragment, LedgerRecord, LedgerState, Repair};
+pub use listeners::{BrokerListeners, LISTENERS_LEVEL};
 pub use member::{BookieState, Endpoint, LanePosition, Member, MemberRole};
 pub use partition::{ChainElement, Owner, PartitionRecord};
 pub use quorum::{Coverage, Replication};
+pub use settings::{SETTINGS_LEVEL, Settings};
 pub use topic::{TopicConfig, TopicName, TopicRecord};

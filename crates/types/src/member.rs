@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Incarnation, MemberId, SessionId, meta::BookieSpec};
 
-/// What a member does.
+/// The role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum MemberRole {
     /// A voter or learner of the quorum.
@@ -15,24 +15,24 @@ pub enum MemberRole {
     Broker,
 }
 
-/// State of a bookie's uuid (metadata, Members). Brokers are always `Rw` or `Draining`.
+/// State of a bookie's UUID (see "Bookie states" in docs/protocol/metadata.md). Brokers are always `Rw` or `Draining`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum BookieState {
-    /// May be named in new fragments and repairs, answers everything.
+    /// Eligible for new fragments and repairs. Serves all requests.
     Rw,
-    /// Not newly named; answers reads and recovery adds.
+    /// Not eligible for new fragments and repairs. Serves reads and recovery adds.
     Ro,
-    /// Lost a part of its data: what is missing is unknown (R15).
+    /// Has lost part of its data, so a missing entry is reported as unknown (R15).
     Limbo,
-    /// Being emptied by wish.
+    /// Being drained on request.
     Draining,
-    /// Declared gone.
+    /// Declared lost.
     Lost,
-    /// One-way: no fragment and no repair names it.
+    /// No fragment or repair refers to it. This state is final.
     Retired,
 }
 
-/// Where a member listens.
+/// The address that a member listens on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Endpoint {
     /// Host name or IP.
@@ -48,30 +48,30 @@ pub struct LanePosition {
     pub lane: MemberId,
     /// Sequence number of the segment in the lane.
     pub segment: u64,
-    /// Number of the last synced commit group; goes on across segments.
+    /// Number of the last synced commit group. Numbering continues across segments.
     pub group: u64,
 }
 
-/// A member as the quorum knows it.
+/// The quorum's record of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
     /// Identity.
     pub id: MemberId,
     /// Role.
     pub role: MemberRole,
-    /// Name for people, such as `bookie-0`; not an identity.
+    /// Human-readable name, such as `bookie-0`. It is not an identity.
     pub name: String,
     /// Incarnation of the live or last process.
     pub incarnation: Incarnation,
     /// Incarnation announced by a boot that has not finished (bookies, R16).
     pub pending_incarnation: Option<Incarnation>,
-    /// Where clients and peers reach it.
+    /// The address at which clients and peers reach it.
     pub endpoint: Endpoint,
     /// Failure zone; empty when unknown.
     pub zone: String,
-    /// State of a bookie's uuid; `Rw` for others, `Draining` for a broker that is being emptied.
+    /// State of a bookie's UUID. Other members are `Rw`, except that a broker is `Draining` while it is being drained.
     pub state: BookieState,
-    /// How often the uuid booted into limbo (R8, R23).
+    /// Number of times this UUID has booted into limbo (R8, R23).
     pub limbo_count: u32,
     /// The live session, if any.
     pub session: Option<SessionId>,
@@ -79,7 +79,7 @@ pub struct Member {
     pub lanes: Vec<LanePosition>,
     /// Free bytes of a bookie as last reported (coarse; a hint for placement).
     pub free_bytes: u64,
-    /// Restart announced: writers wait 60 s instead of 5 s before they change the ensemble (R28).
+    /// Whether a restart is announced. If so, writers wait 60 s instead of 5 s before they change the ensemble (R28).
     pub restarting: bool,
 }
 

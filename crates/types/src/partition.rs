@@ -18,17 +18,17 @@ pub struct ChainElement {
 pub struct PartitionRecord {
     /// Its id.
     pub id: PartitionId,
-    /// Goes up with every change (watch order; commands are conditional on the epoch, not on this).
+    /// Incremented on every change, to order watch events. Commands are conditional on the epoch, not on this version.
     pub version: Version,
     /// The broker that holds the epoch, with the session named in its `Acquire`.
     pub owner: Option<Owner>,
     /// Epoch of the last `Acquire`; 0 before the first.
     pub epoch: Epoch,
-    /// The broker that the planner wants to own it; it acquires once the old owner released it or its session expired.
+    /// The owner that the planner chose. It acquires the partition once the previous owner has released it or lost its session.
     pub assigned: Option<MemberId>,
-    /// Ledgers in order; at most the last is not CLOSED.
+    /// Ledgers in order. All but the last are always CLOSED.
     pub chain: Vec<ChainElement>,
-    /// Records below are gone.
+    /// The log start offset. Records below it have been deleted.
     pub log_start: Offset,
 }
 

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Copies of an entry: the first version writes each entry to the whole ensemble (`E = Qw`).
+/// Replication settings. Each entry is written to the whole ensemble (`E = Qw`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Replication {
-    /// Copies sent: E = Qw, 1..=7.
+    /// Replication factor: the number of bookies that each entry is sent to. E = Qw, 1..=7.
     pub copies: u8,
-    /// Copies waited for: Qa, 1..=copies.
+    /// Number of replicas that must acknowledge an entry: Qa, 1..=copies.
     pub ack_quorum: u8,
 }
 

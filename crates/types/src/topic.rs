@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Cleanup, Replication, TopicId, Version};
+use crate::{Cleanup, Replication, Settings, TopicId, Version};
 
 /// A valid topic name: 1 to 249 characters of `[a-zA-Z0-9._-]`, not `.` or `..`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -14,7 +14,7 @@ pub struct TopicName(String);
 /// Why a name was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "topic name {name:?} is not valid: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_', '-', and not '.' or '..'"
+    "invalid topic name {name:?}: expected 1 to 249 characters of a-z, A-Z, 0-9, '.', '_', '-', and not '.' or '..'"
 )]
 pub struct InvalidTopicName {
     /// The refused name, cut at 64 characters.
@@ -48,10 +48,10 @@ impl TopicName {
         &self.0
     }
 
-    /// Names that begin with two underscores belong to the system.
+    /// Names that begin with two underscores belong to the system, except those that Debezium uses for its heartbeats.
     #[must_use]
     pub fn is_internal(&self) -> bool {
-        self.0.starts_with("__")
+        self.0.starts_with("__") && !self.0.starts_with("__debezium")
     }
 }
 
@@ -75,10 +75,10 @@ impl From<TopicName> for String {
 }
 
 // Its bytes are written by hand: `cleanup.rs`.
-/// Effective configuration of a topic. `None` means: the cluster's default.
+/// Effective configuration of a topic. `None` means the cluster default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TopicConfig {
-    /// Copies and ack quorum.
+    /// Replication factor and ack quorum.
     pub replication: Replication,
     /// Retention time, ms; `None` = default (7 d).
     pub retention_ms: Option<i64>,
@@ -90,8 +90,10 @@ pub struct TopicConfig {
     pub roll_bytes: Option<u64>,
     /// Roll a non-empty ledger at this age, ms; `None` = default (24 h).
     pub roll_ms: Option<i64>,
-    /// What happens to old records.
+    /// Cleanup settings for old records.
     pub cleanup: Cleanup,
+    /// Further options, such as those of offload and placement.
+    pub settings: Settings,
 }
 
 /// The record of a topic.
@@ -99,17 +101,17 @@ pub struct TopicConfig {
 pub struct TopicRecord {
     /// Its id.
     pub id: TopicId,
-    /// Goes up with every change.
+    /// Incremented on every change.
     pub version: Version,
     /// Its name; unique among live topics.
     pub name: TopicName,
-    /// Number of partitions; grows only.
+    /// Number of partitions. It can only increase.
     pub partitions: u32,
     /// Configuration.
     pub config: TopicConfig,
     /// Quorum time at creation, ms since the Unix epoch.
     pub created_ms: i64,
-    /// Set while it is being deleted: partitions are gone for clients, ledgers are removed.
+    /// Set while the topic is being deleted: clients no longer see its partitions, and its ledgers are being removed.
     pub deleting: bool,
 }
 

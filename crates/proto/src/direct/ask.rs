@@ -8,7 +8,7 @@ use tonic::{
     body::Body,
     client::Grpc,
     codegen::{BoxFuture, Service, http},
-    transport::Channel,
+    transport::Error,
 };
 use tonic_prost::ProstCodec;
 
@@ -19,7 +19,12 @@ use super::{Inbound, swap::Swap};
 /// # Errors
 /// As the stubs: the call did not get through, or was refused before its first message.
 pub async fn ask<Q, A>(
-    channel: Channel,
+    channel: impl Service<
+        http::Request<Body>,
+        Response = http::Response<Body>,
+        Error = Error,
+        Future: Send + 'static,
+    >,
     path: &'static str,
     request: Request<Q>,
     max: usize,
@@ -35,11 +40,15 @@ where
 }
 
 /// Leads the bodies of answers past the stubs.
-struct Taking(Channel);
+struct Taking<S>(S);
 
-impl Service<http::Request<Body>> for Taking {
+impl<S> Service<http::Request<Body>> for Taking<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Error>,
+    S::Future: Send + 'static,
+{
     type Response = http::Response<Body>;
-    type Error = tonic::transport::Error;
+    type Error = Error;
     type Future = BoxFuture<Self::Response, Self::Error>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {

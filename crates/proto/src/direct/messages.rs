@@ -143,7 +143,14 @@ mod tests {
             let some = FetchedPartition { batches: vec![batch; 2], next_offset: 7, ..Default::default() };
             same(&FetchResponse { partitions: vec![some.clone(), FetchedPartition::default(), some] });
             let topic = "t".repeat(len.min(300));
-            same(&ProduceFrame { correlation: 7, topic, partition: 300, epoch: 1 << 40, batches });
+            same(&ProduceFrame {
+                correlation: 7,
+                topic,
+                partition: 300,
+                epoch: 1 << 40,
+                batches,
+                topic_id: 9,
+            });
         }
     }
 

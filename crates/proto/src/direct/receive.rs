@@ -51,7 +51,9 @@ where
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> S::Future {
-        if request.uri().path() == self.path {
+        // Decompression copies the payload anyway, so compressed requests are left to the stubs.
+        let plain = || request.headers().get("grpc-encoding").is_none_or(|encoding| encoding == "identity");
+        if request.uri().path() == self.path && plain() {
             let body = std::mem::take(request.body_mut());
             request.extensions_mut().insert(Swap::new(body));
         }
@@ -136,7 +138,7 @@ impl<M: Message + Default> Inbound<M> {
     pub async fn only(mut self) -> Result<M, Status> {
         match (self.message().await?, self.message().await?) {
             (Some(message), None) => Ok(message),
-            _ => Err(Status::internal("the answer has not exactly one message")),
+            _ => Err(Status::internal("the response does not contain exactly one message")),
         }
     }
 }
@@ -180,7 +182,7 @@ impl Reader {
                 },
                 Some(Err(status)) if self.awaits_status => return Poll::Ready(Err(status)),
                 None if self.awaits_status => {
-                    return Poll::Ready(Err(Status::unavailable("the answer ends without a status")));
+                    return Poll::Ready(Err(Status::unavailable("the response ended without a status")));
                 }
                 // The caller is gone: the end, as the stubs see it.
                 Some(Err(status)) if status.code() == Code::Cancelled => return Poll::Ready(Ok(None)),

@@ -92,7 +92,7 @@ impl BatchBuilder {
         headers: &[HeaderRef<'_>],
     ) -> Result<i32, BatchError> {
         if timestamp < -1 {
-            let allowed = "-1 for none, or from 0";
+            let allowed = "-1 for none, or 0 or more";
             return Err(BatchError::Timestamp { field: "timestamp", found: timestamp, allowed });
         }
         if self.count > 0 && timestamp.checked_sub(self.base_timestamp).is_none() {
@@ -141,6 +141,41 @@ impl BatchBuilder {
         producer: Option<ProducerFields>,
     ) -> Result<Bytes, BatchError> {
         self.finish_with(&BatchOptions { compression, producer, ..BatchOptions::default() })
+    }
+
+    /// As [`BatchBuilder::finish`], but leaves the batch uncompressed if compression would grow it beyond `max_bytes`. A caller that
+    /// keeps [`BatchBuilder::size`] within a limit thus never gets a batch above it, even for incompressible records.
+    ///
+    /// # Errors
+    /// As [`BatchBuilder::finish_with`].
+    pub fn finish_within(
+        &mut self,
+        max_bytes: usize,
+        compression: Compression,
+        producer: Option<ProducerFields>,
+    ) -> Result<Bytes, BatchError> {
+        self.finish_with_limit(max_bytes, &BatchOptions { compression, producer, ..BatchOptions::default() })
+    }
+
+    /// As [`BatchBuilder::finish_within`], with all options.
+    ///
+    /// # Errors
+    /// As [`BatchBuilder::finish_with`].
+    pub fn finish_with_limit(
+        &mut self,
+        max_bytes: usize,
+        options: &BatchOptions,
+    ) -> Result<Bytes, BatchError> {
+        let limit = self.limits.batch;
+        self.limits.batch = limit.min(max_bytes.max(self.size()));
+        let compressed = self.finish_with(options);
+        self.limits.batch = limit;
+        match compressed {
+            Err(BatchError::TooLarge { .. }) if self.size() <= limit => {
+                self.finish_with(&BatchOptions { compression: Compression::None, ..*options })
+            }
+            finished => finished,
+        }
     }
 
     /// As [`BatchBuilder::finish`], with every field of the header in the caller's hand.

@@ -55,11 +55,11 @@ impl BatchOptions {
     pub(super) fn check(&self) -> Result<(), BatchError> {
         let refuse = |field, found, allowed| Err(BatchError::Producer { field, found, allowed });
         match self.producer {
-            None if self.transactional => refuse("producer id", -1, "from 0 in a transaction"),
-            Some(p) if p.id < 0 => refuse("producer id", p.id, "from 0"),
-            Some(p) if p.epoch < 0 => refuse("producer epoch", p.epoch.into(), "from 0"),
+            None if self.transactional => refuse("producer id", -1, "0 or more in a transaction"),
+            Some(p) if p.id < 0 => refuse("producer id", p.id, "0 or more"),
+            Some(p) if p.epoch < 0 => refuse("producer epoch", p.epoch.into(), "0 or more"),
             Some(p) if p.base_sequence < 0 && !self.control => {
-                refuse("base sequence", p.base_sequence.into(), "from 0")
+                refuse("base sequence", p.base_sequence.into(), "0 or more")
             }
             _ => Ok(()),
         }

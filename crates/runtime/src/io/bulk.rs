@@ -1,4 +1,4 @@
-//! Reads of large pieces past the page cache, into huge pages that are lent to the caller (ADR 0017).
+//! Reads of large pieces past the page cache, into huge pages that are lent to the caller (docs/data-path.md).
 //!
 //! Through the cache each byte needs a fresh page, a cleared buffer and a copy, which costs more than a fast disk takes to bring it again.
 //! For a slow disk the cache and its read-ahead are worth that, so a file that is slow to read goes back to them.
@@ -56,8 +56,9 @@ impl Pool {
     fn lend(&'static self) -> Option<Lent> {
         let mut free = self.0.lock();
         if free.pages.is_empty() && free.unmade > 0 {
-            let page =
-                Staging::new().inspect_err(|error| tracing::debug!(%error, "no page for reads")).ok()?;
+            let page = Staging::new()
+                .inspect_err(|error| tracing::debug!(%error, "cannot map a read buffer"))
+                .ok()?;
             free.pages.push(page);
             free.unmade -= 1;
         }
@@ -137,7 +138,8 @@ fn fill(mut page: Lent, direct: &fs::File, pieces: &[Range<u64>]) -> Option<(Vec
         let in_page = move |offset: u64| usize::try_from(offset - start).ok().map(|n| used + n);
         let begin = Instant::now();
         let read = direct.read_exact_at(room.get_mut(used..in_page(end)?)?, start);
-        read.inspect_err(|error| tracing::debug!(%error, "left to an ordinary read")).ok()?;
+        read.inspect_err(|error| tracing::debug!(%error, "a direct read failed; using the page cache"))
+            .ok()?;
         fast |= begin.elapsed() <= Duration::from_nanos((end - start) * NANOS_PER_BYTE);
         places.push(in_page(piece.start)?..in_page(piece.end)?);
         used = in_page(end)?;

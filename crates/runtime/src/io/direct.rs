@@ -7,10 +7,7 @@
 use std::{
     cell::RefCell,
     fs, io,
-    os::{
-        fd::AsRawFd,
-        unix::fs::{FileExt, OpenOptionsExt},
-    },
+    os::unix::fs::FileExt,
     sync::{
         OnceLock,
         atomic::{AtomicBool, Ordering},
@@ -60,7 +57,7 @@ impl Direct {
         match written {
             Ok(()) => Ok(true),
             Err(e) if e.raw_os_error() == Some(rustix::io::Errno::INVAL.raw_os_error()) => {
-                tracing::info!("the file system refuses direct writes: the page cache is used");
+                tracing::info!("the file system does not support direct writes; using the page cache");
                 self.refused.store(true, Ordering::Relaxed);
                 Ok(false)
             }
@@ -70,16 +67,25 @@ impl Direct {
 }
 
 /// The file behind a descriptor, wherever its name is by now.
+#[cfg(target_os = "linux")]
 pub(super) fn reopen(file: &fs::File, how: &mut fs::OpenOptions) -> Option<fs::File> {
+    use std::os::{fd::AsRawFd, unix::fs::OpenOptionsExt};
+
     let flag = i32::try_from(rustix::fs::OFlags::DIRECT.bits()).ok()?;
     let path = format!("/proc/self/fd/{}", file.as_raw_fd());
     match how.custom_flags(flag).open(path) {
         Ok(direct) => Some(direct),
         Err(error) => {
-            tracing::debug!(%error, "no direct access: the page cache is used");
+            tracing::debug!(%error, "cannot open the file for direct I/O; using the page cache");
             None
         }
     }
+}
+
+/// Other systems have no `O_DIRECT`, and use the page cache.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn reopen(_file: &fs::File, _how: &mut fs::OpenOptions) -> Option<fs::File> {
+    None
 }
 
 fn gather(

@@ -70,7 +70,7 @@ pub fn read_all(disk: &dyn Disk, path: &Path, max: u64) -> io::Result<Option<Vec
     if len > max {
         return Err(io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("{} is {len} bytes, at most {max} expected", path.display()),
+            format!("{} has {len} bytes; the limit is {max}", path.display()),
         ));
     }
     let len = usize::try_from(len).map_err(io::Error::other)?;

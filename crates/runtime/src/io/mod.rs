@@ -15,6 +15,7 @@ mod bulk;
 mod direct;
 mod durable;
 mod real;
+#[cfg(any(test, feature = "test-util"))]
 mod sim;
 mod staging;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use bytes::Bytes;
 
 pub use durable::{DurableError, TEMP_SUFFIX, read_all, replace_durably, write_durably};
 pub use real::RealDisk;
+#[cfg(any(test, feature = "test-util"))]
 pub use sim::{CrashPlan, Fault, OpKind, SimDisk};
 pub use staging::Gathered;
 
@@ -242,7 +244,7 @@ fn whole_blocks(parts: &[&[u8]], offset: u64) -> io::Result<()> {
     if offset.is_multiple_of(BLOCK) && len.is_multiple_of(BLOCK) {
         return Ok(());
     }
-    let why = format!("{len} bytes at {offset} are no whole blocks of {BLOCK}");
+    let why = format!("{len} bytes at {offset} are not aligned to blocks of {BLOCK} bytes");
     Err(io::Error::new(io::ErrorKind::InvalidInput, why))
 }
 

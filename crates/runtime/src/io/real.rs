@@ -3,7 +3,6 @@
 use std::{
     fs,
     io::{self, IoSlice},
-    num::NonZeroU64,
     ops::Range,
     os::unix::fs::FileExt,
     path::Path,
@@ -11,8 +10,13 @@ use std::{
 };
 
 use bytes::Bytes;
+// On macOS only F_FULLFSYNC flushes the drive's cache. That path is untested.
+#[cfg(target_vendor = "apple")]
+use rustix::fs::{fcntl_fullfsync as sync_all, fcntl_fullfsync as sync_data};
+#[cfg(not(target_vendor = "apple"))]
+use rustix::fs::{fdatasync as sync_data, fsync as sync_all};
 use rustix::{
-    fs::{Advice, FallocateFlags, FlockOperation, SeekFrom},
+    fs::{FallocateFlags, FlockOperation, SeekFrom},
     io::Errno,
 };
 
@@ -43,7 +47,7 @@ impl Lock for RealLock {}
 impl Drop for RealLock {
     fn drop(&mut self) {
         if let Err(error) = rustix::fs::flock(&self.0, FlockOperation::Unlock) {
-            tracing::warn!(%error, "a lock is held until its descriptor is closed everywhere");
+            tracing::warn!(%error, "cannot unlock a file; it stays locked until every copy of its descriptor is closed");
         }
     }
 }
@@ -105,14 +109,16 @@ impl File for RealFile {
         self.bulk.read(&self.file, pieces)
     }
 
+    #[cfg(target_os = "linux")]
     fn will_need(&self, offset: u64, len: u64) {
         // What cannot be brought in now is read when it is asked for; an error shows there.
-        let _ = rustix::fs::fadvise(&self.file, offset, NonZeroU64::new(len), Advice::WillNeed);
+        let len = std::num::NonZeroU64::new(len);
+        let _ = rustix::fs::fadvise(&self.file, offset, len, rustix::fs::Advice::WillNeed);
     }
 
     fn sync_data(&self) -> io::Result<()> {
         // EINTR is an error like any other here: a second fdatasync on the descriptor proves nothing (R17).
-        Ok(rustix::fs::fdatasync(&self.file)?)
+        Ok(sync_data(&self.file)?)
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -205,7 +211,7 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        Ok(rustix::fs::fsync(&fs::File::open(dir)?)?)
+        Ok(sync_all(&fs::File::open(dir)?)?)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

@@ -27,8 +27,9 @@ impl Staging {
         let map = MmapMut::map_anon(SMALL + HUGE + GATHER)?;
         let base = map.as_ptr().addr();
         let huge_at = (base + SMALL).next_multiple_of(HUGE) - base;
+        #[cfg(target_os = "linux")]
         if let Err(error) = map.advise_range(memmap2::Advice::HugePage, huge_at, GATHER) {
-            tracing::debug!(%error, "no huge pages: large writes and reads are slower");
+            tracing::debug!(%error, "huge pages are not available; large reads and writes will be slower");
         }
         Ok(Self { map, huge_at })
     }

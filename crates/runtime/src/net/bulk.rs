@@ -1,4 +1,4 @@
-//! Threads for connections that carry much to readers (ADR 0019).
+//! Threads for connections that carry much to readers (docs/data-path.md).
 //!
 //! Copying megabytes to and from sockets keeps a thread busy, and the kernel lets a busy thread wait for a processor where it would run
 //! a rested one at once. So that acknowledgements stay with rested threads, such connections are driven by others. Only their bytes move
@@ -94,7 +94,7 @@ pub(super) async fn drive(connection: BoxFuture<'static, ()>, sent: Sent) {
         match bulk.spawn(stay(home.0.clone(), sent.clone())).await {
             Ok(false) => {}
             Ok(true) => return,
-            Err(error) => return tracing::error!(%error, "the task of a connection broke off"),
+            Err(error) => return tracing::error!(%error, "a connection task failed"),
         }
     }
 }

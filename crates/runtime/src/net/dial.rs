@@ -1,4 +1,4 @@
-//! Channels to others. Whoever connects makes its [`Endpoint`] with its own settings and hands it in here.
+//! The one place that dials. An [`Endpoint`] comes from [`super::endpoint`].
 
 use std::{io, net::SocketAddr};
 
@@ -20,6 +20,7 @@ pub fn lazy(endpoint: &Endpoint) -> Channel {
 }
 
 /// The same for one that brings much: see [`super::bulk`].
+#[cfg(feature = "server")]
 #[must_use]
 pub fn lazy_bulk(endpoint: &Endpoint) -> Channel {
     match super::bulk::threads() {
@@ -54,9 +55,9 @@ async fn dial(uri: Uri) -> io::Result<TokioIo<BoxIo>> {
         return Ok(TokioIo::new(Box::new(loopback::connect(addr).await?)));
     }
     let refuse = |why| io::Error::new(io::ErrorKind::InvalidInput, format!("{uri}: {why}"));
-    let world = world::current().ok_or_else(|| refuse("no simulation on this thread"))?;
-    let host = uri.host().ok_or_else(|| refuse("no host"))?.to_owned();
-    let port = uri.port_u16().ok_or_else(|| refuse("no port"))?;
+    let world = world::current().ok_or_else(|| refuse("this thread runs no simulation"))?;
+    let host = uri.host().ok_or_else(|| refuse("the address has no host"))?.to_owned();
+    let port = uri.port_u16().ok_or_else(|| refuse("the address has no port"))?;
     let answer = world.connect(host, port);
     drop(world);
     answer.await.map(TokioIo::new)

@@ -2,16 +2,19 @@
 
 use std::{
     io,
-    net::SocketAddr,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     pin::Pin,
     task::{Context, Poll},
 };
 
 use futures::Stream;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
 use super::{Socket, loopback};
 use crate::world::{self, Bound};
+
+/// Connections that may wait to be accepted on an unspecified address.
+const BACKLOG: u32 = 1_024;
 
 /// A socket that cannot be bound.
 #[derive(Debug, thiserror::Error)]
@@ -31,11 +34,11 @@ impl BindError {
     pub fn other(what: &str, addr: SocketAddr, e: &io::Error) -> Self {
         let why = match e.kind() {
             io::ErrorKind::AddrInUse => {
-                "the port is in use: end the other process or choose another port (0 lets the system choose)"
+                "the port is in use: stop the other process or choose another port (0 picks a free port)"
                     .to_owned()
             }
-            io::ErrorKind::PermissionDenied => "not permitted: choose a port above 1023".to_owned(),
-            io::ErrorKind::AddrNotAvailable => "this machine has no such address".to_owned(),
+            io::ErrorKind::PermissionDenied => "permission denied: choose a port above 1023".to_owned(),
+            io::ErrorKind::AddrNotAvailable => "the address is not assigned to this machine".to_owned(),
             _ => e.to_string(),
         };
         Self { what: what.to_owned(), addr, why }
@@ -93,7 +96,7 @@ impl Stream for Incoming {
                 Some(accepted.map(|(stream, _)| {
                     // Small answers must not wait for more of them; a socket that refuses the option is only slower.
                     if let Err(error) = stream.set_nodelay(true) {
-                        tracing::debug!(%error, "TCP_NODELAY refused");
+                        tracing::debug!(%error, "cannot set TCP_NODELAY");
                     }
                     Socket::Kernel(stream)
                 }))
@@ -105,24 +108,72 @@ impl Stream for Incoming {
     }
 }
 
-/// Binds a TCP listener.
+/// Binds a TCP listener. An unspecified address (`0.0.0.0` or `[::]`) accepts both IPv4 and IPv6, as far as the host has them.
 ///
 /// # Errors
 /// [`BindError`] with the reason in words.
 pub async fn bind(what: &str, addr: SocketAddr) -> Result<Listener, BindError> {
     let bound = match world::current().map(|w| w.bind(addr)) {
         Some(binding) => binding.await.map(|b| Listener { addr: b.addr, inner: Inner::Simulated(b) }),
-        None => TcpListener::bind(addr)
+        None => bind_tcp(addr)
             .await
-            .inspect(|l| loopback::unpace(l, addr))
-            .map(|l| Listener { addr: l.local_addr().unwrap_or(addr), inner: Inner::Kernel(l) }),
+            .inspect(|(l, _)| loopback::unpace(l, addr))
+            .map(|(l, addr)| Listener { addr, inner: Inner::Kernel(l) }),
     };
     bound.map_err(|e| BindError::other(what, addr, &e))
 }
 
+/// Binds a socket of the kernel. Also returns `addr` with the port that was bound.
+pub(crate) async fn bind_tcp(addr: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+    let listener = if addr.ip().is_unspecified() {
+        match bind_dual_stack(addr.port()) {
+            Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+                tracing::debug!(%error, "cannot listen on IPv6; listening on IPv4 only");
+                TcpListener::bind((Ipv4Addr::UNSPECIFIED, addr.port())).await?
+            }
+            bound => bound?,
+        }
+    } else {
+        TcpListener::bind(addr).await?
+    };
+    let mut bound = addr;
+    bound.set_port(listener.local_addr()?.port());
+    Ok((listener, bound))
+}
+
+fn bind_dual_stack(port: u16) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v6()?;
+    socket2::SockRef::from(&socket).set_only_v6(false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+    socket.listen(BACKLOG)
+}
+
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
+    use futures::StreamExt;
+    use tokio::net::TcpStream;
+    use tonic::transport::server::Connected;
+
     use super::*;
+
+    #[tokio::test]
+    async fn an_unspecified_address_accepts_every_family_of_the_host() {
+        let loopbacks = [IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST)];
+        let available = loopbacks.into_iter().filter(|ip| std::net::TcpListener::bind((*ip, 0)).is_ok());
+        for ip in available {
+            for unspecified in ["0.0.0.0:0", "[::]:0"] {
+                let unspecified: SocketAddr = unspecified.parse().unwrap();
+                let listener = bind("test", unspecified).await.unwrap();
+                assert_eq!(listener.local_addr().ip(), unspecified.ip());
+                let client = TcpStream::connect((ip, listener.local_addr().port())).await.unwrap();
+                let accepted = listener.incoming().next().await.unwrap().unwrap();
+                assert_eq!(accepted.connect_info().remote_addr, client.local_addr().ok());
+            }
+        }
+    }
 
     #[tokio::test]
     async fn a_port_in_use_says_so() {

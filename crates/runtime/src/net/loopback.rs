@@ -1,4 +1,4 @@
-//! Connections that never leave the machine are not paced (ADR 0020).
+//! Connections that never leave the machine are not paced (docs/data-path.md).
 //!
 //! Where BBR is the system's choice, the kernel spreads each large write over time with a timer, to spare a bottleneck that loopback
 //! does not have. On every other address the system's choice stays.
@@ -19,7 +19,7 @@ pub fn unpace(socket: &impl AsFd, addr: SocketAddr) {
     if addr.ip().is_loopback()
         && let Err(error) = socket2::SockRef::from(socket).set_tcp_congestion(UNPACED)
     {
-        tracing::debug!(%error, "TCP_CONGESTION refused: connections are slower at worst");
+        tracing::debug!(%error, "cannot set TCP_CONGESTION; loopback connections may be slower");
     }
 }
 
@@ -37,7 +37,7 @@ pub(super) async fn connect(addr: SocketAddr) -> io::Result<TcpStream> {
 }
 
 #[cfg(test)]
-#[cfg(target_os = "linux")]
+#[cfg(all(target_os = "linux", feature = "server"))]
 mod tests {
     use futures::StreamExt;
     use socket2::SockRef;

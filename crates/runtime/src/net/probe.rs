@@ -16,6 +16,7 @@ pub async fn is_refused(host: &str, port: u16, patience: Duration) -> bool {
             drop(world);
             return answer.await.map(drop).is_err_and(|e| refused(&e));
         }
+        let host = host.trim_start_matches('[').trim_end_matches(']');
         let Ok(addresses) = lookup_host((host, port)).await else { return false };
         let mut any = false;
         for address in addresses {

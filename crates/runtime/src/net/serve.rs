@@ -27,6 +27,10 @@ const MAX_HEADER_LIST: u32 = 16 << 10;
 /// After a connection could not be accepted: without a descriptor to spare the next try would fail at once, too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// An extension of every request. Cancelling it closes the request's connection at once.
+#[derive(Clone, Debug)]
+pub struct Disconnect(pub CancellationToken);
+
 /// Serves what comes in until `end`, then closes `incoming` and waits for the calls under way. Dropped, it lets them end by themselves.
 ///
 /// A connection has at most `max_streams` calls at once, and each request carries its [`Connected::ConnectInfo`]. `grpc-timeout` is left
@@ -35,6 +39,34 @@ pub async fn serve<I, S>(
     incoming: impl Stream<Item = io::Result<I>>,
     service: S,
     max_streams: u32,
+    end: impl Future<Output = ()>,
+) where
+    I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
+    S::Future: Send,
+{
+    run(incoming, service, max_streams, defaults::KEEP_ALIVE, end).await;
+}
+
+/// Like [`serve`], for a port that applications connect to: it uses [`defaults::CLIENT_KEEP_ALIVE`].
+pub async fn serve_clients<I, S>(
+    incoming: impl Stream<Item = io::Result<I>>,
+    service: S,
+    max_streams: u32,
+    end: impl Future<Output = ()>,
+) where
+    I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
+    S::Future: Send,
+{
+    run(incoming, service, max_streams, defaults::CLIENT_KEEP_ALIVE, end).await;
+}
+
+async fn run<I, S>(
+    incoming: impl Stream<Item = io::Result<I>>,
+    service: S,
+    max_streams: u32,
+    keep_alive: Duration,
     end: impl Future<Output = ()>,
 ) where
     I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
@@ -51,8 +83,8 @@ pub async fn serve<I, S>(
         .max_header_list_size(MAX_HEADER_LIST)
         // Counted over the whole life of a connection, and late data of a call that has ended is one.
         .max_local_error_reset_streams(None)
-        .keep_alive_interval(defaults::KEEP_ALIVE)
-        .keep_alive_timeout(defaults::KEEP_ALIVE);
+        .keep_alive_interval(keep_alive)
+        .keep_alive_timeout(keep_alive);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
     {
         let _ends = ending.clone().drop_guard();
@@ -61,10 +93,10 @@ pub async fn serve<I, S>(
             match accepted {
                 Ok(io) => drop(open.spawn(connection(&settings, io, service.clone(), ending.child_token()))),
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {
-                    tracing::debug!(%error, "a connection was gone before it was accepted");
+                    tracing::debug!(%error, "a connection was closed before it was accepted");
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a connection cannot be accepted");
+                    tracing::warn!(%error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -87,7 +119,10 @@ where
     S::Future: Send,
 {
     let (info, sent) = (io.connect_info(), Sent::default());
+    let disconnected = CancellationToken::new();
+    let disconnect = Disconnect(disconnected.clone());
     let calls = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(disconnect.clone());
         request.extensions_mut().insert(info.clone());
         service.clone().oneshot(request.map(Body::new))
     });
@@ -96,6 +131,7 @@ where
         let ended = tokio::select! {
             biased;
             ended = &mut connection => ended,
+            () = disconnected.cancelled() => Ok(()),
             () = ending.cancelled() => {
                 std::pin::Pin::new(&mut connection).graceful_shutdown();
                 connection.await

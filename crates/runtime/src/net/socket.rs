@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    net::SocketAddr,
     pin::Pin,
     task::{Context, Poll},
 };
@@ -33,7 +34,15 @@ impl Connected for Socket {
 
     fn connect_info(&self) -> TcpConnectInfo {
         match self {
-            Self::Kernel(stream) => stream.connect_info(),
+            Self::Kernel(stream) => {
+                // A dual-stack listener sees IPv4 peers as `::ffff:a.b.c.d`.
+                let canonical = |a: SocketAddr| SocketAddr::new(a.ip().to_canonical(), a.port());
+                let TcpConnectInfo { local_addr, remote_addr } = stream.connect_info();
+                TcpConnectInfo {
+                    local_addr: local_addr.map(canonical),
+                    remote_addr: remote_addr.map(canonical),
+                }
+            }
             Self::Simulated(_) => TcpConnectInfo { local_addr: None, remote_addr: None },
         }
     }

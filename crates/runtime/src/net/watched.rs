@@ -70,7 +70,10 @@ impl<I: AsyncRead + Unpin> AsyncRead for Watched<I> {
             if *lacking == 0 {
                 self.preface = None;
             } else if read.is_pending() && deadline.as_mut().poll(cx).is_ready() {
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "no preface of HTTP/2")));
+                return Poll::Ready(Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "the peer sent no HTTP/2 preface",
+                )));
             }
         }
         read

@@ -7,32 +7,32 @@ use crate::{
     TopicRecord,
 };
 
-/// One changed record; the whole new value, so that applying a change twice is harmless.
+/// One changed record. It carries the complete new value, so applying a change is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// New or changed topic.
     Topic(TopicRecord),
-    /// Topic gone.
+    /// A topic was removed.
     TopicRemoved(TopicId),
     /// New or changed partition.
     Partition(PartitionRecord),
-    /// Partition gone.
+    /// A partition was removed.
     PartitionRemoved(PartitionId),
     /// New or changed member.
     Member(Member),
-    /// Member forgotten.
+    /// A member was removed.
     MemberRemoved(MemberId),
-    /// Quorum time moved, ms.
+    /// Quorum time advanced to this value, in ms.
     Time(i64),
     /// New or changed configuration of a consumer group.
     Group(GroupRecord),
-    /// Configuration of a consumer group gone.
+    /// A consumer group's configuration was removed.
     GroupRemoved(GroupName),
-    /// New or changed claim or tombstone of a topic; it goes with the topic.
+    /// New or changed claim or tombstone of a topic. The record is removed with the topic.
     TopicControl(TopicControl),
 }
 
-/// The changes of one command: one event.
+/// A watch event, which contains the changes made by one command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watched {
     /// Revision of the command.

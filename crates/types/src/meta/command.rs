@@ -13,57 +13,58 @@ use crate::{
 /// Most elements of a batch command.
 pub const MAX_BATCH: usize = 1_000;
 
-/// A command with who sends it. A retry carries the same session and request id and gets the first try's answer (R9).
+/// A command and its sender. A retry uses the same session and request ID and gets the response of the first attempt (R9).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The sender's session; [`SessionId::NONE`] only for `Init`, `BookieBoot`, `OpenSession`, `EndSession`,
-    /// of an operator `SetMemberState` (drain, and its end) and `AcquireOperatorEpoch`, and the quorum leader's own commands.
+    /// The sender's session. [`SessionId::NONE`] is allowed only for `Init`, `BookieBoot`, `OpenSession`, `EndSession`, an
+    /// operator's `SetMemberState` (to start or end a drain) and `AcquireOperatorEpoch`, and the quorum leader's own commands.
     pub session: SessionId,
     /// Unique within the session, increasing.
     pub request: RequestId,
-    /// What to do.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// Everything that changes the metadata.
+/// A command that changes the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// First command of a cluster. Refused when an id is set already (the same id again is success).
+    /// The first command of a cluster. Rejected if an ID is already set, but repeating it with the same ID succeeds.
     Init {
-        /// Fresh id.
+        /// The newly generated cluster ID.
         cluster: ClusterId,
     },
-    /// Step two of a bookie's boot: the quorum learns the pending incarnation (R16). Creates the member on first sight.
+    /// Step two of a bookie's boot: records the pending incarnation (R16). Creates the member if it is new.
     BookieBoot(BookieSpec),
-    /// Opens a session; for a bookie also the last step of its boot. The same (member, incarnation) again returns the
-    /// same session; another incarnation while a session is live is refused with `Conflict`, except for brokers and meta,
-    /// where it waits for expiry likewise.
+    /// Opens a session. For a bookie, this is also the last step of its boot. Repeating it with the same member and incarnation
+    /// returns the same session. Another incarnation is rejected with `Conflict` while that session is live, so it has to wait
+    /// for the session to expire.
     OpenSession(MemberSpec),
-    /// Ends the sender's session in order: owned partitions are released.
+    /// Closes the sender's session gracefully and releases the partitions that it owns.
     CloseSession,
-    /// By the leader: ends a session that was not renewed in time. A no-op unless it is still that session.
+    /// Proposed by the leader. Ends a session that was not renewed in time. Has no effect unless the member still has that
+    /// session.
     ExpireSession {
         /// The session.
         session: SessionId,
         /// Its member.
         member: MemberId,
     },
-    /// By the leader: quorum time.
+    /// Proposed by the leader. Advances quorum time.
     Tick {
-        /// Median of the members' clocks, ms since the Unix epoch; never decreases in the state.
+        /// Median of the members' clocks, in ms since the Unix epoch. The stored value never decreases.
         wall_ms: i64,
-        /// Moved further than twice the monotonic time since the last tick, or first of a leader.
+        /// Set if time advanced by more than twice the monotonic time since the last tick, or if this is a leader's first tick.
         jump: bool,
     },
-    /// By the leader: synced positions and free space of bookies, at most one command a second (R16).
+    /// Proposed by the leader, at most once per second. Records the bookies' synced positions and free space (R16).
     ReportBookies(Vec<BookieReport>),
-    /// Changes a bookie's state along the table of metadata, Members.
+    /// Changes a bookie's state. The allowed transitions are listed under "Bookie states" in docs/protocol/metadata.md.
     SetMemberState {
         /// The member.
         member: MemberId,
-        /// The wished state.
+        /// The desired state.
         state: BookieState,
-        /// Restart announced (R28).
+        /// Whether a restart is announced (R28).
         restarting: bool,
     },
     /// Creates a topic with its partitions.
@@ -75,134 +76,150 @@ pub enum Command {
         /// Configuration.
         config: TopicConfig,
     },
-    /// Grows or reconfigures a topic.
+    /// Adds partitions to a topic or changes its configuration.
     AlterTopic {
         /// The topic.
         topic: TopicId,
-        /// Its version, when the change is conditional.
+        /// The expected version, if the change is conditional.
         version: Option<Version>,
-        /// New count, at least the old one.
+        /// The new partition count, which must be at least the current count.
         partitions: Option<u32>,
         /// New configuration.
         config: Option<TopicConfig>,
     },
-    /// Deletes a topic: its name is free at once, its partitions and ledger records are removed.
+    /// Deletes a topic. Its name is available again immediately, and its partitions and ledger records are removed.
     DeleteTopic {
         /// The topic.
         topic: TopicId,
     },
-    /// By the leader: the planner's assignment.
+    /// Proposed by the leader. Stores the planner's assignments.
     Assign(Vec<Assignment>),
-    /// Takes ownership for the sender's broker; needs: assigned to it, old owner released or expired. Elements are judged one by one.
+    /// Takes ownership of partitions for the sender's broker. Each must be assigned to that broker, and the previous owner must
+    /// have released it or lost its session. Each element is validated independently.
     Acquire(Vec<AcquireItem>),
-    /// Gives ownership up. Elements are judged one by one.
+    /// Releases ownership of partitions. Each element is validated independently.
     Release(Vec<Release>),
-    /// Creates a ledger for a partition in an epoch; it is linked by `Append`, `Roll` or `TakeOver`.
+    /// Creates a ledger for a partition in an epoch. `Append`, `Roll` or `TakeOver` then links it into the chain.
     CreateLedger(CreateLedger),
     /// Stores a writer's ensemble change (1.4).
     ChangeEnsemble(EnsembleChange),
-    /// OPEN to IN_RECOVERY (1.6 step 1). IN_RECOVERY already: success.
+    /// Moves a ledger from OPEN to IN_RECOVERY (1.6 step 1). Also succeeds if the ledger is already IN_RECOVERY.
     StartRecovery {
         /// The ledger.
         ledger: LedgerId,
-        /// Its version.
+        /// The expected ledger version.
         version: Version,
     },
-    /// Closes recovered ledgers and links their successors. Elements are judged one by one.
+    /// Closes recovered ledgers and links their successors. Each element is validated independently.
     TakeOver(Vec<TakeOver>),
     /// Closes the healthy last ledger and links its successor.
     Roll(Roll),
-    /// Closes a ledger alone: idle close by the owner (epoch given), or by auditor or admin (no epoch).
+    /// Closes a ledger without linking a successor. The owner closes an idle ledger with its epoch. The auditor or an
+    /// administrator sends no epoch.
     Close {
-        /// What to close.
+        /// The ledger to close and its end.
         close: CloseLedger,
         /// The owner's epoch.
         epoch: Option<Epoch>,
     },
-    /// Links a ledger behind a CLOSED one, or the first of a chain.
+    /// Links a ledger after a CLOSED ledger, or as the first ledger of a chain.
     Append(Append),
-    /// Moves the log start forward (retention, delete records).
+    /// Advances the log start, for retention or to delete records.
     AdvanceLogStart {
         /// The partition.
         partition: PartitionId,
         /// The owner's epoch.
         epoch: Epoch,
-        /// New start; ledgers wholly below leave the chain.
+        /// The new log start. Ledgers that are entirely below it are removed from the chain.
         to: Offset,
     },
-    /// Hands out a range of producer ids.
+    /// Allocates a range of producer IDs.
     AllocateProducerIds {
-        /// How many, 1..=1 000 000.
+        /// Number of IDs, 1..=1 000 000.
         count: u32,
     },
-    /// Removes the record of a ledger that stands in no chain and is not of its partition's current epoch.
+    /// Removes the record of a ledger that is not in any chain and does not belong to its partition's current epoch.
     RemoveLedger {
         /// The ledger.
         ledger: LedgerId,
-        /// Its version.
+        /// The expected ledger version.
         version: Version,
     },
-    /// By the auditor: records a repair before anything is copied (R23).
+    /// Proposed by the auditor. Records a repair before any entry is copied (R23).
     StartRepair(StartRepair),
-    /// By the auditor: ends the recorded repair in one change (R23).
+    /// Proposed by the auditor. Finishes the recorded repair atomically (R23).
     FinishRepair(FinishRepair),
-    /// By the auditor, after a pass in which every member that is not lost answered: nothing of a CLOSED ledger is
-    /// `under` or `unchecked` any more (1.6).
+    /// Proposed by the auditor after a check in which every member that is not lost responded. Clears `under` and `unchecked`
+    /// on a CLOSED ledger (1.6).
     MarkChecked {
         /// The ledger.
         ledger: LedgerId,
-        /// Its version.
+        /// The expected ledger version.
         version: Version,
     },
     /// Creates or changes the configuration of a consumer group.
     ConfigureGroup {
-        /// Its name.
+        /// The group name.
         name: GroupName,
-        /// Its version, when the change is conditional; 0 = it must not be configured yet.
+        /// The expected version, if the change is conditional. 0 requires that the group has no configuration yet.
         version: Option<Version>,
         /// New configuration.
         config: GroupConfig,
     },
-    /// Forgets the configuration of a consumer group; its committed offsets stay.
+    /// Deletes the configuration of a consumer group. Its committed offsets are kept.
     RemoveGroup {
-        /// Its name.
+        /// The group name.
         name: GroupName,
-        /// Its version, when the change is conditional.
+        /// The expected version, if the change is conditional.
         version: Option<Version>,
     },
-    /// By whoever started a process and can prove that it is gone: ends its session now instead of when its TTL is over.
-    /// Nothing happens unless it is still that session of that member, opened by that incarnation: a process that lives is
-    /// never meant.
+    /// Ends a session immediately instead of when its TTL expires. Sent by the supervisor that started the process and can
+    /// prove that it has exited. Has no effect unless the member still has that session and that incarnation opened it, so it
+    /// never affects a running process.
     EndSession {
         /// The session.
         session: SessionId,
         /// Its member.
         member: MemberId,
-        /// The boot that is proven to be over.
+        /// The incarnation that is proven to have exited.
         incarnation: Incarnation,
     },
-    /// Declared wishes and what operators need.
+    /// Applies desired state or performs another action that operators need.
     Control(ControlCommand),
-    /// `StartRecovery` of many ledgers: what a broker sends that takes many partitions over. Elements are judged one by one.
-    /// From feature level 4 on.
+    /// `StartRecovery` for many ledgers, sent by a broker that takes over many partitions. Each element is validated
+    /// independently. Requires feature level 4.
     StartRecoveries(Vec<RecoveryStart>),
-    /// Key compaction of one partition, by its owner (2.7). From feature level 5 on.
+    /// A key compaction step for one partition, sent by its owner (2.7). Requires feature level 5.
     Compact(Compaction),
-    /// By the leader: takes data partitions away from a broker whose process is gone, before its session ends. From feature
-    /// level 6 on.
+    /// Proposed by the leader. Revokes data partitions from a broker whose process has exited, before its session ends.
+    /// Requires feature level 6.
     Evict(Eviction),
-    /// A forced close, by an administrator (1.6). From feature level 7 on.
+    /// A forced close, sent by an administrator (1.6). Requires feature level 7.
     ForceClose(ForceClose),
+    /// Tiered storage. Requires feature level 9.
+    Tier(super::TierCommand),
+    /// Removes all ledgers of a partition whose records are all deleted. The owner sends it on full disks, where the last ledger
+    /// cannot get a successor. Requires feature level 9.
+    DropChain {
+        /// The partition.
+        partition: PartitionId,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// The last ledger, which must be CLOSED, have records and end at the log start.
+        last: LedgerId,
+    },
+    /// A step of a restore. Requires feature level 9.
+    Restore(crate::restore::RestoreCommand),
 }
 
-/// Partitions that a session owned and shall own no more.
+/// Partitions to revoke from the session that owns them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Eviction {
     /// The session.
     pub session: SessionId,
     /// Its broker.
     pub broker: MemberId,
-    /// The partitions, of data topics only: those of internal topics wait for the end of the session.
+    /// The partitions, from data topics only. Partitions of internal topics are released when the session ends.
     pub partitions: Vec<PartitionId>,
 }
 
@@ -211,7 +228,7 @@ pub struct Eviction {
 pub struct RecoveryStart {
     /// The ledger.
     pub ledger: LedgerId,
-    /// Its version.
+    /// The expected ledger version.
     pub version: Version,
 }
 
@@ -228,54 +245,54 @@ pub struct BookieReport {
     pub free_bytes: u64,
 }
 
-/// What a booting bookie tells (R16).
+/// The information that a bookie reports when it boots (R16).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookieSpec {
-    /// The cluster in its cookies; `None` for empty disks.
+    /// The cluster ID in its cookies, or `None` if its disks are empty.
     pub cluster: Option<ClusterId>,
-    /// Its uuid (drawn by itself when its disks are all empty, R15).
+    /// The bookie's UUID. The bookie generates it if all its disks are empty (R15).
     pub id: BookieId,
-    /// Name for people.
+    /// Human-readable name.
     pub name: String,
-    /// The incarnation that the last finished boot left in the cookies; `None` on first boot.
+    /// The incarnation that the last completed boot wrote to the cookies, or `None` on the first boot.
     pub last_incarnation: Option<Incarnation>,
-    /// Drawn for this boot, pending.
+    /// The pending incarnation, generated for this boot.
     pub incarnation: Incarnation,
     /// Lanes with the positions recovered from disk.
     pub lanes: Vec<LanePosition>,
-    /// The bookie found a loss by itself (bad group in the middle, lane lost, missing segment).
+    /// Whether the bookie detected data loss itself: a corrupt commit group in the middle, a lost lane or a missing segment.
     pub found_loss: bool,
 }
 
-/// What a process tells when it opens its session.
+/// The information that a process reports when it opens its session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberSpec {
-    /// The cluster that it belongs to; `None` when it does not know yet (brokers).
+    /// The cluster that it belongs to, or `None` if it does not know yet (brokers).
     pub cluster: Option<ClusterId>,
     /// Identity.
     pub id: MemberId,
     /// Role.
     pub role: MemberRole,
-    /// Name for people.
+    /// Human-readable name.
     pub name: String,
-    /// This boot.
+    /// The incarnation of this boot.
     pub incarnation: Incarnation,
-    /// Where it listens.
+    /// The address that it listens on.
     pub endpoint: Endpoint,
     /// Failure zone.
     pub zone: String,
-    /// Bookies: free bytes.
+    /// Free bytes (bookies only).
     pub free_bytes: u64,
-    /// Bookies: start as `Ro` (disk above the high-water mark).
+    /// Start as `Ro` because disk usage is above the high-water mark (bookies only).
     pub read_only: bool,
 }
 
-/// One wish of the planner.
+/// The planner's assignment for one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignment {
     /// The partition.
     pub partition: PartitionId,
-    /// Who shall own it.
+    /// The desired owner.
     pub broker: Option<MemberId>,
 }
 
@@ -284,7 +301,7 @@ pub struct Assignment {
 pub struct AcquireItem {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch that the sender saw; refused when another `Acquire` came in between.
+    /// The epoch that the sender last saw. The element is rejected if another `Acquire` was applied since.
     pub seen: Epoch,
 }
 
@@ -293,20 +310,20 @@ pub struct AcquireItem {
 pub struct Release {
     /// The partition.
     pub partition: PartitionId,
-    /// The epoch that is given up.
+    /// The epoch to release.
     pub epoch: Epoch,
 }
 
 /// A new ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateLedger {
-    /// Created for this partition.
+    /// The partition that the ledger is created for.
     pub partition: PartitionId,
-    /// In this epoch, which must be current and the sender's.
+    /// The partition's epoch, which must be current and held by the sender.
     pub epoch: Epoch,
     /// E = Qw bookies, all `rw`.
     pub ensemble: Vec<BookieId>,
-    /// Qa.
+    /// The ack quorum, Qa.
     pub ack_quorum: u8,
 }
 
@@ -315,49 +332,50 @@ pub struct CreateLedger {
 pub struct EnsembleChange {
     /// The ledger.
     pub ledger: LedgerId,
-    /// Its version.
+    /// The expected ledger version.
     pub version: Version,
-    /// Start of the new fragment: LAC + 1 at the sending.
+    /// First entry of the new fragment: LAC + 1 when the command is sent.
     pub first_entry: EntryId,
-    /// Whole new ensemble, same length.
+    /// The complete new ensemble, with the same length as the old one.
     pub ensemble: Vec<BookieId>,
-    /// `(index, uuid)` pairs that are replaced and must still stand there.
+    /// The `(index, uuid)` pairs to replace. Each bookie must still be at that index.
     pub replaced: Vec<(u8, BookieId)>,
-    /// Entries of the fragment before that are on fewer than Qw bookies.
+    /// Entries of the previous fragment that are stored on fewer than Qw bookies.
     pub under: Vec<EntryRange>,
 }
 
-/// The closing half of `Close`, `Roll` and `TakeOver`.
+/// The part of `Close`, `Roll` and `TakeOver` that closes a ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloseLedger {
     /// The ledger.
     pub ledger: LedgerId,
-    /// Its version.
+    /// The expected ledger version.
     pub version: Version,
     /// Last entry, or [`EntryId::NONE`].
     pub last_entry: EntryId,
-    /// Cumulative length at the end.
+    /// Cumulative length at the last entry.
     pub length: u64,
-    /// Records in its `data` entries.
+    /// Number of records in the ledger's `data` entries.
     pub records: u64,
-    /// Recovery only: the whole list of fragments with the ensembles that the recoverer used (R8); empty = keep.
+    /// Recovery only: the complete list of fragments, with the ensembles that recovery used (R8). An empty list keeps the
+    /// current fragments.
     pub fragments: Vec<Fragment>,
-    /// `under` ranges to add to the fragment they lie in.
+    /// `under` ranges to add to the fragments that contain them.
     pub under: Vec<EntryRange>,
-    /// Limbo counts of the bookies that `fragments` names newly, as seen at the choice (R8).
+    /// Limbo counts of the bookies that are new in `fragments`, as observed when they were chosen (R8).
     pub limbo_counts: Vec<(BookieId, u32)>,
 }
 
-/// The linking half: L' and its base.
+/// The part of a command that links a ledger: the successor (L') and its base offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkLedger {
-    /// L'.
+    /// The successor ledger (L').
     pub ledger: LedgerId,
-    /// Base offset: base and records of the ledger before it.
+    /// The base offset: the previous ledger's base offset plus its `records`.
     pub base_offset: Offset,
 }
 
-/// Take-over of one partition.
+/// Takeover of one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TakeOver {
     /// The partition.
@@ -366,7 +384,7 @@ pub struct TakeOver {
     pub epoch: Epoch,
     /// The recovered last ledger.
     pub close: CloseLedger,
-    /// L', when wanted at once.
+    /// The successor ledger (L'), if it is to be linked immediately.
     pub append: Option<LinkLedger>,
 }
 
@@ -379,19 +397,19 @@ pub struct Roll {
     pub epoch: Epoch,
     /// The healthy last ledger.
     pub close: CloseLedger,
-    /// L'.
+    /// The successor ledger (L').
     pub append: LinkLedger,
 }
 
-/// First ledger after a close.
+/// Links the first ledger after a close.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Append {
     /// The partition.
     pub partition: PartitionId,
     /// The sender's epoch.
     pub epoch: Epoch,
-    /// The last of the chain, CLOSED; `None` when the chain is empty (M22).
+    /// The last ledger of the chain, which must be CLOSED, or `None` if the chain is empty (M22).
     pub prev: Option<LedgerId>,
-    /// L'.
+    /// The successor ledger (L').
     pub append: LinkLedger,
 }

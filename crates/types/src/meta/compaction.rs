@@ -11,23 +11,23 @@ pub struct Compaction {
     pub partition: PartitionId,
     /// The owner's epoch.
     pub epoch: Epoch,
-    /// What to do.
+    /// The step to apply.
     pub step: CompactionStep,
 }
 
 /// See [`Compaction`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompactionStep {
-    /// `new` takes the place of `old`, with which the chain must begin; the records of `old` go (R20). The last ledger of the
-    /// chain is never among them.
+    /// Replaces `old`, which must be a prefix of the chain, with `new`, and removes the ledger records of `old` (R20). `old`
+    /// never includes the last ledger of the chain.
     Swap {
-        /// CLOSED ledgers, in the order of the chain.
+        /// CLOSED ledgers, in chain order.
         old: Vec<LedgerId>,
-        /// CLOSED ledgers of this epoch that stand in no chain and cover the same offsets.
+        /// CLOSED ledgers of this epoch that are not in any chain and cover the same offsets.
         new: Vec<LedgerId>,
     },
-    /// Removes the records of ledgers of this epoch that stand in no chain: what a compaction that did not end left. Ledgers
-    /// that do not exist are passed over.
+    /// Removes the records of this epoch's ledgers that are not in any chain, which an unfinished compaction leaves behind.
+    /// Ledgers that do not exist are skipped.
     Discard {
         /// The ledgers.
         ledgers: Vec<LedgerId>,

@@ -7,72 +7,80 @@ use crate::{
     Claim, MemberId, OperatorEpoch, TopicConfig, TopicControl, TopicId, TopicName, TopicRecord, Version,
 };
 
-/// A control command. With an operator epoch it is refused unless that epoch is the current one.
+/// A control command. If it carries an operator epoch, it is rejected unless that epoch is current.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ControlCommand {
-    /// The sender's operator epoch; `None`: not an operator.
+    /// The sender's operator epoch, or `None` if the sender is not an operator.
     pub epoch: Option<u64>,
-    /// What to do.
+    /// The action to perform.
     pub action: ControlAction,
 }
 
-/// What a control command does.
+/// The action of a control command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ControlAction {
-    /// Raises the operator epoch by one.
+    /// Increments the operator epoch.
     AcquireOperatorEpoch {
-        /// Who acquires it, for people; 1..=253 bytes.
+        /// Human-readable name of the new holder, 1..=253 bytes.
         holder: String,
     },
-    /// Makes topics be as wished. Elements are judged one by one.
+    /// Creates or updates topics to match their desired state. Each element is validated independently.
     ApplyTopics(Vec<TopicWish>),
-    /// Turns topics into tombstones and frees their claims. Elements are judged one by one.
+    /// Turns topics into tombstones and releases their claims. Each element is validated independently.
     TombstoneTopics(Vec<TopicDeletion>),
-    /// Takes tombstones back, as long as they are the ones that are named. Elements are judged one by one.
+    /// Restores tombstoned topics if the tombstones still match the references. Each element is validated independently.
     RestoreTopics(Vec<TombstoneRef>),
-    /// Removes tombstones and their data, as long as they are the ones that are named. Elements are judged one by one.
+    /// Removes tombstones and their data if the tombstones still match the references. Each element is validated independently.
     PurgeTopics(Vec<TombstoneRef>),
-    /// Frees claims.
+    /// Releases claims.
     ReleaseClaims(Vec<ClaimRelease>),
-    /// Announces a bookie's restart (R28), or takes that back.
+    /// Announces a bookie's restart (R28), or cancels the announcement.
     AnnounceRestart {
         /// The bookie.
         member: MemberId,
-        /// Whether it restarts.
+        /// Whether the bookie is restarting.
         restarting: bool,
     },
-    /// Raises the feature level. Proposed by the leader alone, after every voter said that it knows the level.
+    /// Raises the feature level. Only the leader proposes it, after every voter has confirmed that it supports the level.
     RaiseFeatureLevel {
         /// The new level.
         level: u32,
     },
     /// Checks the epoch and does nothing else.
     CheckEpoch,
+    /// Replaces the addresses of a broker's listeners, and gives the broker a numeric id if it has none. Requires feature
+    /// level 9.
+    AdvertiseListeners {
+        /// The broker's live session.
+        session: crate::SessionId,
+        /// The address of each listener, by name.
+        addresses: std::collections::BTreeMap<String, crate::Endpoint>,
+    },
 }
 
-/// What happens when a topic is there and nobody claims it.
+/// The policy for a topic that already exists and is unclaimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Adoption {
-    /// A conflict.
+    /// Fail with a conflict.
     Fail,
-    /// Claimed when it is as wished.
+    /// Claim the topic if it matches the desired state.
     IfMatches,
-    /// Claimed and changed.
+    /// Claim the topic and update it.
     Take,
 }
 
-/// How a topic shall be.
+/// The desired state of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicWish {
     /// Name.
     pub name: TopicName,
     /// Partition count.
     pub partitions: u32,
-    /// The whole configuration.
+    /// The complete configuration.
     pub config: TopicConfig,
-    /// Who wishes it.
+    /// The requester's claim on the topic.
     pub claim: Option<Claim>,
-    /// Of a topic that nobody claims.
+    /// The adoption policy for an existing, unclaimed topic.
     pub adoption: Adoption,
 }
 
@@ -81,93 +89,93 @@ pub struct TopicWish {
 pub struct TopicDeletion {
     /// Name.
     pub name: TopicName,
-    /// Only when this uid holds the claim; `None`: only when nobody does.
+    /// Delete only if this UID holds the claim. With `None`, delete only if the topic is unclaimed.
     pub uid: Option<String>,
     /// How long the data is kept, ms.
     pub purge_after_ms: i64,
 }
 
-/// A tombstone, exactly this one.
+/// A reference to one specific tombstone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstoneRef {
     /// The topic.
     pub topic: TopicId,
     /// Version of its control record.
     pub version: Version,
-    /// Of a purge: only when its time has passed.
+    /// For a purge: purge only if the tombstone's purge time has passed.
     pub due: bool,
 }
 
-/// A claim to be freed.
+/// A claim to release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimRelease {
     /// The topic.
     pub name: TopicName,
-    /// Who holds it.
+    /// UID of the claim holder.
     pub uid: String,
 }
 
-/// Answer to a control command.
+/// The response to a control command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ControlReply {
     /// `AcquireOperatorEpoch`.
     Epoch(OperatorEpoch),
-    /// `ApplyTopics`, per wish.
+    /// `ApplyTopics`: the result for each topic.
     Applied(Vec<Result<TopicApplied, Rejection>>),
-    /// `TombstoneTopics`, per deletion.
+    /// `TombstoneTopics`: the result for each deletion.
     Tombstoned(Vec<Result<TopicTombstoned, Rejection>>),
-    /// `RestoreTopics`, `PurgeTopics`: per element.
+    /// `RestoreTopics`, `PurgeTopics`: the result for each element.
     Each(Vec<Result<(), Rejection>>),
-    /// `ReleaseClaims`: per element whether it was freed.
+    /// `ReleaseClaims`: whether each claim was released.
     Released(Vec<bool>),
-    /// `RaiseFeatureLevel`: the level in force.
+    /// `RaiseFeatureLevel`: the current level.
     FeatureLevel(u32),
-    /// `AnnounceRestart`, `CheckEpoch`.
+    /// `AnnounceRestart`, `CheckEpoch`, `AdvertiseListeners`.
     Done,
 }
 
-/// What was done for a wish.
+/// The action taken to reach a topic's desired state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TopicDone {
-    /// It was not there.
+    /// The topic was created.
     Created,
     /// Partitions, configuration or claim changed.
     Changed,
-    /// It was as wished.
+    /// The topic already matched the desired state.
     Unchanged,
-    /// It was a tombstone.
+    /// The topic was restored from a tombstone.
     Undeleted,
 }
 
-/// A wish that was fulfilled.
+/// The result of applying a topic's desired state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicApplied {
-    /// What was done.
+    /// The action taken.
     pub done: TopicDone,
-    /// The topic before it, unless it was created.
+    /// The topic before the change, unless it was created.
     pub before: Option<TopicRecord>,
-    /// The topic after it.
+    /// The topic after the change.
     pub topic: TopicRecord,
-    /// Claim and tombstone after it.
+    /// The claim and tombstone after the change.
     pub control: TopicControl,
 }
 
-/// What became of a deletion.
+/// The result of a deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::large_enum_variant, reason = "an answer is sent once and not kept")]
 pub enum TopicTombstoned {
-    /// It is a tombstone now, or was one already (`news` false).
+    /// The topic is now a tombstone, or already was one (`news` is false).
     Tombstone {
         /// The topic.
         topic: TopicRecord,
-        /// With the tombstone.
+        /// The control record, which contains the tombstone.
         control: TopicControl,
-        /// Made by this command.
+        /// Whether this command created the tombstone.
         news: bool,
     },
     /// No such topic.
     Absent,
-    /// Somebody else's, or nobody's.
+    /// The topic is claimed by another owner, or is unclaimed.
     NotHolder(Option<Claim>),
 }
 
@@ -178,20 +186,22 @@ pub enum ControlQuery {
     Operator,
     /// Topics with claims and tombstones, in order of id.
     Topics {
-        /// After this one.
+        /// Start after this topic.
         after: Option<TopicId>,
-        /// At most so many, 1..=10 000.
+        /// Maximum number of results, 1..=10 000.
         limit: u32,
     },
-    /// Topics by name; those that do not exist are left out. At most 1 000.
+    /// Topics by name, at most 1 000. Topics that do not exist are omitted.
     TopicsNamed(Vec<TopicName>),
-    /// What a command would answer now; it changes nothing.
+    /// A dry run: returns the result that the command would have now, and changes nothing.
     Try(Box<ControlCommand>),
-    /// What stands against stopping a bookie, as far as the records tell.
+    /// The conditions in the metadata that would make it unsafe to stop a bookie.
     BookieStanding(MemberId),
+    /// The ids and listener addresses of brokers.
+    Listeners,
 }
 
-/// Answer to a control query.
+/// The response to a control query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ControlAnswer {
     /// `Operator`.
@@ -202,25 +212,27 @@ pub enum ControlAnswer {
     Tried(Result<ControlReply, Rejection>),
     /// `BookieStanding`; `None`: no such bookie.
     BookieStanding(Option<BookieStanding>),
+    /// `Listeners`.
+    Listeners(Vec<crate::BrokerListeners>),
 }
 
-/// What the records of ledgers say of a bookie and of its peers.
+/// Counts from the ledger records about a bookie and its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BookieStanding {
-    /// Fragments and repairs that name it.
+    /// Fragments and repairs that refer to this bookie.
     pub named: u64,
-    /// Ledgers, any, with entries that are on fewer bookies than wanted.
+    /// Ledgers with under-replicated entries, cluster-wide.
     pub under: u64,
-    /// Ledgers, any, that are unchecked after a recovery.
+    /// Ledgers that are unchecked after a recovery, cluster-wide.
     pub unchecked: u64,
-    /// Repairs under way, anywhere.
+    /// Repairs in progress, cluster-wide.
     pub repairs: u64,
     /// Ledgers in recovery.
     pub in_recovery: u64,
-    /// Ledgers, any, that name another bookie that is in limbo, lost, or not live.
+    /// Ledgers, cluster-wide, that refer to another bookie that is in limbo, lost or not live.
     pub with_dead: u64,
-    /// Bookies other than it that may be newly named and are live.
+    /// Other bookies that are live and eligible for new fragments.
     pub other_writable: u64,
-    /// The largest number of copies that a topic wants.
+    /// The largest replication factor of any topic.
     pub largest_copies: u64,
 }

@@ -12,6 +12,7 @@ mod force_close;
 mod query;
 mod repair;
 mod reply;
+mod tier;
 
 pub use change::{Change, Watched};
 pub use command::{
@@ -28,3 +29,4 @@ pub use force_close::ForceClose;
 pub use query::{Answer, ClusterInfo, MAX_VIEWS, MetaView, PartitionView, Query};
 pub use repair::{FinishRepair, RepairOutcome, StartRepair};
 pub use reply::{Rejection, Reply};
+pub use tier::{TierAnswer, TierCommand, TierQuery, TierStep};

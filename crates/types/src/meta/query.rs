@@ -10,10 +10,10 @@ use crate::{
 /// Partitions that one [`Query::Partitions`] is answered for. Each comes with all its ledgers, so far fewer than a page.
 pub const MAX_VIEWS: usize = 256;
 
-/// A question. Lists come in pages of at most `limit` (1..=10 000) elements after the named one.
+/// A read request. Lists are paginated: a page has at most `limit` (1..=10 000) elements and starts after `after`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// Ids, time, counters.
+    /// The cluster's IDs, time and counters.
     Cluster,
     /// All members.
     Members,
@@ -23,58 +23,62 @@ pub enum Query {
     Topic(TopicId),
     /// Topics in order of id.
     Topics {
-        /// After this one.
+        /// Start after this topic.
         after: Option<TopicId>,
-        /// At most so many.
+        /// Maximum number of results.
         limit: u32,
     },
     /// A partition with the records of its ledgers.
     Partition(PartitionId),
-    /// A ledger; its absence is an answer.
+    /// A ledger. A missing ledger is a valid result, not an error.
     Ledger(LedgerId),
-    /// Ledgers that name the bookie, in order of id (GC, boot out of limbo).
+    /// Ledgers that refer to the bookie, in ID order. Used for garbage collection and to boot out of limbo.
     LedgersOf {
         /// The bookie.
         bookie: BookieId,
-        /// After this one.
+        /// Start after this ledger.
         after: Option<LedgerId>,
-        /// At most so many.
+        /// Maximum number of results.
         limit: u32,
     },
     /// All ledgers in order of id.
     Ledgers {
-        /// After this one.
+        /// Start after this ledger.
         after: Option<LedgerId>,
-        /// At most so many.
+        /// Maximum number of results.
         limit: u32,
     },
-    /// Everything that a watch follows, as of one revision.
+    /// All state that a watch covers, at one revision.
     View,
     /// The configuration of a consumer group.
     Group(GroupName),
     /// Configured consumer groups in order of name.
     Groups {
-        /// After this one.
+        /// Start after this group.
         after: Option<GroupName>,
-        /// At most so many.
+        /// Maximum number of results.
         limit: u32,
     },
     /// Claims, tombstones, the operator epoch, dry runs.
     Control(super::ControlQuery),
-    /// Ledgers with a repair under way, in order of id; answered by `Ledgers`.
+    /// Ledgers with a repair in progress, in ID order. The response is `Ledgers`.
     Repairs {
-        /// Only those that this bookie works at.
+        /// Return only repairs whose worker is this bookie.
         worker: Option<BookieId>,
-        /// After this one.
+        /// Start after this ledger.
         after: Option<LedgerId>,
-        /// At most so many.
+        /// Maximum number of results.
         limit: u32,
     },
-    /// [`Query::Partition`] for many; those behind the first 256 are not answered.
+    /// [`Query::Partition`] for many partitions. Only the first 256 are returned.
     Partitions(Vec<PartitionId>),
+    /// Tiered storage. Requires feature level 9.
+    Tier(super::TierQuery),
+    /// Restores. Requires feature level 9.
+    Restore(crate::restore::RestoreQuery),
 }
 
-/// The answer, with the revision as of which it is true.
+/// The response to a query, with the revision at which it was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// `Cluster`.
@@ -89,7 +93,7 @@ pub enum Answer {
     Partition(Option<PartitionView>),
     /// `Ledger`.
     Ledger(Option<LedgerRecord>),
-    /// `LedgersOf`, `Ledgers`, `Repairs`. Fewer than `limit` elements: the end was reached.
+    /// `LedgersOf`, `Ledgers`, `Repairs`. A page with fewer than `limit` elements is the last.
     Ledgers(Vec<LedgerRecord>),
     /// `View`.
     View(MetaView),
@@ -99,22 +103,26 @@ pub enum Answer {
     Groups(Vec<GroupRecord>),
     /// `Control`.
     Control(super::ControlAnswer),
-    /// `Partitions`, in the order of the question.
+    /// `Partitions`, in request order.
     Partitions(Vec<Option<PartitionView>>),
+    /// `Tier`.
+    Tier(super::TierAnswer),
+    /// `Restore`.
+    Restore(crate::restore::RestoreAnswer),
 }
 
-/// Ids, time, counters.
+/// The cluster's IDs, time and counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterInfo {
     /// `None` before `Init`.
     pub cluster: Option<ClusterId>,
     /// Feature level of the state machine.
     pub feature_level: u32,
-    /// Next ledger id to be handed out (R27).
+    /// The next ledger ID to be allocated (R27).
     pub next_ledger: LedgerId,
     /// Quorum time, ms since the Unix epoch; 0 before the first tick.
     pub wall_ms: i64,
-    /// As of this revision.
+    /// The revision at which this was read.
     pub revision: Revision,
     /// Number of topics, partitions, ledgers.
     pub counts: (u64, u64, u64),
@@ -131,10 +139,10 @@ pub struct PartitionView {
     pub owner_live: bool,
 }
 
-/// All that a watch follows.
+/// All state that a watch covers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaView {
-    /// As of this revision.
+    /// The revision of this view.
     pub revision: Revision,
     /// The cluster.
     pub cluster: Option<ClusterId>,

@@ -9,13 +9,13 @@ use crate::{BookieId, EntryId, LedgerId, Version};
 pub struct StartRepair {
     /// The ledger.
     pub ledger: LedgerId,
-    /// Its version.
+    /// The expected ledger version.
     pub version: Version,
-    /// The bookie that gets the copies: a member of a fragment, or any other that is `rw`.
+    /// The bookie that receives the replicas: a member of a fragment, or any other bookie that is `rw`.
     pub target: BookieId,
-    /// The target's limbo count at the choice.
+    /// The target's limbo count when it was chosen.
     pub limbo_count: u32,
-    /// Who copies.
+    /// The bookie that copies the entries.
     pub worker: BookieId,
 }
 
@@ -24,31 +24,31 @@ pub struct StartRepair {
 pub struct FinishRepair {
     /// The ledger.
     pub ledger: LedgerId,
-    /// Its version.
+    /// The expected ledger version.
     pub version: Version,
-    /// The target of the repair that ends.
+    /// The target of the repair to finish.
     pub target: BookieId,
-    /// What was reached.
+    /// The result of the repair.
     pub outcome: RepairOutcome,
 }
 
-/// What a repair reached.
+/// The result of a repair.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RepairOutcome {
-    /// The target has every entry of these fragments and takes `from`'s place in them.
+    /// The target has every entry of these fragments and replaces `from` in them.
     Replaced {
-        /// The member that leaves.
+        /// The bookie that is replaced.
         from: BookieId,
         /// First entries of the fragments.
         fragments: Vec<EntryId>,
     },
-    /// The target has every entry of these fragments of a CLOSED ledger and joins them as one more copy.
+    /// The target has every entry of these fragments of a CLOSED ledger and joins them as an additional replica.
     Grown {
         /// First entries of the fragments.
         fragments: Vec<EntryId>,
     },
-    /// The target was a member and has been filled up; what is `under` stays listed until `MarkChecked`.
+    /// The target was already a member and has received its missing entries. The `under` ranges remain until `MarkChecked`.
     Filled,
-    /// Given up: nothing is known of the copies.
+    /// The repair was abandoned, and the state of the replicas is unknown.
     Abandoned,
 }

@@ -6,10 +6,10 @@ use crate::{
     Epoch, GroupRecord, LedgerId, LedgerRecord, LedgerState, PartitionRecord, SessionId, TopicRecord, Version,
 };
 
-/// What an applied command returns.
+/// The result of an applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// Nothing to say.
+    /// Success, with no data.
     Done,
     /// `OpenSession`.
     Session {
@@ -17,7 +17,7 @@ pub enum Reply {
         session: SessionId,
         /// The cluster.
         cluster: crate::ClusterId,
-        /// The next ledger id that the quorum would hand out: a bookie's first-touch mark (R27).
+        /// The next ledger ID that the quorum would allocate. A bookie uses it as its first-touch mark (R27).
         next_ledger: LedgerId,
         /// The state in which a bookie serves.
         state: crate::BookieState,
@@ -28,53 +28,54 @@ pub enum Reply {
         cluster: crate::ClusterId,
         /// Boot into limbo (R15, R16).
         limbo: bool,
-        /// The uuid was declared lost: before it serves, the bookie marks fenced every ledger that it holds and that is
-        /// not OPEN, and reads (R27) before the first plain add of this boot to any ledger (1.6).
+        /// The UUID was declared lost. Before serving, the bookie fences every ledger that it holds and that is not OPEN. It
+        /// also reads the ledger's record (R27) before the first normal add of this boot to any ledger (1.6).
         was_lost: bool,
     },
     /// `CreateTopic`, `AlterTopic`.
     Topic(TopicRecord),
-    /// `Acquire`: per element the record after it, or why not.
+    /// `Acquire`: the updated record or the rejection for each element.
     Acquired(Vec<Result<PartitionRecord, Rejection>>),
-    /// `Release`, `TakeOver`, `Assign`: per element.
+    /// `Release`, `TakeOver`, `Assign`: the result for each element.
     Each(Vec<Result<(), Rejection>>),
-    /// `CreateLedger`, `ChangeEnsemble`, `StartRecovery`, `Close`, the repair commands: the record after it.
+    /// `CreateLedger`, `ChangeEnsemble`, `StartRecovery`, `Close` and the repair commands: the updated record.
     Ledger(LedgerRecord),
-    /// `Append`, `Roll`, `AdvanceLogStart`: the partition after it.
+    /// `Append`, `Roll`, `AdvanceLogStart`: the updated partition.
     Partition(PartitionRecord),
-    /// `AllocateProducerIds`: first id of the range.
+    /// `AllocateProducerIds`: the allocated range.
     ProducerIds {
         /// First id.
         first: i64,
-        /// How many.
+        /// Number of IDs.
         count: u32,
     },
-    /// `ConfigureGroup`: the record after it.
+    /// `ConfigureGroup`: the updated record.
     Group(GroupRecord),
     /// `Control`.
     Control(super::ControlReply),
-    /// `StartRecoveries`: per element the record after it, or why not.
+    /// `StartRecoveries`: the updated record or the rejection for each element.
     Ledgers(Vec<Result<LedgerRecord, Rejection>>),
 }
 
-/// Why a command changed nothing.
+/// The reason why a command was rejected. A rejected command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Rejection {
-    /// The session is not live; what earlier requests of it did is unknown to the sender.
-    #[error("the session is not live")]
+    /// The session is not live. The sender cannot know the outcome of the session's earlier requests.
+    #[error("the session has expired")]
     SessionExpired,
-    /// The request id is older than what the quorum remembers of this session: executed or not, nobody knows (R9).
+    /// The request ID is older than the results that the quorum retains for this session, so it is unknown whether the request
+    /// was executed (R9).
     #[error("the outcome of this request is no longer known")]
     OutcomeUnknown,
     /// The cluster has no id yet.
     #[error("the cluster is not initialised")]
     NotInitialised,
-    /// Another cluster's id.
-    #[error("this is cluster {have}, not {named}")]
+    /// The request has another cluster's ID.
+    #[error("the request is for cluster {named}, but this is cluster {have}")]
     WrongCluster {
-        /// This cluster.
+        /// The ID of this cluster.
         have: crate::ClusterId,
-        /// The named one.
+        /// The ID in the request.
         named: crate::ClusterId,
     },
     /// The record does not exist.
@@ -84,24 +85,24 @@ pub enum Rejection {
         what: String,
     },
     /// The name is taken.
-    #[error("{what} exists already")]
+    #[error("{what} already exists")]
     Exists {
         /// Kind and name.
         what: String,
     },
     /// The sender does not hold the epoch. The only rejection that means "not owner".
-    #[error("epoch is {current}, not the one that the command names")]
+    #[error("the request has a stale epoch; the current epoch is {current}")]
     EpochMismatch {
         /// The current epoch.
         current: Epoch,
     },
-    /// Somebody changed the record: read it again and retry.
-    #[error("version is {current}, not the one that the command names")]
+    /// The record has changed. Read it again and retry.
+    #[error("the request has a stale version; the current version is {current}")]
     VersionMismatch {
         /// The current version.
         current: Version,
     },
-    /// The ledger is in another state than the command needs.
+    /// The ledger is not in the state that the command requires.
     #[error("ledger {ledger} is {state:?}")]
     LedgerState {
         /// The ledger.
@@ -109,68 +110,68 @@ pub enum Rejection {
         /// Its state.
         state: LedgerState,
     },
-    /// CLOSED with another end; CLOSED is final.
-    #[error("ledger {ledger} is closed with another end")]
+    /// The ledger is already CLOSED with a different end. CLOSED is final.
+    #[error("ledger {ledger} is already closed at a different entry")]
     OtherEnd {
         /// The ledger.
         ledger: LedgerId,
     },
-    /// The old owner still holds it, or somebody else is assigned.
+    /// The previous owner still holds the partition, or it is assigned to another broker.
     #[error("not available: {why}")]
     NotAvailable {
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A newly named bookie may not be named (state or limbo count).
-    #[error("bookie {bookie} may not be named: {why}")]
+    /// A newly chosen bookie is not eligible because of its state or limbo count.
+    #[error("bookie {bookie} cannot be used: {why}")]
     BookieNotEligible {
         /// The bookie.
         bookie: crate::BookieId,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// A precondition that has no case of its own.
+    /// A precondition failed that has no variant of its own.
     #[error("conflict: {why}")]
     Conflict {
-        /// Which.
+        /// The precondition that failed.
         why: String,
     },
-    /// A field outside what is allowed.
+    /// A field has an invalid value.
     #[error("{field}: {why}")]
     Invalid {
         /// The field.
         field: String,
-        /// What is allowed.
+        /// The allowed values.
         why: String,
     },
     /// Another operator acquired the epoch.
     #[error("the operator epoch is {current}, acquired by {holder}")]
     StaleOperatorEpoch {
-        /// The current one.
+        /// The current operator epoch.
         current: u64,
-        /// Who holds it.
+        /// The current holder.
         holder: String,
     },
-    /// The topic belongs to somebody else, or is there and may not be adopted.
+    /// The topic belongs to another owner, or it exists and may not be adopted.
     #[error("{why}")]
     Claimed {
-        /// Who holds it; `None`: nobody, it is only there.
+        /// The current claim, or `None` if the topic exists but is unclaimed.
         holder: Option<crate::Claim>,
-        /// The topic, and what stands against it.
+        /// The topic and the reason for the conflict.
         why: String,
     },
     /// The topic is a tombstone.
     #[error("{why}")]
     Tombstoned {
-        /// The topic, who deleted it, when it is purged.
+        /// The topic, who deleted it and when it will be purged.
         why: String,
     },
-    /// The cluster's feature level does not allow it.
-    #[error("this needs feature level {needed}, the cluster is at {level}")]
+    /// The cluster's feature level does not allow the command.
+    #[error("this requires feature level {needed}, but the cluster is at level {level}")]
     FeatureLevel {
-        /// The level needed.
+        /// The required level.
         needed: u32,
-        /// The level in force.
+        /// The current level.
         level: u32,
     },
 }

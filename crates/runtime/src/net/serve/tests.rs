@@ -9,7 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::{io::ReadBuf, net::TcpStream, sync::Notify, task::JoinHandle, time::timeout};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use super::*;
 use crate::net::{self, Socket};
@@ -91,8 +91,8 @@ impl Server {
         });
         let incoming = listener.incoming().map(move |io| io.map(|io| Telling(io, written.clone())));
         let serving = tokio::spawn(serve(incoming, service, 8, end.clone().cancelled_owned()));
-        let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
-        let channel = net::connect(&endpoint.max_frame_size(defaults::FRAME_BYTES)).await.unwrap();
+        let endpoint = net::endpoint(&address.to_string()).unwrap();
+        let channel = net::connect(&endpoint.keep_alive_timeout(LIMIT)).await.unwrap();
         Self { address, channel, written_on_bulk, holds, let_go, end, serving }
     }
 
@@ -151,4 +151,28 @@ async fn a_peer_that_never_finishes_its_preface_is_sent_away() {
     tokio::spawn(serve(incoming, tonic::service::Routes::default(), 8, std::future::pending()));
     peer.write_all(b"PRI * HTTP").await.unwrap();
     timeout(LIMIT, peer.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+}
+
+/// Returns how long, on the paused clock, a server keeps a peer that completes its handshake and then answers no ping.
+async fn silent_peer_is_kept(for_clients: bool) -> Duration {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    const EMPTY_SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
+    let (mut peer, accepted) = tokio::io::duplex(1 << 10);
+    let incoming = futures::stream::iter([Ok(accepted)]).chain(futures::stream::pending());
+    let (routes, end) = (tonic::service::Routes::default(), std::future::pending());
+    if for_clients {
+        tokio::spawn(serve_clients(incoming, routes, 8, end));
+    } else {
+        tokio::spawn(serve(incoming, routes, 8, end));
+    }
+    let start = tokio::time::Instant::now();
+    peer.write_all(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", EMPTY_SETTINGS].concat()).await.unwrap();
+    timeout(LIMIT, peer.read_to_end(&mut Vec::new())).await.unwrap().unwrap();
+    start.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_client_is_kept_longer_than_a_silent_role() {
+    assert_eq!(silent_peer_is_kept(false).await.as_secs(), 4);
+    assert_eq!(silent_peer_is_kept(true).await.as_secs(), 40);
 }

@@ -102,7 +102,7 @@ fn lengths_magic_and_size() {
     assert_eq!(error.error_code(), ErrorCode::MessageTooLarge);
     assert_eq!(
         error.to_string(),
-        format!("batch has {} bytes, allowed are {}", batch.len(), batch.len() - 1)
+        format!("batch has {} bytes; the maximum is {}", batch.len(), batch.len() - 1)
     );
 }
 

@@ -1,6 +1,6 @@
 //! Replays the fuzzer's corpus without the fuzzer.
 
-#[path = "../../../fuzz/exercises/record_batch.rs"]
+#[path = "../../../../fuzz/exercises/record_batch.rs"]
 mod record_batch;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Reading the vectors in `testdata/`.
 
-#![allow(dead_code, reason = "each test file uses a part")]
+#![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers")]
 
 use bytes::Bytes;
 use serde_json::Value;

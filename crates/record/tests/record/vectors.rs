@@ -2,12 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::cast_sign_loss, reason = "helpers of tests")]
 
-mod common;
-
 use std::num::NonZeroU32;
 
+use crate::common::{assert_header, assert_records, hex, load, name};
 use bytes::Bytes;
-use common::{assert_header, assert_records, hex, load, name};
 use serde_json::Value;
 use tidemill_record::control::{ControlRecord, Marker, MarkerKind, marker_batch, parse};
 use tidemill_record::{

@@ -1,0 +1,151 @@
+//! Restoring a cluster from a bucket, or its metadata quorum from a backup (feature level 9).
+
+use serde::{Deserialize, Serialize};
+
+use crate::{GroupName, LedgerId, Offset, PartitionId};
+
+/// The feature level that a restore requires.
+pub const RESTORE_LEVEL: u32 = 9;
+/// The largest piece of an imported snapshot, bytes.
+pub const IMPORT_PIECE_LEN: usize = 1 << 20;
+
+/// What the quorum remembers about restores. It is empty in a cluster that was never restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreRecord {
+    /// The prefixes that hold restored ledgers, oldest first.
+    pub sources: Vec<RestoreSource>,
+    /// The ledger IDs that each restore of the quorum skipped, oldest first.
+    pub skipped: Vec<SkippedLedgers>,
+    /// The number of committed offsets that the last restore from a bucket moved back to the end of their partition.
+    pub offsets_moved: u64,
+    /// The snapshot whose pieces are being imported.
+    pub importing: Option<ImportId>,
+    /// The snapshot that was imported last.
+    pub imported: Option<ImportId>,
+}
+
+impl RestoreRecord {
+    /// Whether the ledger may have been created after a backup that the quorum was restored from. The quorum knows nothing about
+    /// such a ledger, so its replicas and objects must be kept.
+    #[must_use]
+    pub fn is_unknown(&self, ledger: LedgerId) -> bool {
+        self.skipped.iter().any(|s| (s.first..s.end).contains(&ledger))
+    }
+
+    /// Whether the ledger's record comes from a backup, and may lack a later change of its bookies.
+    #[must_use]
+    pub fn is_from_backup(&self, ledger: LedgerId) -> bool {
+        self.skipped.last().is_some_and(|s| ledger < s.first)
+    }
+}
+
+/// A prefix that a cluster was restored from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreSource {
+    /// Its URL.
+    pub location: String,
+    /// Ledgers with a lower ID are stored there, or in an older source.
+    pub next_ledger: LedgerId,
+    /// Quorum time of the catalog that was used, ms since the Unix epoch.
+    pub catalog_ms: i64,
+}
+
+/// Ledger IDs that a lost quorum may have allocated after its backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SkippedLedgers {
+    /// The first of them.
+    pub first: LedgerId,
+    /// The ID after the last of them.
+    pub end: LedgerId,
+}
+
+/// Identifies the bytes of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportId {
+    /// Their length.
+    pub len: u64,
+    /// Their 64-bit FNV-1a hash. A CRC would not do: it is constant over bytes that include their own CRC.
+    pub hash: u64,
+}
+
+impl ImportId {
+    /// The ID of these bytes.
+    #[must_use]
+    pub fn of(bytes: &[u8]) -> Self {
+        let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+        Self { len: bytes.len() as u64, hash: bytes.iter().fold(0xcbf2_9ce4_8422_2325, step) }
+    }
+}
+
+/// The committed offsets of one group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupOffsets {
+    /// The group.
+    pub group: GroupName,
+    /// Its offsets.
+    pub offsets: Vec<SavedOffset>,
+}
+
+/// A committed offset.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedOffset {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The offset of the next record to read.
+    pub offset: Offset,
+    /// The consumer's own metadata.
+    pub metadata: String,
+}
+
+/// A step of a restore. Each is idempotent and needs no session.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreCommand {
+    /// Stores the next piece of a snapshot. The first piece of another snapshot discards the stored ones.
+    Piece {
+        /// The snapshot.
+        id: ImportId,
+        /// The position of the piece, from 0.
+        index: u32,
+        /// At most [`IMPORT_PIECE_LEN`] bytes.
+        bytes: Vec<u8>,
+    },
+    /// Imports the stored snapshot in one step. The cluster must never have had a topic.
+    Finish {
+        /// The snapshot.
+        id: ImportId,
+        /// What is imported.
+        scope: ImportScope,
+    },
+    /// The coordinators of these groups have stored their restored offsets.
+    OffsetsStored(Vec<GroupName>),
+}
+
+/// What an import takes from a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportScope {
+    /// The topics, their offloaded ledgers and the groups, into a new cluster.
+    Data,
+    /// Everything, into an empty quorum with the same cluster ID.
+    Quorum,
+}
+
+/// A read about restores.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreQuery {
+    /// The [`RestoreRecord`].
+    Record,
+    /// A page of the restored offsets that no coordinator has stored yet, in order of group.
+    PendingOffsets {
+        /// Start after this group.
+        after: Option<GroupName>,
+    },
+}
+
+/// The response to a [`RestoreQuery`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreAnswer {
+    /// `Record`.
+    Record(RestoreRecord),
+    /// `PendingOffsets`. An empty page is the last.
+    PendingOffsets(Vec<GroupOffsets>),
+}
