@@ -38,37 +38,23 @@ pub const PASSES: u8 = 3;
 /// The same when it is not.
 const TWO: u8 = 2;
 
-/// Switches for negative tests; all on in production.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "independent switches")]
-pub struct Rules {
-    /// The quorum must name the cluster of the cookies.
-    pub same_cluster: bool,
-    /// The quorum must know this boot and its live session.
-    pub live_session: bool,
-    /// The quorum must have handed out every id that is held.
-    pub handed_out: bool,
-    /// Passes in a row in which a record must be absent when the listing is empty.
-    pub passes: u8,
-    /// An absent record must have been absent in an earlier pass too.
-    pub second_pass: bool,
-    /// The record is read again under the ledger's lock.
-    pub under_lock: bool,
-    /// OPEN and IN_RECOVERY are never collected by (b) (off: M18).
-    pub closed_only: bool,
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        Self {
-            same_cluster: true,
-            live_session: true,
-            handed_out: true,
-            passes: PASSES,
-            second_pass: true,
-            under_lock: true,
-            closed_only: true,
-        }
+tidemill_types::safety_rules! {
+    /// Switches for negative tests; all on in production.
+    pub struct Rules {
+        /// The quorum must name the cluster of the cookies.
+        pub same_cluster: bool = true,
+        /// The quorum must know this boot and its live session.
+        pub live_session: bool = true,
+        /// The quorum must have handed out every id that is held.
+        pub handed_out: bool = true,
+        /// Passes in a row in which a record must be absent when the listing is empty.
+        pub passes: u8 = PASSES,
+        /// An absent record must have been absent in an earlier pass too.
+        pub second_pass: bool = true,
+        /// The record is read again under the ledger's lock.
+        pub under_lock: bool = true,
+        /// OPEN and IN_RECOVERY are never collected by (b) (off: M18).
+        pub closed_only: bool = true,
     }
 }
 
@@ -129,10 +115,10 @@ pub enum Unproven {
 impl Display for Unproven {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OtherCluster => f.write_str("it is another cluster's quorum"),
-            Self::NoSession => f.write_str("it does not know this boot and its session"),
+            Self::OtherCluster => f.write_str("the quorum belongs to another cluster"),
+            Self::NoSession => f.write_str("the quorum does not know this bookie's current boot and session"),
             Self::Limbo => f.write_str("the bookie is in limbo"),
-            Self::NotHandedOut(l) => write!(f, "it has not handed out ledger {l}, which is held here"),
+            Self::NotHandedOut(l) => write!(f, "the quorum never created ledger {l}, which is stored here"),
         }
     }
 }

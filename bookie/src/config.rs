@@ -13,57 +13,59 @@ use crate::error::BookieError;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct BookieConfig {
-    /// One folder per disk: the lanes. Two of them on one disk only cost speed.
+    /// Data directories, one per disk. Two on the same disk work but are slower. Default: `tidemill-data/bookie`.
     pub data_dirs: Vec<PathBuf>,
-    /// Where the gRPC server listens; port 0 lets the system choose.
+    /// Address of the gRPC server. Port 0 picks a free port. Default: `127.0.0.1:7450`.
     pub listen: SocketAddr,
-    /// `host:port` under which brokers reach it; absent = the bound address.
+    /// The `host:port` that brokers and other bookies connect to. Default: the bound address.
     pub advertise: Option<String>,
-    /// Name for people, such as `bookie-0`; not an identity.
+    /// Name in logs, metrics and status output. It does not identify the bookie's data. Default: `bookie-0`.
     pub name: String,
-    /// Failure zone; empty when unknown.
+    /// Failure zone. Replicas are spread over zones. Default: none.
     pub zone: String,
-    /// `host:port` of the members of the metadata quorum.
+    /// The `host:port` of each member of the metadata quorum. Default: `127.0.0.1:7450`.
     pub meta: Vec<String>,
-    /// Size of a segment file, bytes.
+    /// Size of a segment file, in bytes. Default: 256 MiB.
     pub segment_bytes: u64,
-    /// A commit group closes at this size, bytes (one larger entry goes alone).
+    /// Most data written with one disk sync, in bytes. A larger entry is synced alone. Default: 4 MiB.
     pub group_bytes: usize,
-    /// Largest entry, header included, bytes.
+    /// Largest entry including its header, in bytes. Default: 8 MiB.
     pub max_entry_bytes: usize,
-    /// Adds waiting for a disk, per lane, bytes; past it the answer is `Overloaded`.
+    /// Writes that may queue for one disk before more are rejected as overloaded, in bytes. Default: 64 MiB.
     pub add_queue_bytes: usize,
-    /// Adds accepted from one connection and not answered yet, bytes; past it the answer is `Overloaded`.
+    /// Unacknowledged writes per connection before more are rejected as overloaded, in bytes. Default: 64 MiB.
     pub connection_add_bytes: usize,
-    /// Read answers in flight per connection, bytes.
+    /// Read responses in flight per connection, in bytes. Default: 32 MiB.
     pub read_in_flight_bytes: usize,
-    /// Control requests under way at once, all connections together.
+    /// Concurrent control requests, such as fences, over all connections. Default: 4096.
     pub control_queue: usize,
-    /// Cache of sealed index blocks, bytes.
+    /// Cache for the indexes of sealed segments, in bytes. Default: 64 MiB.
     pub index_cache_bytes: usize,
-    /// Newest entries that are kept in memory, per lane, bytes.
+    /// Cache for the newest entries of each disk, in bytes. Default: 16 MiB.
     pub recent_bytes: usize,
-    /// Linearizable reads under way at once for first touches (R27).
+    /// Concurrent metadata reads that validate the first write to a ledger. Default: 32.
     pub first_touch_reads: usize,
-    /// No plain adds above this share of the fullest disk, per cent.
+    /// Usage of the fullest disk at which the bookie becomes read-only, in percent. Default: 95.
     pub disk_read_only_percent: u8,
-    /// Plain adds again below this share, per cent.
+    /// Disk usage below which a read-only bookie accepts writes again, in percent. Default: 90.
     pub disk_read_write_percent: u8,
-    /// No further segment is opened above this share, for recovery adds neither, per cent.
+    /// Disk usage at which no new segment is created, even for ledger recovery, in percent. Default: 98.
     pub disk_recovery_stop_percent: u8,
-    /// Kept per lane for fences, collections and recovery adds on a full disk, bytes; at most a segment.
+    /// Space reserved on each disk for fencing, deletion and ledger recovery when it is full, in bytes. At most
+    /// one segment is reserved. Default: 32 MiB.
     pub disk_reserve_bytes: u64,
-    /// A sealed segment with less than this share of live bytes is rewritten, per cent.
+    /// A sealed segment with less live data than this is rewritten to free space, in percent. Default: 50.
     pub rewrite_live_percent: u8,
-    /// Most bytes a second that rewriting reads.
+    /// Rate limit for rewriting segments, in bytes per second. Default: 32 MiB.
     pub rewrite_bytes_per_second: u64,
-    /// Most bytes a second that repairs copy to this bookie, all of them together.
+    /// Rate limit for all re-replication to this bookie, in bytes per second. Default: 32 MiB.
     pub repair_bytes_per_second: u64,
-    /// Time between two passes of garbage collection, ms.
+    /// Time between garbage collection passes, in milliseconds. A read-only bookie runs one at least every 15
+    /// seconds. Default: 10 minutes.
     pub gc_pass_ms: u64,
-    /// Time between the starts of two scrubs of everything at rest, ms.
+    /// Time between the starts of two scrubs, which verify all stored data, in milliseconds. Default: 7 days.
     pub scrub_interval_ms: u64,
-    /// Most bytes a second that scrubbing reads.
+    /// Rate limit for scrubbing, in bytes per second. Default: 16 MiB.
     pub scrub_bytes_per_second: u64,
 }
 
@@ -123,7 +125,7 @@ impl BookieConfig {
     pub fn check(&self) -> Result<(), BookieError> {
         let refuse = |key: &'static str, why: String| Err(BookieError::Config { key, why });
         if self.data_dirs.is_empty() || self.data_dirs.len() > MAX_LANES {
-            return refuse("data-dirs", format!("1 to {MAX_LANES} folders, one per disk"));
+            return refuse("data-dirs", format!("expected 1 to {MAX_LANES} directories, one per disk"));
         }
         for (i, dir) in self.data_dirs.iter().enumerate() {
             if self.data_dirs[..i].contains(dir) {
@@ -131,10 +133,10 @@ impl BookieConfig {
             }
         }
         if self.meta.is_empty() {
-            return refuse("meta", "at least one host:port of the metadata quorum".to_owned());
+            return refuse("meta", "expected at least one host:port of the metadata quorum".to_owned());
         }
         if !(1..=MAX_NAME).contains(&self.name.len()) {
-            return refuse("name", format!("1 to {MAX_NAME} bytes"));
+            return refuse("name", format!("expected 1 to {MAX_NAME} bytes"));
         }
         if let Some(text) = &self.advertise
             && parse_endpoint(text).is_none()
@@ -144,7 +146,10 @@ impl BookieConfig {
         if self.advertise.is_none() && self.listen.ip().is_unspecified() {
             return refuse(
                 "advertise",
-                format!("needed, because {} is no address to reach it at", self.listen),
+                format!(
+                    "required, because other processes cannot connect to the listen address {}",
+                    self.listen
+                ),
             );
         }
         let (low, high, stop) =
@@ -152,18 +157,20 @@ impl BookieConfig {
         if !(low < high && high < stop && stop <= 100) {
             return refuse(
                 "disk-read-only-percent",
-                format!("read-write ({low}) < read-only ({high}) < recovery-stop ({stop}) <= 100"),
+                format!(
+                    "expected disk-read-write-percent ({low}) < disk-read-only-percent ({high}) < disk-recovery-stop-percent ({stop}) <= 100"
+                ),
             );
         }
         if self.disk_reserve_bytes < MIN_RESERVE {
-            return refuse("disk-reserve-bytes", format!("from {MIN_RESERVE} bytes"));
+            return refuse("disk-reserve-bytes", format!("expected at least {MIN_RESERVE} bytes"));
         }
         if self.rewrite_live_percent > 90 {
-            return refuse("rewrite-live-percent", "0 to 90".to_owned());
+            return refuse("rewrite-live-percent", "expected 0 to 90".to_owned());
         }
         let entry = self.max_entry_bytes;
         if !(1 << 10..=MAX_ENTRY_CEILING).contains(&entry) {
-            return refuse("max-entry-bytes", format!("1 KiB to {MAX_ENTRY_CEILING} bytes"));
+            return refuse("max-entry-bytes", format!("expected 1024 to {MAX_ENTRY_CEILING} bytes"));
         }
         if self.add_queue_bytes < entry
             || self.connection_add_bytes < entry
@@ -171,7 +178,7 @@ impl BookieConfig {
         {
             return refuse(
                 "add-queue-bytes",
-                "add-queue-bytes, connection-add-bytes and read-in-flight-bytes must hold one largest entry"
+                "add-queue-bytes, connection-add-bytes and read-in-flight-bytes must each be at least max-entry-bytes"
                     .to_owned(),
             );
         }
@@ -180,7 +187,7 @@ impl BookieConfig {
             return refuse(
                 "segment-bytes",
                 format!(
-                    "{} is given, allowed: from {least}, twice the sum of max-entry-bytes and group-bytes (of which 1 MiB count at most)",
+                    "{} is too small; expected at least {least}, which is 2 * (max-entry-bytes + min(group-bytes, 1 MiB))",
                     self.segment_bytes
                 ),
             );
@@ -196,7 +203,7 @@ impl BookieConfig {
             ("scrub-bytes-per-second", self.scrub_bytes_per_second),
         ] {
             if value == 0 {
-                return refuse(key, "above 0".to_owned());
+                return refuse(key, "expected a value above 0".to_owned());
             }
         }
         Ok(())

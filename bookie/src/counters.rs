@@ -51,36 +51,44 @@ pub(crate) struct Counters {
 impl Counters {
     /// Registers all of them.
     pub(crate) fn register(&self, r: &mut Registry) {
-        r.register("adds", "Adds received, with any answer", self.adds.clone());
-        r.register("add_bytes", "Bytes of the adds received", self.add_bytes.clone());
+        r.register("adds", "Write requests received, whatever their result", self.adds.clone());
+        r.register("add_bytes", "Bytes of the write requests received", self.add_bytes.clone());
         r.register("reads", "Entries sent to readers", self.reads.clone());
         r.register("read_bytes", "Bytes of the entries sent to readers", self.read_bytes.clone());
-        r.register("fences", "Ledgers fenced on demand", self.fences.clone());
-        r.register("overloaded", "Requests refused because a queue was full", self.overloaded.clone());
-        r.register("wrong_identity", "Requests that named somebody else", self.wrong_identity.clone());
+        r.register("fences", "Ledgers fenced on request", self.fences.clone());
+        r.register("overloaded", "Requests rejected because a queue was full", self.overloaded.clone());
+        r.register(
+            "wrong_identity",
+            "Requests rejected because they were addressed to another cluster, bookie or incarnation",
+            self.wrong_identity.clone(),
+        );
         r.register(
             "first_touches_refused",
-            "Adds refused because the quorum does not say OPEN with this bookie in the last fragment",
+            "Writes rejected because the ledger is not open or this bookie is not in its current ensemble",
             self.first_touches_refused.clone(),
         );
         r.register(
             "first_touches_unknown",
-            "Adds not taken because the quorum did not answer",
+            "Writes rejected because the metadata quorum did not respond",
             self.first_touches_unknown.clone(),
         );
-        r.register("gc_passes", "Whole passes of garbage collection", self.gc_passes.clone());
-        r.register("gc_stopped", "Passes of garbage collection that ended early", self.gc_stopped.clone());
+        r.register("gc_passes", "Completed garbage collection passes", self.gc_passes.clone());
+        r.register("gc_stopped", "Garbage collection passes that stopped early", self.gc_stopped.clone());
         r.register("gc_ledgers", "Ledgers deleted by garbage collection", self.gc_ledgers.clone());
-        r.register("scrub_passes", "Whole scrubs of everything at rest", self.scrub_passes.clone());
+        r.register("scrub_passes", "Completed scrubs of all stored data", self.scrub_passes.clone());
         r.register(
             "repairs_running",
-            "Repairs with this bookie as the target under way",
+            "Repairs that are copying to this bookie now",
             self.repairs_running.clone(),
         );
         r.register("repairs_done", "Repairs finished", self.repairs_done.clone());
-        r.register("repairs_abandoned", "Repairs given up", self.repairs_abandoned.clone());
+        r.register("repairs_abandoned", "Repairs aborted", self.repairs_abandoned.clone());
         r.register("repair_entries", "Entries copied by repairs", self.repair_entries.clone());
         r.register("repair_bytes", "Bytes copied by repairs", self.repair_bytes.clone());
-        r.register("sessions_lost", "Sessions with the quorum lost", self.sessions_lost.clone());
+        r.register(
+            "sessions_lost",
+            "Sessions with the metadata quorum that expired",
+            self.sessions_lost.clone(),
+        );
     }
 }

@@ -32,7 +32,7 @@ pub enum BookieError {
     #[error("cannot use the data directory: {0}")]
     Directory(String),
     /// The descriptions of the services cannot be read: a bug.
-    #[error("cannot offer reflection: {0}")]
+    #[error("cannot start gRPC reflection: {0}")]
     Reflection(String),
 }
 

@@ -26,48 +26,76 @@ impl Collector for EngineCollector {
         let Some(engine) = self.0.upgrade().and_then(|core| core.engine()) else { return Ok(()) };
         let (stats, info) = (engine.stats(), engine.info());
         for (name, help, value) in [
-            ("groups", "Commit groups synced, closing ones included", stats.groups),
-            ("closing_groups", "Closing groups of idle lanes", stats.closing_groups),
+            ("groups", "Commit groups synced to disk, including closing groups", stats.groups),
+            ("closing_groups", "Closing groups written by idle disks", stats.closing_groups),
             ("entries", "Entries synced", stats.entries),
             ("payload_bytes", "Bytes of entries synced", stats.payload_bytes),
-            ("written_bytes", "Bytes written to segments by adds, everything counted", stats.bytes_written),
+            (
+                "written_bytes",
+                "Bytes written to segments by writes, including headers, padding and indexes",
+                stats.bytes_written,
+            ),
             ("rewritten_bytes", "Bytes written by rewriting segments", stats.rewritten_bytes),
-            ("refused_fenced", "Adds refused because the ledger is fenced", stats.refused_fenced),
-            ("refused_read_only", "Adds refused for want of room", stats.refused_read_only),
-            ("first_touches", "Adds for which the quorum had to be asked", stats.first_touches),
-            ("conflicts", "Adds for a present entry with other bytes; alarm", stats.conflicts),
-            ("replaced", "Damaged copies that were replaced", stats.replaced),
-            ("corrupt_reads", "Reads that met damaged bytes; alarm", stats.corrupt_reads),
-            ("fences_waited", "Fences that waited for an accepted add", stats.fences_waited),
-            ("fences_of_unknown", "Fences of ledgers that were not held", stats.fences_of_unknown),
-            ("failed_writes", "Segments given up after a failed write", stats.failed_writes),
+            ("refused_fenced", "Writes rejected because the ledger is fenced", stats.refused_fenced),
+            (
+                "refused_read_only",
+                "Writes rejected because a disk is full or the bookie is read-only",
+                stats.refused_read_only,
+            ),
+            (
+                "first_touches",
+                "Writes that had to be checked with the metadata quorum first",
+                stats.first_touches,
+            ),
+            (
+                "conflicts",
+                "Writes whose bytes differ from the stored entry with the same id; alert on any",
+                stats.conflicts,
+            ),
+            ("replaced", "Corrupt entries that were replaced", stats.replaced),
+            ("corrupt_reads", "Reads that found corrupt data; alert on any", stats.corrupt_reads),
+            ("fences_waited", "Fence requests that waited for an accepted write", stats.fences_waited),
+            (
+                "fences_of_unknown",
+                "Fence requests for ledgers that this bookie does not store",
+                stats.fences_of_unknown,
+            ),
+            ("failed_writes", "Segments abandoned after a failed write", stats.failed_writes),
             ("sealed_segments", "Segments sealed", stats.sealed_segments),
             ("removed_segments", "Segments removed", stats.removed_segments),
-            ("scrubbed_bytes", "Bytes at rest that were read and checked", stats.scrubbed_bytes),
-            ("scrubbed_segments", "Segments that were read and checked", stats.scrubbed_segments),
+            ("scrubbed_bytes", "Bytes verified by the scrubber", stats.scrubbed_bytes),
+            ("scrubbed_segments", "Segments verified by the scrubber", stats.scrubbed_segments),
             (
                 "scrub_damaged_segments",
-                "Segments damaged beside their entries; alarm",
+                "Segments with a corrupt header, index or footer; alert on any",
                 stats.scrub_damaged_segments,
             ),
-            ("scrub_failed_reads", "Segments that could not be read for the check", stats.scrub_failed_reads),
+            ("scrub_failed_reads", "Segments that the scrubber could not read", stats.scrub_failed_reads),
         ] {
             let m = e.encode_descriptor(name, help, None, MetricType::Counter)?;
             ConstCounter::new(value).encode(m)?;
         }
         let sum = |f: fn(&tidemill_storage::LaneInfo) -> u64| info.lanes.iter().map(f).sum::<u64>();
         for (name, help, value) in [
-            ("damaged_entries", "Stored entries known to be damaged; alarm", stats.damaged_entries),
-            ("queue_bytes", "Bytes of adds that wait for a disk", stats.queue_bytes),
-            ("ledgers", "Ledgers held", info.ledgers as u64),
-            ("segments", "Segments on all lanes", sum(|l| l.segments as u64)),
+            ("damaged_entries", "Stored entries known to be corrupt; alert on any", stats.damaged_entries),
+            ("queue_bytes", "Bytes of writes queued for a disk", stats.queue_bytes),
+            ("ledgers", "Ledgers stored", info.ledgers as u64),
+            ("segments", "Segments on all disks", sum(|l| l.segments as u64)),
             ("segment_bytes", "Bytes of all segments", sum(|l| l.segment_bytes)),
-            ("live_bytes", "Bytes of live records in them", sum(|l| l.live_bytes)),
-            ("free_bytes", "Free bytes of the lanes' file systems", sum(|l| l.free_bytes)),
-            ("total_bytes", "Size of the lanes' file systems", sum(|l| l.total_bytes)),
-            ("reserve_bytes", "Kept for fences, collections and recovery adds", sum(|l| l.reserve_bytes)),
-            ("limbo", "1 while the bookie is in limbo", u64::from(info.limbo)),
-            ("read_only", "1 while plain adds are refused", u64::from(crate::space::is_read_only(&info))),
+            (
+                "live_bytes",
+                "Bytes in segments that belong to ledgers that still exist",
+                sum(|l| l.live_bytes),
+            ),
+            ("free_bytes", "Free bytes on the data directories' file systems", sum(|l| l.free_bytes)),
+            ("total_bytes", "Total bytes of the data directories' file systems", sum(|l| l.total_bytes)),
+            (
+                "reserve_bytes",
+                "Bytes reserved for fencing, deletion and ledger recovery on full disks",
+                sum(|l| l.reserve_bytes),
+            ),
+            ("limbo", "1 while the bookie recovers from possible data loss (limbo)", u64::from(info.limbo)),
+            ("read_only", "1 while the bookie is read-only", u64::from(crate::space::is_read_only(&info))),
         ] {
             let m = e.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX)).encode(m)?;
@@ -75,7 +103,7 @@ impl Collector for EngineCollector {
         let (sum, count, buckets) = seconds(&stats.sync);
         let mut m = e.encode_descriptor(
             "fsync",
-            "Duration of the sync of a commit group",
+            "Time to sync one commit group to disk",
             Some(&Unit::Seconds),
             MetricType::Histogram,
         )?;

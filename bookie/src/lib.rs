@@ -25,6 +25,7 @@ mod config;
 mod connection;
 mod counters;
 mod error;
+mod file_limit;
 mod gauges;
 mod lac;
 mod records;

@@ -5,13 +5,14 @@ use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_types::{
     BookieId, ClusterId, LedgerId, LedgerRecord,
     meta::{Answer, Query},
+    restore::RestoreRecord,
 };
 
 use crate::collector::Standing;
 
 /// The quorum gave no answer. This is never a verdict about a ledger.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the metadata quorum does not answer: {0}")]
+#[error("a metadata request failed: {0}")]
 pub(crate) struct NoAnswer(pub(crate) String);
 
 /// Linearizable reads of ledger records.
@@ -39,6 +40,9 @@ pub(crate) trait Records: Send + Sync + 'static {
 
     /// The bookie in the table of members; `None`: it is not there.
     fn standing(&self, bookie: BookieId) -> BoxFuture<'_, Result<Option<Standing>, NoAnswer>>;
+
+    /// What the quorum knows about its own restores from a backup.
+    fn restores(&self) -> BoxFuture<'_, Result<RestoreRecord, NoAnswer>>;
 }
 
 /// Elements of a page.
@@ -116,8 +120,12 @@ impl Records for MetaClient {
             }
         })
     }
+
+    fn restores(&self) -> BoxFuture<'_, Result<RestoreRecord, NoAnswer>> {
+        Box::pin(async move { Ok(self.restore_record().await?) })
+    }
 }
 
 fn unexpected(answer: &Answer) -> NoAnswer {
-    NoAnswer(format!("an answer of another kind: {answer:?}"))
+    NoAnswer(format!("unexpected response: {answer:?}"))
 }

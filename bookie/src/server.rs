@@ -82,7 +82,7 @@ pub(crate) async fn serve(router: Routes, listener: Listener, core: &Arc<Core>, 
     tokio::select! {
         () = &mut serving => {}
         () = patience => {
-            tracing::info!("connections that did not end by themselves are cut");
+            tracing::info!("closing connections that were still open at the shutdown deadline");
             cut.cancel();
             serving.await;
         }

@@ -71,6 +71,7 @@ pub async fn start(
     supervisor: &Supervisor,
     metrics: &Metrics,
 ) -> Result<BookieHandle, BookieError> {
+    crate::file_limit::raise();
     start_on(Arc::new(RealDisk), Arc::new(SystemClock), config, supervisor, metrics).await
 }
 
@@ -214,7 +215,7 @@ impl Life {
         if core.sup.fatal_reason().is_none() {
             let told = tokio::time::timeout(FAREWELL, tasks::announce_restart(core, client)).await;
             if told.is_err() {
-                tracing::info!("the quorum was not told of the stop: it did not answer");
+                tracing::info!("cannot announce the shutdown: the metadata quorum did not respond");
             }
         }
         let _ended = self.server_task.await;
@@ -226,7 +227,7 @@ impl Life {
         if let Some(engine) = core.engine() {
             let closed = tidemill_runtime::work::blocking(move || engine.shutdown()).await;
             if let Err(error) = closed {
-                tracing::warn!(%error, "the disks were not closed in order; the next boot replays them");
+                tracing::warn!(%error, "the disks were not closed cleanly; the next start replays the last segments");
             }
         }
         for what in ["boot", "quorum", "session", "limbo", "space"] {

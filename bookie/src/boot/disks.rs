@@ -41,6 +41,7 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
         queue_bytes: config.add_queue_bytes,
         index_cache_bytes: config.index_cache_bytes as u64,
         recent_bytes: config.recent_bytes,
+        max_open_segments: crate::file_limit::max_open_segments(),
         reserve_bytes: config.disk_reserve_bytes,
         space: SpaceLimits {
             read_only_at: share(config.disk_read_only_percent),
@@ -78,7 +79,7 @@ pub(crate) async fn set_limbo(engine: &Engine, limbo: bool) -> Result<(), Ended>
 }
 
 async fn blocking<T: Send + 'static>(f: impl FnOnce() -> T + Send + 'static) -> Result<T, Ended> {
-    work::blocking(f).await.map_err(|e| Ended::Fatal(format!("a task of the boot ended early: {e}")))
+    work::blocking(f).await.map_err(|e| Ended::Fatal(format!("a startup task failed: {e}")))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]

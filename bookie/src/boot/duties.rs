@@ -23,7 +23,10 @@ pub(crate) async fn fence_open(
         }
     })
     .await?;
-    tracing::warn!(ledgers = fence.len(), "limbo: fencing the ledgers that this bookie may have forgotten");
+    tracing::warn!(
+        ledgers = fence.len(),
+        "recovering from possible data loss (limbo): fencing the ledgers that this bookie may have lost"
+    );
     fence_all(engine, fence).await
 }
 

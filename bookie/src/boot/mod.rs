@@ -74,8 +74,7 @@ pub(crate) async fn run(
     if word.limbo {
         tracing::error!(
             bookie = %report.bookie, losses = ?report.losses,
-            "this bookie may have lost data: it boots into limbo and denies nothing until its losses are copied from the other bookies, \
-             which happens by itself while they run; a disk that is damaged again should be replaced"
+            "this bookie may have lost data, so it boots into limbo: it serves what it has while the missing entries are copied from other bookies. No action is needed; replace the disk if this happens again"
         );
     }
     let finish = FinishBoot { limbo: word.limbo, mark: None };
@@ -124,7 +123,7 @@ pub(crate) async fn run(
     }
     tracing::info!(
         bookie = %report.bookie, %cluster, %incarnation, ledgers = report.ledgers, state = ?session.state(),
-        "bookie serves"
+        "the bookie is ready"
     );
     Ok(Booted { serving, session, spec })
 }

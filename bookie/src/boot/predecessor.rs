@@ -15,14 +15,15 @@ pub(super) async fn tell(client: &MetaClient, me: &MemberSpec, config: &BookieCo
     let members = match client.read(&Query::Members).await {
         Ok((Answer::Members(members), _)) => members,
         Ok((other, _)) => return tracing::debug!(?other, "the quorum did not list its members"),
-        Err(error) => return tracing::debug!(%error, "who served here before is not known"),
+        Err(error) => {
+            return tracing::debug!(%error, "cannot check whether another bookie used this address before");
+        }
     };
     if let Some(before) = predecessor(&members, me) {
         let disks: Vec<_> = config.data_dirs.iter().map(|d| d.display().to_string()).collect();
         tracing::warn!(
             bookie = %me.id, before = %before.id,
-            "{} at {}:{} was another bookie before: {} had no cookie, so this is a new one. If the disk of the old one still exists, stop \
-             this bookie and mount that disk; otherwise nothing has to be done, its copies are made again from the other bookies",
+            "{} at {}:{} replaces an earlier bookie: {} has no cookie, so this bookie has a new identity. If the old disk still exists, stop this bookie and mount it. Otherwise no action is needed: the data is re-replicated from other bookies",
             me.name, me.endpoint.host, me.endpoint.port, disks.join(", ")
         );
     }

@@ -5,6 +5,7 @@ use std::{future::Future, sync::Arc, time::Duration};
 use tidemill_meta_client::{
     BookieBoot, MetaClient, MetaError, OpenError, RenewalReport, ReportSource, Session,
 };
+use tidemill_runtime::retry::Backoff;
 use tidemill_storage::Engine;
 use tidemill_types::{
     BookieId, ClusterId, ErrorCode, Member,
@@ -15,8 +16,7 @@ use super::{Ended, word};
 use crate::{shared::Core, space};
 
 /// First and longest pause between two tries.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
 
 /// What one try brought.
 enum Try<T> {
@@ -43,14 +43,14 @@ impl<'a> Quorum<'a> {
         self.until(|| async move {
             match client.read(&Query::Cluster).await {
                 Ok((Answer::Cluster(info), _)) => match (info.cluster, cookies) {
-                    (None, _) => Try::Again("it is not initialised yet".to_owned()),
+                    (None, _) => Try::Again("it is not initialised yet; run `tidemill cluster init`".to_owned()),
                     (Some(have), Some(named)) if have != named => Try::Fatal(format!(
-                        "its disks belong to cluster {named}, the quorum is cluster {have} ({})",
+                        "its disks belong to cluster {named}, but the metadata quorum belongs to cluster {have} ({})",
                         ErrorCode::WrongCluster
                     )),
                     (Some(have), _) => Try::Done(have),
                 },
-                Ok((other, _)) => Try::Again(format!("an answer of another kind: {other:?}")),
+                Ok((other, _)) => Try::Again(format!("unexpected response: {other:?}")),
                 Err(e) => match (no_answer(&e), cookies) {
                     (Try::Fatal(why), Some(named)) => {
                         let disks: Vec<_> =
@@ -75,7 +75,7 @@ impl<'a> Quorum<'a> {
                     }
                     known => Try::Done(known),
                 },
-                Ok((other, _)) => Try::Again(format!("an answer of another kind: {other:?}")),
+                Ok((other, _)) => Try::Again(format!("unexpected response: {other:?}")),
                 Err(e) => no_answer(&e),
             }
         })
@@ -100,9 +100,9 @@ impl<'a> Quorum<'a> {
                 .await
                 .map_or_else(|e| refused(&e), Try::Done)
             {
-                Try::Again(_) if self.forgotten(spec).await => Try::Fatal(
-                    "its uuid was declared lost between its boot and its session; start it again".to_owned(),
-                ),
+                Try::Again(_) if self.forgotten(spec).await => {
+                    Try::Fatal("it was declared lost while it was starting; restart it".to_owned())
+                }
                 tried => tried,
             }
         })
@@ -133,7 +133,7 @@ impl<'a> Quorum<'a> {
     {
         let health = self.core.sup.health();
         let stop = self.core.sup.token();
-        let mut pause = FIRST_PAUSE;
+        let mut retry = BACKOFF.start();
         loop {
             let tried = tokio::select! {
                 () = stop.cancelled() => return Err(Ended::Stopped),
@@ -152,7 +152,7 @@ impl<'a> Quorum<'a> {
             }
             tokio::select! {
                 () = stop.cancelled() => return Err(Ended::Stopped),
-                () = tokio::time::sleep(pause) => pause = (pause * 2).min(LONGEST_PAUSE),
+                () = tokio::time::sleep(retry.next_delay()) => {}
             }
         }
     }

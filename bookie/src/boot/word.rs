@@ -3,21 +3,16 @@
 use tidemill_storage::BootReport;
 use tidemill_types::{BookieId, BookieState, Incarnation, Member, meta::BookieSpec};
 
-/// Switches for negative tests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BootRules {
-    /// Limbo is on the disks too: the quorum forgets it with a uuid that is declared lost.
-    pub limbo_outlives_lost: bool,
-    /// A boot that was cut off may have been told of a loss that only the positions showed, and has replaced those since.
-    pub cut_off_may_be_loss: bool,
-    /// The bookie compares its disks with what the quorum knows of them before it tells of its boot. It may have to tell twice, and the
-    /// uuid may be declared lost in between: the quorum knows only the new positions by then.
-    pub compares_first: bool,
-}
-
-impl Default for BootRules {
-    fn default() -> Self {
-        Self { limbo_outlives_lost: true, cut_off_may_be_loss: true, compares_first: true }
+tidemill_types::safety_rules! {
+    /// Switches for negative tests.
+    pub struct BootRules {
+        /// Limbo is on the disks too: the quorum forgets it with a uuid that is declared lost.
+        pub limbo_outlives_lost: bool = true,
+        /// A boot that was cut off may have been told of a loss that only the positions showed, and has replaced those since.
+        pub cut_off_may_be_loss: bool = true,
+        /// The bookie compares its disks with what the quorum knows of them before it tells of its boot. It may have to tell twice, and the
+        /// uuid may be declared lost in between: the quorum knows only the new positions by then.
+        pub compares_first: bool = true,
     }
 }
 

@@ -75,7 +75,7 @@ impl BookieData for AddService {
         not_too_many("reads", reads.len())?;
         let places = budgets.try_shared_reads(reads.len()).ok_or_else(|| {
             Status::resource_exhausted(format!(
-                "reads: at most {SHARED_READS} of a connection may be under way"
+                "too many concurrent reads: the limit is {SHARED_READS} per connection"
             ))
         })?;
         let none: Self::ReadManyStream = Box::pin(futures::stream::empty());

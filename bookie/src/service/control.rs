@@ -144,7 +144,7 @@ impl BookieControl for ControlService {
         let r = request.into_inner();
         let code = match self.core.gate(r.identity.as_ref()) {
             Ok(serving) => {
-                tracing::warn!(read_only = r.read_only, "read-only was set by hand");
+                tracing::warn!(read_only = r.read_only, "an administrator changed the read-only setting");
                 serving.engine.set_read_only(r.read_only);
                 Code::Ok
             }

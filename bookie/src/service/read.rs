@@ -154,7 +154,7 @@ async fn part(
         // The caller takes what stays unanswered for unknown.
         outcomes = filled
             .inspect_err(
-                |error| tracing::error!(ledger = %plan.ledger, entry = next, %error, "a read broke off"),
+                |error| tracing::error!(ledger = %plan.ledger, entry = next, %error, "a read task failed"),
             )
             .ok()?;
     }

@@ -3,7 +3,7 @@
 //! The lock of a ledger is held from before the last read of its record until the delete is durable: adds, fences, listings and
 //! repairs of that ledger wait for it.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tidemill_meta_client::{MetaClient, Session};
 use tidemill_storage::{Completion, WriteOutcome};
@@ -16,7 +16,11 @@ use crate::{
     counters::Counters,
     records::{NoAnswer, Records, all_ledgers_of},
     shared::{Core, Serving},
+    space::is_short_of_space,
 };
+
+/// Time between passes while a disk is nearly full. Deleting a ledger takes up to three passes, and writes wait for that space.
+const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(15);
 
 /// A pass each so often, until it is dropped.
 pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
@@ -24,7 +28,7 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
     let counters = core.counters.clone();
     let mut gc = Gc { serving, counters, collector: Collector::new(me, Rules::default()) };
     loop {
-        tokio::time::sleep(core.config.gc_pass()).await;
+        wait_for_pass(core.config.gc_pass(), || is_short_of_space(&gc.serving.engine.info())).await;
         let session = || client.session().filter(Session::is_valid_now).map(|s| s.id());
         match gc.pass(&client, session).await {
             Ok(Pass::Whole) => {
@@ -38,6 +42,18 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
                 core.counters.gc_stopped.inc();
                 tracing::info!(%why, "garbage collection ended early; nothing more is deleted in this pass");
             }
+        }
+    }
+}
+
+async fn wait_for_pass(interval: Duration, is_full: impl Fn() -> bool) {
+    let mut left = interval;
+    loop {
+        let step = left.min(INTERVAL_WHEN_FULL);
+        tokio::time::sleep(step).await;
+        left -= step;
+        if left.is_zero() || is_full() {
+            return;
         }
     }
 }
@@ -64,7 +80,10 @@ impl Gc {
         records: &dyn Records,
         session: impl Fn() -> Option<SessionId>,
     ) -> Result<Pass, NoAnswer> {
-        let held = duties::held(&self.serving.engine);
+        let restores = records.restores().await?;
+        let mut held = duties::held(&self.serving.engine);
+        // A quorum that was restored from a backup has no record of later ledgers, which does not mean that they were deleted.
+        held.retain(|ledger| !restores.is_unknown(*ledger));
         let mut named = BTreeSet::new();
         if !held.is_empty() {
             all_ledgers_of(records, self.serving.id, |r| {
@@ -82,18 +101,18 @@ impl Gc {
             Begin::Unproven(why) => {
                 tracing::warn!(
                     %why, held = facts.held.len(),
-                    "the quorum lists no ledger of this bookie: nothing is deleted on its word"
+                    "the quorum lists no ledgers for this bookie and may have lost its state; garbage collection is skipped"
                 );
                 return Ok(Pass::Stopped);
             }
             Begin::Look { suspects, strangers, empty } => {
                 for ledger in strangers {
-                    tracing::error!(%ledger, next = %next_ledger, "the quorum has never handed out a ledger that is held here: kept");
+                    tracing::error!(%ledger, next = %next_ledger, "this bookie stores a ledger that the quorum never created; keeping it");
                 }
                 if empty {
                     tracing::info!(
                         held = suspects.len(),
-                        "the quorum lists no ledger of this bookie, and shows that it knows it"
+                        "the quorum knows this bookie and lists no ledgers for it; its stored ledgers will be deleted"
                     );
                 }
                 suspects
@@ -101,6 +120,10 @@ impl Gc {
         };
         for ledger in suspects {
             let record = records.ledger(ledger).await?;
+            // The ledger may have moved to this bookie after the backup, so this replica stays as long as the others.
+            if restores.is_from_backup(ledger) && record.as_ref().is_some_and(|r| !r.is_tier_only()) {
+                continue;
+            }
             let Verdict::Lock(reason) = self.collector.read(ledger, record.as_ref()) else {
                 if record.is_some_and(|r| r.names(self.serving.id)) {
                     tracing::debug!(target: "tidemill_rare", "collection stopped: the ledger names the bookie again");
@@ -137,5 +160,22 @@ impl Gc {
             let _gone = tx.send(outcome);
         }));
         Ok(matches!(rx.await, Ok(WriteOutcome::Ok)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_disk_brings_the_next_pass_forward() {
+        let interval = Duration::from_secs(600);
+        for (full_after, expected) in [(0, 15), (100, 105), (1_000, 600)] {
+            let start = Instant::now();
+            wait_for_pass(interval, || start.elapsed().as_secs() >= full_after).await;
+            assert_eq!(start.elapsed().as_secs(), expected);
+        }
     }
 }

@@ -26,7 +26,7 @@ pub(super) async fn leave(
     let mut named = Vec::new();
     all_ledgers_of(client, id, |r| named.push(r)).await?;
     if let Some(blocking) = named.iter().find(|r| blocks(r, id)) {
-        tracing::debug!(ledger = %blocking.id, "limbo waits for this ledger to be closed");
+        tracing::debug!(ledger = %blocking.id, "limbo: waiting for this ledger to be closed");
         return Ok(false);
     }
     let (looked, engine_) = (named, engine.clone());
@@ -34,7 +34,7 @@ pub(super) async fn leave(
         looked.iter().find(|r| !all_back(&engine_, r, id)).map(|r| r.id)
     });
     if let Some(ledger) = missing.await.map_err(|e| NoAnswer(e.to_string()))? {
-        tracing::debug!(%ledger, "limbo waits for entries of this ledger");
+        tracing::debug!(%ledger, "limbo: waiting for entries of this ledger to be copied");
         return Ok(false);
     }
     duties::fence_not_open(client, engine, id).await?;
@@ -51,7 +51,7 @@ pub(super) async fn leave(
     // A crash before this leaves the flag: the next boot finds it, and is in limbo once more until all of this was looked at again.
     disks::set_limbo(engine, false).await.map_err(|e| NoAnswer(format!("{e:?}")))?;
     serving.set_state(BookieState::Rw);
-    tracing::info!(bookie = %id, "limbo is over: everything is back");
+    tracing::info!(bookie = %id, "limbo is over: all data has been restored");
     Ok(true)
 }
 

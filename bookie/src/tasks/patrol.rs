@@ -30,8 +30,8 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
         if serving.engine.limbo() {
             match limbo::leave(&client, &serving, member.state).await {
                 Ok(true) => {}
-                Ok(false) => tracing::debug!("limbo goes on"),
-                Err(why) => tracing::debug!(%why, "limbo could not be looked at"),
+                Ok(false) => tracing::debug!("the bookie is still in limbo"),
+                Err(why) => tracing::debug!(%why, "cannot check whether limbo can end; will retry"),
             }
         }
     }
@@ -43,7 +43,7 @@ pub(super) async fn member(client: &MetaClient, serving: &Serving) -> Option<Mem
         Ok((Answer::Members(all), _)) => all.into_iter().find(|m| m.id == serving.id),
         Ok(_) => None,
         Err(error) => {
-            tracing::debug!(%error, "the members could not be read");
+            tracing::debug!(%error, "cannot read the cluster's members; will retry");
             None
         }
     }
@@ -53,11 +53,11 @@ pub(super) async fn member(client: &MetaClient, serving: &Serving) -> Option<Mem
 fn follow(core: &Core, serving: &Serving, state: BookieState) {
     serving.set_state(state);
     let why = match state {
-        BookieState::Lost => "it was declared lost while it was away; start it again",
+        BookieState::Lost => "it was declared lost while it was unreachable; restart it",
         BookieState::Retired => "its uuid is retired; empty its disks to start a new bookie",
         _ => return,
     };
-    core.sup.fatal(&format!("bookie {} cannot go on: {why}", core.config.name));
+    core.sup.fatal(&format!("bookie {} must stop: {why}", core.config.name));
 }
 
 /// `rw` and `ro` follow the disks and the wish of a person, both of which the bookie knows; the other states are the quorum's.
@@ -72,9 +72,11 @@ async fn reconcile_space(client: &MetaClient, serving: &Serving, state: BookieSt
     match session.set_member_state(serving.id, wished, false).await {
         Ok(Ok(())) => serving.set_state(wished),
         Ok(Err(rejection)) => {
-            tracing::warn!(%rejection, ?wished, "the quorum does not take the bookie's state");
+            tracing::warn!(%rejection, ?wished, "the quorum rejected the bookie's state change");
         }
-        Err(error) => tracing::debug!(%error, ?wished, "the quorum was not told of the bookie's state"),
+        Err(error) => {
+            tracing::debug!(%error, ?wished, "cannot report the bookie's state to the quorum; will retry");
+        }
     }
 }
 
@@ -87,11 +89,11 @@ fn tell_health(core: &Core, serving: &Serving) {
     say(
         "limbo",
         serving.engine.limbo(),
-        "it may have lost data; it serves what it has and denies nothing until it is repaired",
+        "it may have lost data; it serves the entries that it has until the rest is copied from other bookies",
     );
     say(
         "space",
         space::is_read_only(&serving.engine.info()),
-        "read-only: a disk is above its high-water mark, or it was set by hand",
+        "read-only: a disk is above its high-water mark, or an administrator made the bookie read-only",
     );
 }

@@ -47,7 +47,7 @@ pub(crate) async fn run(core: Arc<Core>, serving: Arc<Serving>) {
                 core.counters.scrub_passes.inc();
                 tracing::info!(
                     damaged = serving.engine.stats().damaged_entries,
-                    "everything at rest was read and checked"
+                    "the scrub verified all stored data"
                 );
             }
         }
@@ -97,10 +97,7 @@ fn pass(engine: &Engine, mut at: ScrubPosition, rate: u64, stop: &CancellationTo
         match engine.scrub(&mut at, &pace) {
             Scrubbed::Segment { damaged: 0, .. } => {}
             Scrubbed::Segment { damaged, .. } => {
-                tracing::error!(
-                    damaged,
-                    "stored entries fail their check: they are repaired from other bookies"
-                );
+                tracing::error!(damaged, "stored entries are corrupt; repairing them from other bookies");
             }
             Scrubbed::PassDone | Scrubbed::Stopped => return at,
         }
@@ -130,7 +127,7 @@ pub(crate) async fn report(core: Arc<Core>, client: MetaClient, serving: Arc<Ser
             match ask(&client, &serving, ledger, &entries, me.limbo_count).await {
                 Ok(true) => under_way += 1,
                 Ok(false) => {}
-                Err(why) => tracing::debug!(%ledger, why, "a repair was not recorded"),
+                Err(why) => tracing::debug!(%ledger, why, "cannot register a repair with the quorum"),
             }
         }
     }
@@ -158,7 +155,7 @@ async fn ask(
         StartRepair { ledger, version: record.version, target: serving.id, limbo_count, worker: serving.id };
     let answer = session.propose(Command::StartRepair(start)).await.map_err(|e| e.to_string())?;
     answer.map_err(|rejection| rejection.to_string())?;
-    tracing::warn!(%ledger, "a repair of damaged entries was recorded");
+    tracing::warn!(%ledger, "registered a repair of corrupt entries");
     Ok(true)
 }
 

@@ -37,7 +37,7 @@ pub(crate) async fn keep(core: Arc<Core>, client: MetaClient, booted: Booted) {
             }
             Err(Ended::Stopped) => return,
             Err(Ended::Fatal(why)) => {
-                core.sup.fatal(&format!("bookie {} cannot go on: {why}", core.config.name));
+                core.sup.fatal(&format!("bookie {} must stop: {why}", core.config.name));
                 return;
             }
         }
@@ -51,7 +51,7 @@ pub(crate) async fn announce_restart(core: &Core, client: &MetaClient) {
     let Some(member) = patrol::member(client, &serving).await else { return };
     match session.set_member_state(serving.id, member.state, true).await {
         Ok(Ok(())) => {}
-        Ok(Err(rejection)) => tracing::debug!(%rejection, "the restart was not announced"),
-        Err(error) => tracing::debug!(%error, "the restart was not announced"),
+        Ok(Err(rejection)) => tracing::debug!(%rejection, "cannot announce the restart to the quorum"),
+        Err(error) => tracing::debug!(%error, "cannot announce the restart to the quorum"),
     }
 }

@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use uuid::Uuid;
 
-use crate::quorum::Quorum;
+use super::quorum::Quorum;
 
 /// Owner of every partition that it makes.
 pub(crate) struct Broker {

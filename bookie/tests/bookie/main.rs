@@ -21,3 +21,4 @@ mod stalled;
 mod stop;
 mod touch;
 mod wait;
+mod with_meta;

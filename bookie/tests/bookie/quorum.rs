@@ -32,7 +32,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Request, Response, Status, Streaming, transport::Server};
 use uuid::Uuid;
 
-use crate::shelf::Addresses;
+use super::shelf::Addresses;
 
 /// A quorum of one.
 #[derive(Clone)]
@@ -176,6 +176,7 @@ impl Service {
 #[tonic::async_trait]
 impl Meta for Service {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<WatchEvent, Status>> + Send>>;
+    type ExportStream = futures::stream::Empty<Result<tidemill_proto::meta::ExportResponse, Status>>;
     type AttendStream = Pin<Box<dyn Stream<Item = Result<AttendResponse, Status>> + Send>>;
 
     async fn propose(&self, r: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
@@ -272,5 +273,12 @@ impl Meta for Service {
         _: Request<RaiseFeatureLevelRequest>,
     ) -> Result<Response<RaiseFeatureLevelResponse>, Status> {
         Err(Status::unimplemented("not part of these tests"))
+    }
+
+    async fn export(
+        &self,
+        _: Request<tidemill_proto::meta::ExportRequest>,
+    ) -> Result<Response<Self::ExportStream>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
     }
 }

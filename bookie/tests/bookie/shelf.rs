@@ -18,7 +18,7 @@ use tidemill_runtime::{
 use tidemill_types::{BookieId, Incarnation};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::wait::soon;
+use super::wait::soon;
 
 /// A quorum that can be called.
 pub(crate) trait Addresses {
@@ -117,7 +117,7 @@ impl Bookie {
 
     /// Waits until it has finished its boot.
     pub(crate) async fn serves(&mut self) {
-        crate::wait::until("the bookie serves", async || {
+        super::wait::until("the bookie serves", async || {
             assert_eq!(self.sup.fatal_reason(), None);
             (self.state().await != "starting").then_some(())
         })

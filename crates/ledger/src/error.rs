@@ -8,7 +8,7 @@ use crate::MetaError;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendRefused {
     /// The ledger is fenced, closed, or abandoned.
-    #[error("ledger {0} takes no more entries")]
+    #[error("ledger {0} accepts no more entries")]
     Stopped(LedgerId),
     /// A close was begun: the entry belongs into the next ledger.
     #[error("ledger {0} is being closed")]
@@ -36,7 +36,7 @@ pub enum BarrierError {
     #[error("the ledger is fenced or closed")]
     Stopped,
     /// A close was sent before the barrier was complete: ask again in the next ledger.
-    #[error("a close of the ledger voids the barrier")]
+    #[error("the ledger was closed before the barrier completed")]
     Voided,
     /// The envelope breaks the format's limits.
     #[error(transparent)]
@@ -50,7 +50,7 @@ pub enum CloseError {
     #[error("the ledger is fenced")]
     Fenced,
     /// A close is under way or done.
-    #[error("a close of the ledger was begun already")]
+    #[error("the ledger is already being closed")]
     AlreadyClosing,
 }
 
@@ -61,7 +61,7 @@ pub enum RecoverError {
     #[error("ledger {0} does not exist")]
     NoSuchLedger(LedgerId),
     /// Fewer than EC bookies confirmed the fence.
-    #[error("ledger {ledger}: {confirmed} of {needed} bookies confirmed the fence")]
+    #[error("cannot fence ledger {ledger}: {confirmed} of the required {needed} bookies confirmed")]
     NotFenced {
         /// The ledger.
         ledger: LedgerId,
@@ -71,7 +71,9 @@ pub enum RecoverError {
         needed: usize,
     },
     /// Neither a copy nor enough explicit negatives for an entry (R4).
-    #[error("ledger {ledger}: entry {entry} is undecided")]
+    #[error(
+        "cannot recover ledger {ledger}: too few bookies responded to decide whether entry {entry} exists"
+    )]
     Undecided {
         /// The ledger.
         ledger: LedgerId,
@@ -79,7 +81,7 @@ pub enum RecoverError {
         entry: EntryId,
     },
     /// Fewer than Qa bookies took the copies back.
-    #[error("ledger {ledger}: entry {entry} could not be written back")]
+    #[error("cannot recover ledger {ledger}: too few bookies accepted entry {entry}")]
     WriteBack {
         /// The ledger.
         ledger: LedgerId,
@@ -87,7 +89,7 @@ pub enum RecoverError {
         entry: EntryId,
     },
     /// Two copies of one entry differ (R24): an alarm, never a choice.
-    #[error("ledger {ledger}: copies of entry {entry} differ")]
+    #[error("ledger {ledger}: replicas of entry {entry} differ")]
     Divergent {
         /// The ledger.
         ledger: LedgerId,
@@ -95,13 +97,13 @@ pub enum RecoverError {
         entry: EntryId,
     },
     /// The record has no usable fragment.
-    #[error("the record of ledger {0} breaks its own rules")]
+    #[error("the metadata of ledger {0} is invalid")]
     BadRecord(LedgerId),
     /// The quorum.
     #[error(transparent)]
     Meta(#[from] MetaError),
     /// The whole attempt took longer than its time-out.
-    #[error("recovery of ledger {0} ran out of time")]
+    #[error("recovery of ledger {0} timed out")]
     DeadlineExceeded(LedgerId),
 }
 
@@ -117,7 +119,7 @@ pub enum ReadError {
         entry: EntryId,
     },
     /// At least one replica gave no usable answer.
-    #[error("ledger {ledger}: no replica answered for entry {entry}")]
+    #[error("cannot read entry {entry} of ledger {ledger}: no replica responded")]
     Unknown {
         /// The ledger.
         ledger: LedgerId,
@@ -125,7 +127,7 @@ pub enum ReadError {
         entry: EntryId,
     },
     /// Outside what this reader may read.
-    #[error("ledger {ledger}: entry {entry} is outside of 0..={last}")]
+    #[error("ledger {ledger}: entry {entry} is out of range; the last readable entry is {last}")]
     OutOfRange {
         /// The ledger.
         ledger: LedgerId,
@@ -135,11 +137,19 @@ pub enum ReadError {
         last: EntryId,
     },
     /// The ledger was deleted.
-    #[error("ledger {0} does not exist any more")]
+    #[error("ledger {0} was deleted")]
     Deleted(LedgerId),
     /// The quorum.
     #[error(transparent)]
     Meta(#[from] MetaError),
+    /// The ledger is in object storage, which failed. Only the sources of a partition log return this.
+    #[error("cannot read ledger {ledger} from object storage: {why}")]
+    Store {
+        /// The ledger.
+        ledger: LedgerId,
+        /// The store's error.
+        why: String,
+    },
 }
 
 impl AppendError {
@@ -159,7 +169,7 @@ impl ReadError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::NoSuchEntry { .. } => ErrorCode::DataLoss,
-            Self::Unknown { .. } => ErrorCode::NotReady,
+            Self::Unknown { .. } | Self::Store { .. } => ErrorCode::NotReady,
             Self::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
             Self::Deleted(_) => ErrorCode::Trimmed,
             Self::Meta(_) => ErrorCode::QuorumUnavailable,

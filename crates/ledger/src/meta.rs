@@ -3,8 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::future::BoxFuture;
+use tidemill_placement::{Preference, pool_of};
 use tidemill_types::{
-    BookieId, BookieState, Endpoint, Incarnation, LedgerId, LedgerRecord, Member, MemberRole, Version,
+    BookieId, BookieState, Endpoint, Incarnation, LedgerId, LedgerRecord, Member, MemberRole, TopicId,
+    TopicRecord, Version,
     meta::{Command, Rejection, Reply},
 };
 use tokio::sync::watch;
@@ -16,10 +18,10 @@ pub enum MetaError {
     #[error("the outcome of the metadata command is unknown")]
     OutcomeUnknown,
     /// Known not to have been sent, or a read without an answer.
-    #[error("the metadata quorum does not answer: {0}")]
+    #[error("the metadata quorum is unavailable: {0}")]
     Unavailable(String),
     /// The session that this process sends under is gone.
-    #[error("the session with the metadata quorum is not live")]
+    #[error("the session with the metadata quorum has expired")]
     SessionExpired,
 }
 
@@ -85,14 +87,19 @@ pub struct BookieInfo {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BookieTable {
     bookies: BTreeMap<BookieId, BookieInfo>,
+    /// The pool of each bookie.
+    pools: BTreeMap<BookieId, String>,
+    /// The bookies in a topic's pools, for the topics that name pools.
+    preferred: BTreeMap<TopicId, Vec<BookieId>>,
 }
 
 impl BookieTable {
     /// The table of these members; those that are not bookies are left out.
     pub fn from_members<'a>(members: impl IntoIterator<Item = &'a Member>) -> Self {
+        let members: Vec<&Member> = members.into_iter().filter(|m| m.role == MemberRole::Bookie).collect();
+        let pools = members.iter().map(|m| (m.id, pool_of(&m.name).to_owned())).collect();
         let bookies = members
             .into_iter()
-            .filter(|m| m.role == MemberRole::Bookie)
             .map(|m| BookieInfo {
                 id: m.id,
                 incarnation: m.incarnation,
@@ -106,7 +113,35 @@ impl BookieTable {
             })
             .map(|b| (b.id, b))
             .collect();
-        Self { bookies }
+        Self { bookies, pools, preferred: BTreeMap::new() }
+    }
+
+    /// The same bookies with the placement settings of these topics, and of no others.
+    #[must_use]
+    pub fn with_topics<'a>(mut self, topics: impl IntoIterator<Item = &'a TopicRecord>) -> Self {
+        self.preferred.clear();
+        for topic in topics {
+            let pools = Preference::of(&topic.config.settings).pools;
+            let members = self.pools.iter().filter(|(_, pool)| pools.contains(&pool.as_str()));
+            if !pools.is_empty() {
+                self.preferred.insert(topic.id, members.map(|(id, _)| *id).collect());
+            }
+        }
+        self
+    }
+
+    /// The bookies in the pools that should store a topic, whatever their state. Empty if it names no pools.
+    #[must_use]
+    pub fn preferred(&self, topic: TopicId) -> &[BookieId] {
+        self.preferred.get(&topic).map_or(&[], Vec::as_slice)
+    }
+
+    /// As [`Self::spares`], with the bookies of the topic's pools first.
+    #[must_use]
+    pub fn spares_for(&self, topic: TopicId, ensemble: &[BookieId], failed: &[BookieId]) -> Vec<BookieInfo> {
+        let mut spares = self.spares(ensemble, failed);
+        spares.sort_by_key(|b| !self.preferred(topic).contains(&b.id));
+        spares
     }
 
     /// A bookie.
@@ -142,6 +177,6 @@ impl BookieTable {
 
 impl FromIterator<BookieInfo> for BookieTable {
     fn from_iter<T: IntoIterator<Item = BookieInfo>>(iter: T) -> Self {
-        Self { bookies: iter.into_iter().map(|b| (b.id, b)).collect() }
+        Self { bookies: iter.into_iter().map(|b| (b.id, b)).collect(), ..Self::default() }
     }
 }

@@ -170,7 +170,7 @@ fn present(shared: &Shared, ledger: &Ledger, state: &LedgerState, entry: &Entry)
             tracing::error!(
                 ledger = ledger.id.0,
                 entry = id.0,
-                "an add carries other bytes than the stored entry"
+                "a write differs from the stored entry with the same id"
             );
             Some(AddOutcome::Conflict)
         }

@@ -67,6 +67,8 @@ pub struct EngineConfig {
     pub recent_bytes: usize,
     /// Bytes of sealed index pages that are kept in memory.
     pub index_cache_bytes: u64,
+    /// Sealed segments whose files are kept open, over all lanes. Others are opened when they are read.
+    pub max_open_segments: usize,
     /// Bytes per lane that are kept for fences, collections and recovery adds on a full disk; at most a segment.
     pub reserve_bytes: u64,
     /// When the disk counts as full.
@@ -97,6 +99,7 @@ impl EngineConfig {
             overload_delay: Duration::from_millis(50),
             recent_bytes: 16 << 20,
             index_cache_bytes: 64 << 20,
+            max_open_segments: 64,
             reserve_bytes: 32 << 20,
             space: SpaceLimits::default(),
             rewrite_below: 0.5,

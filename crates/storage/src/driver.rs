@@ -43,7 +43,7 @@ impl Threads {
         let me = std::thread::current().id();
         for handle in handles {
             if handle.thread().id() != me && handle.join().is_err() {
-                tracing::error!("a lane's thread panicked");
+                tracing::error!("a disk's writer thread panicked");
             }
         }
     }

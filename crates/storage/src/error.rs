@@ -18,15 +18,14 @@ pub enum OpenError {
         source: io::Error,
     },
     /// Another process holds the lane.
-    #[error("{path} is in use by another process: stop it first, or give this bookie another folder", path = path.display())]
+    #[error("{path} is in use by another process: stop that process, or give this bookie another directory", path = path.display())]
     Locked {
         /// The lane folder.
         path: PathBuf,
     },
     /// A folder without a cookie that is not empty (R16).
     #[error(
-        "{path} has no cookie but is not empty (found: {found}): if a bookie's disk was mounted here, mount the right one; if the data is not \
-         needed, empty the folder, and the bookie starts with a new identity there", path = path.display()
+        "{path} has no cookie but is not empty (found: {found}): mount the bookie's disk here, or, if the data is not needed, empty the directory to start a bookie with a new identity", path = path.display()
     )]
     NoCookie {
         /// The lane folder.
@@ -35,7 +34,7 @@ pub enum OpenError {
         found: String,
     },
     /// A cookie or control file that cannot be read.
-    #[error("{path} cannot be understood ({why}): restore the file, or empty the whole lane, which then counts as lost", path = path.display())]
+    #[error("cannot decode {path} ({why}): restore the file, or empty its data directory, whose data then counts as lost", path = path.display())]
     BadFile {
         /// The file.
         path: PathBuf,
@@ -44,7 +43,7 @@ pub enum OpenError {
     },
     /// The lanes belong to another cluster.
     #[error(
-        "the disk belongs to cluster {found}, this is cluster {expected}: mount the right disk, or empty the folder"
+        "the disk belongs to cluster {found}, but this is cluster {expected}: mount the right disk, or empty the directory"
     )]
     OtherCluster {
         /// In the cookie.
@@ -53,7 +52,7 @@ pub enum OpenError {
         expected: ClusterId,
     },
     /// The lanes belong to different bookies.
-    #[error("{path} belongs to bookie {found}, the other lanes to {expected}: mount the disks of one bookie together", path = path.display())]
+    #[error("{path} belongs to bookie {found}, but the other data directories belong to {expected}: mount only the disks of one bookie", path = path.display())]
     MixedBookies {
         /// The lane folder.
         path: PathBuf,
@@ -64,8 +63,7 @@ pub enum OpenError {
     },
     /// A cookie beside the data of another lane. A boot would take that data over under a foreign identity.
     #[error(
-        "the cookie in {path} is of another disk than the data beside it (lane {expected}, the data is of lane {found}): put back the cookie, \
-         or the control file and segments, that belong there; nothing was changed", path = path.display()
+        "the cookie in {path} is for disk {expected}, but the data next to it is from disk {found}: restore the matching cookie, or the matching control file and segments; nothing was changed", path = path.display()
     )]
     OtherLane {
         /// The lane folder.
@@ -77,7 +75,7 @@ pub enum OpenError {
     },
     /// A whole segment in the place of another one. A boot would find nothing of its own in it, and write over it.
     #[error(
-        "{path} is segment {number} of lane {lane}, which belongs elsewhere: put back the file that belongs there; nothing was changed",
+        "{path} is segment {number} of another disk or position (lane {lane}): restore the original file; nothing was changed",
         path = path.display()
     )]
     OtherSegment {
@@ -119,7 +117,7 @@ impl OpenError {
 
 /// Why the engine stopped for good; the first reason is kept.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the storage engine stopped: {what} of {path} failed: {why}; nothing is acknowledged any more, restart the bookie", path = path.display())]
+#[error("the storage engine stopped: {what} of {path} failed: {why}; no more writes are acknowledged. Check the disk and restart the bookie", path = path.display())]
 pub struct Poison {
     /// What failed.
     pub what: &'static str,

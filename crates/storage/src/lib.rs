@@ -34,6 +34,7 @@ mod lane;
 mod ledger;
 mod ledgers;
 mod lookup;
+mod open_files;
 pub mod outcome;
 mod range;
 pub mod recode;

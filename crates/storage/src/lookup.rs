@@ -41,7 +41,7 @@ pub(crate) fn resolve(shared: &Shared, lane: &Lane, extents: &[Extent], entry: i
 fn failed(shared: &Shared, error: &IndexError) -> ReadOutcome {
     match error {
         IndexError::Io(error) => {
-            tracing::warn!(%error, "an index page cannot be read");
+            tracing::warn!(%error, "cannot read an index page");
             ReadOutcome::Unknown(UnknownReason::Io)
         }
         IndexError::Damaged => {
@@ -86,7 +86,7 @@ pub(crate) fn check(shared: &Shared, bytes: &Bytes, key: Key, mode: ReadMode) ->
     }
     add(&shared.counters.corrupt_reads, 1);
     shared.damage.note(key.ledger, key.entry.0, key.entry.0);
-    tracing::error!(ledger = key.ledger.0, entry = key.entry.0, "a stored entry fails its check");
+    tracing::error!(ledger = key.ledger.0, entry = key.entry.0, "a stored entry is corrupt");
     ReadOutcome::Corrupt
 }
 
@@ -115,7 +115,7 @@ pub(crate) fn fetch(
         Ok(bytes) => check(shared, &bytes, key, mode),
         Err(e) if e.kind() == std::io::ErrorKind::UnexpectedEof => failed(shared, &IndexError::Damaged),
         Err(error) => {
-            tracing::warn!(%error, path = %segment.path.display(), "an entry cannot be read");
+            tracing::warn!(%error, path = %segment.path.display(), "cannot read an entry");
             ReadOutcome::Unknown(UnknownReason::Io)
         }
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tidemill_types::{BookieId, ClusterId, EntryId, Incarnation, LanePosition, LedgerId, MemberId};
 
-/// One finding that says "data may be gone" (R15, R16, R19): the bookie must go into limbo.
+/// One finding that says "data may have been lost" (R15, R16, R19): the bookie must go into limbo.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Loss {
     /// The cookies name a lane that is not there.
@@ -14,7 +14,7 @@ pub enum Loss {
         lane: MemberId,
     },
     /// A lane's cookie is of an older boot than the others'.
-    #[error("{path} is of an older boot than the other lanes", path = path.display())]
+    #[error("{path} is older than the other data directories", path = path.display())]
     LaneFromOtherBoot {
         /// The lane folder.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum Loss {
         what: String,
     },
     /// A ledger on two lanes.
-    #[error("ledger {ledger} lies on two lanes")]
+    #[error("ledger {ledger} is stored in two data directories")]
     LedgerOnTwoLanes {
         /// The ledger.
         ledger: LedgerId,

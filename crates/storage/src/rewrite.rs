@@ -68,7 +68,8 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     let dead: Vec<Arc<Segment>> = candidates.iter().filter(|s| s.live() == 0).cloned().collect();
     if !dead.is_empty() {
         unlist(shared, lane, &dead, |_| {})?;
-        remove(shared, lane, &dead);
+        drop(candidates);
+        remove(shared, lane, dead);
         return Ok(true);
     }
     let mut sources: Vec<Arc<Segment>> = Vec::new();
@@ -98,7 +99,7 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     })?;
     lane.segments.write().insert(new.number, Arc::clone(&new));
     point(shared, lane, &sources, &copied);
-    remove(shared, lane, &sources);
+    remove(shared, lane, sources);
     Ok(true)
 }
 
@@ -132,7 +133,7 @@ fn unlist(
     match changed {
         Ok(()) => Ok(()),
         Err(DurableError::Untouched(error)) => {
-            tracing::warn!(%error, "the control file cannot be written");
+            tracing::warn!(%error, "cannot write the control file");
             Err(Stop::Kept)
         }
         Err(DurableError::Unknown(e)) => Err(shared.poison("writing the control file", &path, &e).into()),
@@ -172,7 +173,7 @@ fn hide_copy(_shared: &Shared, lane: &Lane, ledger: LedgerId, segment: u32) {
 }
 
 /// Unlinks segments that nothing points to. Readers that hold them open go on. A failed unlink is made good at the next boot.
-fn remove(shared: &Shared, lane: &Lane, segments: &[Arc<Segment>]) {
+fn remove(shared: &Shared, lane: &Lane, segments: Vec<Arc<Segment>>) {
     let numbers: Vec<u32> = segments.iter().map(|s| s.number).collect();
     {
         let mut all = lane.segments.write();
@@ -181,6 +182,12 @@ fn remove(shared: &Shared, lane: &Lane, segments: &[Arc<Segment>]) {
         }
     }
     for s in segments {
+        // A reader that still has the segment could not reopen it after the unlink.
+        if Arc::strong_count(&s) > 1
+            && let Err(error) = s.file.pin()
+        {
+            tracing::warn!(%error, path = %s.path.display(), "cannot keep a removed segment open; reads in progress may have to retry");
+        }
         unlink(shared, &s.path);
     }
     lane.unhide(&numbers);
@@ -189,7 +196,7 @@ fn remove(shared: &Shared, lane: &Lane, segments: &[Arc<Segment>]) {
 
 pub(crate) fn unlink(shared: &Shared, path: &Path) {
     if let Err(error) = shared.disk.remove(path) {
-        tracing::warn!(%error, path = %path.display(), "a segment cannot be removed now; the next boot removes it");
+        tracing::warn!(%error, path = %path.display(), "cannot remove a segment; the next start removes it");
     }
 }
 

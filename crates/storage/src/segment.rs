@@ -4,7 +4,7 @@ use std::{
     io,
     path::PathBuf,
     sync::{
-        Arc, OnceLock,
+        OnceLock,
         atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering},
     },
 };
@@ -21,6 +21,7 @@ use crate::format::{
     index::{self, Place, ROWS_PER_PAGE, Run},
     states::States,
 };
+use crate::open_files::SegmentFile;
 
 /// Key of a cached index page: lane, segment, page.
 pub(crate) type PageKey = (u16, u32, u32);
@@ -73,7 +74,7 @@ pub(crate) struct Segment {
     pub(crate) uuid: Uuid,
     pub(crate) rewritten: bool,
     pub(crate) path: PathBuf,
-    pub(crate) file: Arc<dyn File>,
+    pub(crate) file: SegmentFile,
     pub(crate) first_group: u64,
     /// Bytes of the file.
     pub(crate) len: AtomicU64,
@@ -85,6 +86,12 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
+    /// Marks the segment as sealed once its footer is durable. From now on its file may be closed between reads.
+    pub(crate) fn set_sealed(&self, footer: Footer) {
+        let _ = self.footer.set(footer);
+        self.file.unpin();
+    }
+
     pub(crate) fn add_live(&self, bytes: i64) {
         self.live.fetch_add(bytes, Ordering::Relaxed);
     }

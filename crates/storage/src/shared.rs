@@ -24,6 +24,7 @@ use crate::{
     },
     ledger::Ledger,
     ledgers::{Ledgers, choose_lane},
+    open_files::OpenFiles,
     scrub::damage::Damage,
     segment::PageCache,
 };
@@ -32,6 +33,7 @@ use crate::{
 pub(crate) struct Shared {
     pub(crate) config: EngineConfig,
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) files: Arc<OpenFiles>,
     pub(crate) ledgers: Ledgers,
     pub(crate) lanes: Vec<Arc<Lane>>,
     /// One per lane; locked by whoever runs the lane.
@@ -57,6 +59,7 @@ impl Shared {
     pub(crate) fn new(
         config: EngineConfig,
         disk: Arc<dyn Disk>,
+        files: Arc<OpenFiles>,
         ledgers: Ledgers,
         lanes: Vec<Arc<Lane>>,
         cookies: Vec<Cookie>,
@@ -77,6 +80,7 @@ impl Shared {
             cores: Vec::new(),
             config,
             disk,
+            files,
             ledgers,
             lanes,
         }

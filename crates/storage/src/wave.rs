@@ -3,6 +3,7 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
+use tidemill_runtime::io::File;
 use tidemill_types::{EntryId, LedgerId};
 
 use crate::{

@@ -59,7 +59,7 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
         let found = match assigned(&worker).await {
             Ok(found) => found,
             Err(why) => {
-                tracing::debug!(%why, "repairs could not be looked for");
+                tracing::debug!(%why, "cannot check for repairs; will retry");
                 continue;
             }
         };
@@ -85,6 +85,6 @@ async fn assigned(worker: &Worker) -> Result<Vec<LedgerId>, NoAnswer> {
     let query = Query::Repairs { worker: Some(worker.serving.id), after: None, limit: PAGE };
     match worker.client.read(&query).await? {
         (Answer::Ledgers(found), _) => Ok(found.into_iter().map(|r| r.id).collect()),
-        (other, _) => Err(NoAnswer(format!("an answer of another kind: {other:?}"))),
+        (other, _) => Err(NoAnswer(format!("unexpected response: {other:?}"))),
     }
 }

@@ -119,7 +119,7 @@ impl Worker {
                 let outcome = self.finish(end).await;
                 core.step(Input::Finished(outcome), &table, copies, &mut out);
             } else {
-                tracing::error!(%ledger, "a repair wants nothing and is not over");
+                tracing::error!(%ledger, "a repair is stuck with nothing to do; this is a bug, please report it");
                 return false;
             }
         }
@@ -130,7 +130,7 @@ impl Worker {
         loop {
             match self.client.ledger(ledger).await {
                 Ok(record) => return record,
-                Err(error) => tracing::debug!(%ledger, %error, "the record could not be read"),
+                Err(error) => tracing::debug!(%ledger, %error, "cannot read the ledger's metadata"),
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -149,7 +149,7 @@ impl Worker {
                 }
                 (members, topic) => {
                     let why = members.err().or(topic.err());
-                    tracing::debug!(?why, "members and topic could not be read");
+                    tracing::debug!(?why, "cannot read the members and the topic from the quorum");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -167,7 +167,7 @@ impl Worker {
             Ok(Ok(_)) => MetaOutcome::Unknown,
             // Nothing sent is as good as unknown: the record tells.
             Err(error) => {
-                tracing::debug!(%error, "the end of a repair has no answer yet");
+                tracing::debug!(%error, "the quorum has not confirmed the end of a repair yet");
                 tokio::time::sleep(PAUSE).await;
                 MetaOutcome::Unknown
             }
@@ -184,16 +184,16 @@ impl Worker {
                 self.core.counters.repairs_abandoned.inc();
                 match why {
                     Abort::Divergent(entry) => tracing::error!(
-                        %ledger, %entry, "copies of an entry differ (R24); nothing was changed"
+                        %ledger, %entry, "replicas of an entry differ; nothing was changed, and this needs manual intervention"
                     ),
                     Abort::Denied(entry) => tracing::error!(
-                        %ledger, %entry, "every other member denies an entry that the ledger has: copies are lost"
+                        %ledger, %entry, "no other bookie has an entry of this ledger: all of its replicas are lost"
                     ),
-                    why => tracing::warn!(%ledger, ?why, "a repair was given up; another try follows"),
+                    why => tracing::warn!(%ledger, ?why, "a repair was aborted; will retry"),
                 }
                 self.tell(end).await;
             }
-            _ => tracing::debug!(%ledger, ?how, "a repair is over"),
+            _ => tracing::debug!(%ledger, ?how, "a repair finished"),
         }
     }
 
@@ -202,7 +202,7 @@ impl Worker {
             match self.client.propose(Command::FinishRepair(end.clone())).await {
                 Ok(Ok(_)) => return,
                 Ok(Err(rejection)) => {
-                    tracing::debug!(%rejection, "the repair was over already, or is taken up again");
+                    tracing::debug!(%rejection, "the repair has already finished, or is being restarted");
                     return;
                 }
                 Err(MetaError::OutcomeUnknown { .. }) | Err(_) => tokio::time::sleep(PAUSE).await,

@@ -28,7 +28,9 @@ pub struct Answers {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum Refusal {
     /// So few copies are lost that recovery decides the end by itself.
-    #[error("{lost} of its {members} bookies are lost: recovery decides its end, at {needed} it could not")]
+    #[error(
+        "only {lost} of its {members} bookies are lost, so normal recovery can close it; a forced close needs {needed} lost bookies"
+    )]
     Decidable {
         /// Lost members of the last fragment.
         lost: usize,
@@ -38,13 +40,13 @@ pub enum Refusal {
         needed: usize,
     },
     /// A member did not confirm the fence and is not lost: it may serve the old owner (M32).
-    #[error("bookie {0} has not confirmed the fence: it has to answer, or to be declared lost")]
+    #[error("bookie {0} has not confirmed the fence; bring it back or declare it lost")]
     NotFenced(BookieId),
     /// A member did not say what it holds and is not lost: entries may be there.
-    #[error("bookie {0} does not tell what it holds: it has to answer, or to be declared lost")]
+    #[error("bookie {0} did not report which entries it has; bring it back or declare it lost")]
     Silent(BookieId),
     /// What is left needs at least Qa bookies.
-    #[error("{left} bookies are left for it, and {needed} are needed")]
+    #[error("only {left} bookies are available for it, but {needed} are needed")]
     TooFewBookies {
         /// Members that are left, and spares.
         left: usize,
@@ -197,7 +199,7 @@ fn survivors(
         if gone.is_empty() {
             continue;
         }
-        let spares = table.spares(&f.ensemble, &gone);
+        let spares = table.spares_for(record.partition.topic, &f.ensemble, &gone);
         for s in spares.iter().filter(|s| clean(&s.id)).take(copies - ensemble.len()) {
             ensemble.push(s.id);
             counts.insert(s.id, s.limbo_count);

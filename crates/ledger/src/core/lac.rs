@@ -47,7 +47,7 @@ impl LacRead {
 
 /// Fewer than QC bookies told their LAC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("too few bookies told their last add confirmed")]
+#[error("too few bookies reported their last confirmed entry")]
 pub struct LacUnknown;
 
 #[cfg(test)]

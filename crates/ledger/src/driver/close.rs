@@ -41,16 +41,16 @@ pub struct Closed {
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
     /// In recovery, or closed with another end: resolve against that end (1.3 step 4).
-    #[error("the ledger is in recovery or closed with another end")]
+    #[error("the ledger is being recovered, or was closed at another entry")]
     Fenced,
     /// Refused for a reason that is not the ledger's (epoch, link): settled. The ticket may be resumed or used again.
-    #[error("the close was refused: {1}")]
+    #[error("the quorum rejected the close: {1}")]
     Refused(CloseTicket, Rejection),
     /// Nothing was sent. The ticket may be resumed or used again.
     #[error("the close was not sent: {1}")]
     NotSent(CloseTicket, MetaError),
     /// The session is gone with the outcome unsettled: drop the partition.
-    #[error("the session is gone, the outcome of the close is unknown")]
+    #[error("the session has expired, so the outcome of the close is unknown")]
     SessionExpired,
 }
 

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use tidemill_runtime::retry::{Backoff, Retry};
 use tidemill_types::{
     EntryId, LedgerId, LedgerRecord,
     meta::{Command, EnsembleChange, Reply},
@@ -19,8 +20,7 @@ use crate::{
     },
 };
 
-const BACKOFF: Duration = Duration::from_millis(50);
-const LAST_BACKOFF: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// Pause before the same bytes go again to a bookie that could not say.
 const RESEND: Duration = Duration::from_millis(100);
 
@@ -28,7 +28,7 @@ const RESEND: Duration = Duration::from_millis(100);
 pub(crate) fn propose_change(w: &Arc<WriterShared>, change: EnsembleChange) {
     let (shared, w) = (w.shared.clone(), Arc::downgrade(w));
     tokio::spawn(async move {
-        let mut wait = BACKOFF;
+        let mut retry = BACKOFF.start();
         loop {
             let outcome = match shared.meta.propose(Command::ChangeEnsemble(change.clone())).await {
                 Ok(Ok(Reply::Ledger(record))) => MetaOutcome::Committed(record),
@@ -36,7 +36,7 @@ pub(crate) fn propose_change(w: &Arc<WriterShared>, change: EnsembleChange) {
                 Ok(Err(rejection)) => MetaOutcome::Rejected(rejection),
                 Err(MetaError::Unavailable(_)) => {
                     // The bookie counts again meanwhile; the health task asks again at its pace.
-                    if pause(&shared, &w, &mut wait).await
+                    if pause(&shared, &w, &mut retry).await
                         && let Some(w) = Weak::upgrade(&w)
                     {
                         w.step(Input::ChangeNotSent);
@@ -44,7 +44,7 @@ pub(crate) fn propose_change(w: &Arc<WriterShared>, change: EnsembleChange) {
                     return;
                 }
                 Err(MetaError::SessionExpired) => {
-                    if !pause(&shared, &w, &mut wait).await {
+                    if !pause(&shared, &w, &mut retry).await {
                         return;
                     }
                     continue;
@@ -59,12 +59,11 @@ pub(crate) fn propose_change(w: &Arc<WriterShared>, change: EnsembleChange) {
 }
 
 /// False when nobody waits any more.
-async fn pause(shared: &Shared, w: &Weak<WriterShared>, wait: &mut Duration) -> bool {
+async fn pause(shared: &Shared, w: &Weak<WriterShared>, retry: &mut Retry) -> bool {
     tokio::select! {
-        () = tokio::time::sleep(*wait) => {}
+        () = tokio::time::sleep(retry.next_delay()) => {}
         () = shared.stop.cancelled() => return false,
     }
-    *wait = (*wait * 2).min(LAST_BACKOFF);
     Weak::upgrade(w).is_some_and(|w| !w.inner.lock().core.is_stopped())
 }
 
@@ -76,9 +75,9 @@ pub(crate) fn read_record(w: &Arc<WriterShared>) {
         return;
     }
     tokio::spawn(async move {
-        let mut wait = BACKOFF;
+        let mut retry = BACKOFF.start();
         // Not at once: an outcome that is unknown now may be known soon, and a loop of re-sends must not spin.
-        while pause(&shared, &w, &mut wait).await {
+        while pause(&shared, &w, &mut retry).await {
             if let Ok(record) = shared.meta.ledger(ledger).await {
                 if let Some(w) = Weak::upgrade(&w) {
                     w.step(Input::Record(record));
@@ -94,15 +93,14 @@ pub(crate) fn read_record(w: &Arc<WriterShared>) {
 /// # Errors
 /// The session is gone.
 pub(crate) async fn record_of(shared: &Shared, ledger: LedgerId) -> Result<Option<LedgerRecord>, MetaError> {
-    let mut wait = BACKOFF;
+    let mut retry = BACKOFF.start();
     loop {
         match shared.meta.ledger(ledger).await {
             Ok(r) => return Ok(r),
             Err(MetaError::SessionExpired) => return Err(MetaError::SessionExpired),
             Err(_) => {}
         }
-        tokio::time::sleep(wait).await;
-        wait = (wait * 2).min(LAST_BACKOFF);
+        retry.pause().await;
     }
 }
 

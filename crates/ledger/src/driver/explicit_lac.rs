@@ -45,7 +45,7 @@ async fn tell(shared: &Arc<Shared>, writer: Arc<WriterShared>, lac: EntryId) {
     let told = futures::future::join_all(calls).await.into_iter().filter(|ok| *ok).count();
     let needed = members.len().saturating_sub(usize::from(writer.ack_quorum()).saturating_sub(1));
     if told < needed {
-        tracing::debug!(ledger = LedgerId(writer.ledger.0).0, %lac, told, needed, "explicit LAC: told again later");
+        tracing::debug!(ledger = LedgerId(writer.ledger.0).0, %lac, told, needed, "cannot send the last confirmed entry to the bookies; will retry");
         writer.lac_not_told(lac);
     }
 }

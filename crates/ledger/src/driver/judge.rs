@@ -65,8 +65,9 @@ fn judge(s: &Arc<Shared>) {
             .map(|(b, _)| *b)
             .collect();
         if !mine.is_empty() {
+            let topic = w.inner.lock().core.record().partition.topic;
             let spares: Vec<BookieId> = table
-                .spares(&members, &mine)
+                .spares_for(topic, &members, &mine)
                 .into_iter()
                 .map(|b| b.id)
                 .filter(|b| !failed.contains(b))

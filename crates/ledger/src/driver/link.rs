@@ -11,6 +11,7 @@ use std::{
 
 use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
+use tidemill_runtime::retry::Backoff;
 use tidemill_types::{BookieId, Entry, EntryId, Incarnation, LedgerId};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -28,8 +29,7 @@ use crate::{
 
 /// Bytes of entries in one message; one larger entry goes alone.
 const BATCH_BYTES: usize = 1 << 20;
-const FIRST_BACKOFF: Duration = Duration::from_millis(20);
-const LAST_BACKOFF: Duration = Duration::from_millis(100);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(100));
 
 /// What an ack on the stream answers (R10).
 #[derive(Clone, Copy, Debug)]
@@ -144,7 +144,7 @@ impl Link {
 
 /// Keeps a stream open while the table knows the bookie.
 pub(crate) async fn run(shared: Weak<Shared>, link: Arc<Link>, stop: CancellationToken) {
-    let mut backoff = FIRST_BACKOFF;
+    let mut retry = BACKOFF.start();
     loop {
         let Some(s) = shared.upgrade() else { return };
         let mut table = s.meta.bookies();
@@ -165,22 +165,23 @@ pub(crate) async fn run(shared: Weak<Shared>, link: Arc<Link>, stop: Cancellatio
             o = opened => o,
             () = stop.cancelled() => return,
         };
-        let (wait, why) = match (opened, target) {
+        let why = match (opened, target) {
             (Ok(stream), Some(target)) => {
                 serve(&shared, &link, stream, &target, &mut table, &stop).await;
-                backoff = FIRST_BACKOFF;
-                (FIRST_BACKOFF, health::Input::Disconnected)
+                retry.reset();
+                health::Input::Disconnected
             }
-            (Err(e), _) if e.0 == Unknown::WrongIdentity => (backoff, health::Input::WrongIdentity),
-            _ => (backoff, health::Input::Disconnected),
+            (Err(e), _) if e.0 == Unknown::WrongIdentity => health::Input::WrongIdentity,
+            _ => health::Input::Disconnected,
         };
         let Some(s) = shared.upgrade() else { return };
         let now = s.now();
         drop(s);
         link.hear(why, now);
+        let wait = retry.next_delay();
         tokio::select! {
-            () = tokio::time::sleep(wait) => backoff = (backoff * 2).min(LAST_BACKOFF),
-            r = table.changed() => if r.is_err() { tokio::time::sleep(backoff).await },
+            () = tokio::time::sleep(wait) => {}
+            r = table.changed() => if r.is_err() { tokio::time::sleep(wait).await },
             () = stop.cancelled() => return,
         }
     }

@@ -130,11 +130,12 @@ async fn run(
                     writes.entry((bookie, index, attempt)).or_default().push(entry);
                 }
                 Output::NeedSpare { index, bookie, attempt, ensemble } => {
-                    let spare = shared
-                        .table()
-                        .spares(&ensemble, &[bookie])
-                        .first()
-                        .map(|b| Spare { bookie: b.id, limbo_count: b.limbo_count });
+                    let table = shared.table();
+                    let spares = match &frozen {
+                        Some(record) => table.spares_for(record.partition.topic, &ensemble, &[bookie]),
+                        None => table.spares(&ensemble, &[bookie]),
+                    };
+                    let spare = spares.first().map(|b| Spare { bookie: b.id, limbo_count: b.limbo_count });
                     core.step(Input::Spare { index, attempt, spare }, &mut out);
                 }
                 Output::LocalChange(fragments) => {
@@ -193,7 +194,11 @@ fn abort(core: &RecoveryCore, ledger: LedgerId, record: Option<&LedgerRecord>, w
         }
         Abort::WriteBack(entry) => RecoverError::WriteBack { ledger, entry },
         Abort::Divergent(entry) => {
-            tracing::error!(ledger = ledger.0, entry = entry.0, "copies differ (R24)");
+            tracing::error!(
+                ledger = ledger.0,
+                entry = entry.0,
+                "replicas of an entry differ; this needs manual intervention"
+            );
             RecoverError::Divergent { ledger, entry }
         }
         Abort::BadRecord => RecoverError::BadRecord(ledger),

@@ -196,7 +196,7 @@ impl WriterShared {
                 }
                 Output::RollWanted => i.want_roll(),
                 Output::Divergent(bookie, entry) => {
-                    tracing::error!(ledger = self.ledger.0, entry = entry.0, %bookie, "copies differ (R24)");
+                    tracing::error!(ledger = self.ledger.0, entry = entry.0, %bookie, "replicas of an entry differ; this needs manual intervention");
                 }
                 Output::VoidAnswer => {
                     tracing::debug!(target: "tidemill_rare", "answer to a void attempt dropped");

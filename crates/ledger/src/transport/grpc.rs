@@ -20,21 +20,13 @@ use tidemill_proto::{
 };
 use tidemill_runtime::net;
 use tidemill_types::{BookieId, EntryId, LedgerId};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use self::crowd::Crowd;
 pub use self::{control::held, data::read_item};
 use super::{AddStream, NoStream, ReadItem, ReadSpec, Target, Transport};
 use crate::core::{AddAnswer, FenceAnswer, ReadAnswer, Unknown, repair::Held};
 
-/// HTTP/2 stream window, bytes.
-const STREAM_WINDOW: u32 = 16 << 20;
-/// HTTP/2 connection window, bytes.
-const CONNECTION_WINDOW: u32 = 32 << 20;
-/// Largest HTTP/2 frame, bytes.
-const FRAME: u32 = 1 << 20;
-/// Keep-alive interval and time-out.
-const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Largest message taken: a batch of reads with one largest entry on top.
 const MAX_MESSAGE: usize = 80 << 20;
 
@@ -68,21 +60,8 @@ impl GrpcTransport {
         if let Some(p) = bookies.get(&t.bookie).filter(|p| p.address == t.endpoint) {
             return Ok(p.clone());
         }
-        let host = if t.endpoint.host.contains(':') && !t.endpoint.host.starts_with('[') {
-            format!("[{}]", t.endpoint.host)
-        } else {
-            t.endpoint.host.clone()
-        };
-        let e = Endpoint::from_shared(format!("http://{host}:{}", t.endpoint.port))
-            .map_err(|_| Unknown::Refused)?
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .max_frame_size(FRAME)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
-            .keep_alive_while_idle(true)
-            .tcp_nodelay(true)
-            .connect_timeout(KEEP_ALIVE);
+        let e = net::endpoint(&net::host_port(&t.endpoint.host, t.endpoint.port))
+            .map_err(|_| Unknown::Refused)?;
         let (data, reads, control) = (net::lazy(&e), Crowd::new(net::lazy_bulk(&e)), net::lazy(&e));
         let lacs = Crowd::new(control.clone());
         let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, control, lacs });

@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use parking_lot::{Mutex, RwLock};
+use tidemill_runtime::io::File;
 use tidemill_types::LanePosition;
 
 use super::{Boot, ScannedLane, Unsealed};
@@ -34,7 +35,7 @@ pub(crate) fn finish(mut boot: Boot, finish: FinishBoot) -> Result<Shared, OpenE
         cookie.limbo = limbo;
     }
     boot.write_cookies()?;
-    let Boot { config, disk, locks, cookies, lanes: scanned, ledgers, .. } = boot;
+    let Boot { config, disk, files, locks, cookies, lanes: scanned, ledgers, .. } = boot;
     let mut lanes = Vec::new();
     let mut rests = Vec::new();
     for (i, s) in scanned.into_iter().enumerate() {
@@ -42,7 +43,8 @@ pub(crate) fn finish(mut boot: Boot, finish: FinishBoot) -> Result<Shared, OpenE
         lanes.push(Arc::new(lane));
         rests.push(rest);
     }
-    let mut shared = Shared::new(config, disk, Ledgers::new(ledgers, finish.mark), lanes, cookies, locks);
+    let mut shared =
+        Shared::new(config, disk, files, Ledgers::new(ledgers, finish.mark), lanes, cookies, locks);
     for (lane, rest) in shared.lanes.iter().zip(&rests) {
         settle(&shared, lane, rest)?;
     }
@@ -122,6 +124,7 @@ fn settle(shared: &Shared, lane: &Lane, rest: &Rest) -> Result<(), OpenError> {
         };
         let written = s.file.write_blocks_at(&[&header.encode()], 0).and_then(|()| s.file.sync_data());
         written.map_err(|e| OpenError::io("repairing the header of", &s.path, e))?;
+        s.file.unpin();
     }
     for u in &rest.unsealed {
         seal_scanned(shared, lane, u)?;
@@ -160,6 +163,6 @@ fn seal_scanned(shared: &Shared, lane: &Lane, u: &Unsealed) -> Result<(), OpenEr
     u.segment.file.set_len(len).map_err(io)?;
     u.segment.file.sync_data().map_err(io)?;
     u.segment.len.store(len, Ordering::Relaxed);
-    let _ = u.segment.footer.set(tail.footer);
+    u.segment.set_sealed(tail.footer);
     Ok(())
 }

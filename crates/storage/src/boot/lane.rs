@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use tidemill_runtime::io::{Disk, OpenMode};
+use tidemill_runtime::io::OpenMode;
 use tidemill_types::{LedgerId, MemberId};
 
 use super::{
@@ -27,6 +27,7 @@ use crate::{
     },
     lane::Hidden,
     ledger::Ledger,
+    open_files::OpenFiles,
     report::Loss,
     segment::{IndexError, Segment},
 };
@@ -70,7 +71,7 @@ fn damaged(segment: &Segment, what: impl Into<String>) -> Loss {
 }
 
 fn open_segment(
-    disk: &dyn Disk,
+    files: &Arc<OpenFiles>,
     dir: &Path,
     (lane, uuid): (u16, MemberId),
     number: u32,
@@ -78,7 +79,7 @@ fn open_segment(
     losses: &mut Vec<Loss>,
 ) -> Result<Option<(Segment, bool)>, OpenError> {
     let path = dir.join(segment_name(number));
-    let file = match disk.open(&path, OpenMode::ReadWrite) {
+    let file = match files.disk().open(&path, OpenMode::ReadWrite) {
         Ok(f) => f,
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
             losses.push(Loss::SegmentMissing { path });
@@ -93,14 +94,15 @@ fn open_segment(
         number,
         uuid: listed.uuid,
         rewritten: listed.rewritten,
+        file: files.adopt(path.clone(), file),
         path,
-        file,
         first_group: header.map_or(1, |h| h.first_group),
         len: AtomicU64::new(len),
         live: AtomicI64::new(0),
         keep: AtomicBool::new(false),
         footer: OnceLock::new(),
     };
+    segment.file.unpin();
     let bad_header = header.is_none();
     if bad_header {
         losses.push(damaged(&segment, "its header is bad"));
@@ -158,7 +160,7 @@ fn checkpoint(opened: &mut [Opened], losses: &mut Vec<Loss>) -> Result<States, O
 
 /// Reads a lane into `ledgers`.
 pub(crate) fn scan_lane(
-    disk: &dyn Disk,
+    files: &Arc<OpenFiles>,
     dir: &Path,
     index: u16,
     uuid: MemberId,
@@ -166,10 +168,12 @@ pub(crate) fn scan_lane(
     ledgers: &mut BTreeMap<LedgerId, Arc<Ledger>>,
     losses: &mut Vec<Loss>,
 ) -> Result<ScannedLane, OpenError> {
-    let Listing { mut control, leftovers, strays } = listing::list(disk, dir, uuid, had_data, losses)?;
+    let Listing { mut control, leftovers, strays } =
+        listing::list(files.disk(), dir, uuid, had_data, losses)?;
     let mut opened = Vec::new();
     for (&number, &listed) in &control.segments {
-        let Some((mut segment, bad_header)) = open_segment(disk, dir, (index, uuid), number, listed, losses)?
+        let Some((mut segment, bad_header)) =
+            open_segment(files, dir, (index, uuid), number, listed, losses)?
         else {
             continue;
         };

@@ -28,6 +28,7 @@ use crate::{
         cookie::{self, Cookie},
     },
     ledger::Ledger,
+    open_files::OpenFiles,
     report::{BootReport, Loss},
 };
 
@@ -39,6 +40,7 @@ pub(crate) const LOCK_NAME: &str = "LOCK";
 pub(crate) struct Boot {
     pub(crate) config: EngineConfig,
     pub(crate) disk: Arc<dyn Disk>,
+    files: Arc<OpenFiles>,
     pub(crate) locks: Vec<Box<dyn Lock>>,
     pub(crate) cookies: Vec<Cookie>,
     pub(crate) lanes: Vec<ScannedLane>,
@@ -50,7 +52,7 @@ pub(crate) struct Boot {
 fn check_config(config: &EngineConfig) -> Result<(), OpenError> {
     let fail = |why: &str| Err(OpenError::Config(why.to_owned()));
     if config.lanes.is_empty() || config.lanes.len() > cookie::MAX_LANES {
-        return fail("a bookie needs 1 to 256 lane folders");
+        return fail("a bookie needs 1 to 256 data directories");
     }
     if config.segment_bytes < 64 << 10 || config.segment_bytes > 2 << 30 {
         return fail("the segment size must be between 64 KiB and 2 GiB");
@@ -62,7 +64,7 @@ fn check_config(config: &EngineConfig) -> Result<(), OpenError> {
     dirs.sort();
     dirs.dedup();
     if dirs.len() != config.lanes.len() {
-        return fail("two lanes have the same folder");
+        return fail("a data directory is listed twice");
     }
     Ok(())
 }
@@ -72,18 +74,19 @@ pub(crate) fn scan(disk: Arc<dyn Disk>, config: EngineConfig) -> Result<Boot, Op
     check_config(&config)?;
     let mut locks = Vec::new();
     for dir in &config.lanes {
-        disk.create_dir(dir).map_err(|e| OpenError::io("creating folder", dir, e))?;
+        disk.create_dir(dir).map_err(|e| OpenError::io("creating directory", dir, e))?;
         locks.push(lock(&*disk, dir)?);
     }
     let Lanes { cookies, served, fresh, mut losses } = identify(&*disk, &config)?;
+    let files = OpenFiles::new(Arc::clone(&disk), config.max_open_segments);
     let mut ledgers = BTreeMap::new();
     let mut lanes = Vec::new();
     for (i, (dir, cookie)) in config.lanes.iter().zip(&cookies).enumerate() {
         let index = u16::try_from(i).unwrap_or(u16::MAX);
-        lanes.push(scan_lane(&*disk, dir, index, cookie.lane, served[i], &mut ledgers, &mut losses)?);
+        lanes.push(scan_lane(&files, dir, index, cookie.lane, served[i], &mut ledgers, &mut losses)?);
     }
     let report = report(&cookies, &lanes, fresh, ledgers.len(), losses);
-    Ok(Boot { config, disk, locks, cookies, lanes, ledgers, report, pending_written: false })
+    Ok(Boot { config, disk, files, locks, cookies, lanes, ledgers, report, pending_written: false })
 }
 
 fn lock(disk: &dyn Disk, dir: &std::path::Path) -> Result<Box<dyn Lock>, OpenError> {
@@ -109,7 +112,7 @@ fn report(
         .map(|l| LanePosition { lane: l.uuid, segment: u64::from(l.last_number), group: l.last_group })
         .collect();
     for loss in &losses {
-        tracing::error!(%loss, "data may be gone");
+        tracing::error!(%loss, "data may have been lost");
     }
     BootReport {
         fresh,

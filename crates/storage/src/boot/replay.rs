@@ -103,7 +103,7 @@ impl<'a> Replay<'a> {
     pub(super) fn scan(&mut self, segment: &Arc<Segment>) -> Result<Unsealed, OpenError> {
         self.segments.insert(segment.number, Arc::clone(segment));
         let mut rows = Rows::new();
-        let end = scan(&*segment.file, segment.uuid, segment.first_group, &mut |record, offset| {
+        let end = scan(&segment.file, segment.uuid, segment.first_group, &mut |record, offset| {
             self.record(segment.number, record, offset, &mut rows);
         })
         .map_err(|e| OpenError::io("reading", &segment.path, e))?;

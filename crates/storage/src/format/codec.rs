@@ -59,9 +59,9 @@ pub(crate) enum BadFrame {
 impl fmt::Display for BadFrame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Short => f.write_str("it is cut off"),
-            Self::Magic => f.write_str("it does not start with the expected mark"),
-            Self::Version(v) => write!(f, "its version {v} is not known to this program"),
+            Self::Short => f.write_str("it is truncated"),
+            Self::Magic => f.write_str("it does not start with the expected magic number"),
+            Self::Version(v) => write!(f, "its version {v} is not supported"),
             Self::Digest => f.write_str("its checksum does not match"),
             Self::Body => f.write_str("a field in it is out of range"),
         }

@@ -1,4 +1,4 @@
-//! The next commit group is summed and gathered while the disk has this one (ADR 0018).
+//! The next commit group is summed and gathered while the disk has this one (docs/data-path.md).
 //!
 //! Only memory is touched ahead, never the file (R19), and nothing leaves the queue. What was prepared is a guess: the lane builds each group
 //! as ever, and takes the prepared bytes only if they are of the same records for the same place.
@@ -63,7 +63,7 @@ impl Ahead {
             let _looking = Looking(queue);
             let thread = std::thread::Builder::new().name("lane-ahead".to_owned());
             if let Err(error) = thread.spawn_scoped(scope, || self.prepare(queue, max, next)) {
-                tracing::debug!(%error, "no thread: the next group is not prepared");
+                tracing::debug!(%error, "cannot start the thread that prepares the next commit group");
             }
             write()
         })
@@ -73,7 +73,9 @@ impl Ahead {
         let Some(adds) = queue.next_adds(max) else { return };
         let mut bytes = match self.free.pop().map_or_else(Gathered::new, Ok) {
             Ok(bytes) => bytes,
-            Err(error) => return tracing::debug!(%error, "no memory: the next group is not prepared"),
+            Err(error) => {
+                return tracing::debug!(%error, "cannot allocate memory to prepare the next commit group");
+            }
         };
         self.builder.clear();
         for (kind, entry) in &adds {

@@ -14,6 +14,7 @@ use crate::{
     outcome::{AddKind, UnknownReason},
     shared::Shared,
 };
+use tidemill_runtime::io::File;
 
 /// An operation and where its record's bytes lie in the group; `None` when it needs no record.
 pub(super) struct Placed {
@@ -146,7 +147,7 @@ impl Core {
             Ok((before, Ok(()), now)) => (before, now),
             Ok((_, Err(error), _)) => return Err(shared.poison("sync", &segment.path, &error)),
             Err(error) => {
-                tracing::error!(%error, path = %segment.path.display(), "a write failed, the segment is given up");
+                tracing::error!(%error, path = %segment.path.display(), "a disk write failed; continuing in a new segment");
                 active.must_seal = true;
                 add(&shared.counters.failed_writes, 1);
                 if error.kind() == io::ErrorKind::StorageFull {

@@ -75,7 +75,7 @@ impl Core {
         match made {
             Ok(()) => self.set_reserve(size),
             Err(error) => {
-                tracing::warn!(%error, size, path = %path.display(), "the reserve cannot be made");
+                tracing::warn!(%error, size, path = %path.display(), "cannot create the reserve file");
             }
         }
     }
@@ -117,7 +117,7 @@ impl Core {
         self.set_reserve(0);
         shared.disk.rename(&from, path)?;
         let file = shared.disk.open(path, OpenMode::ReadWrite)?;
-        tracing::warn!(size, path = %path.display(), "the disk is full: the reserve becomes a segment");
+        tracing::warn!(size, path = %path.display(), "the disk is full; using the reserved space for a new segment");
         Ok((file, size, true))
     }
 

@@ -117,7 +117,7 @@ impl Core {
 
     /// A stall for want of room makes the lane full; other errors are tried again with the next operation.
     pub(super) fn stall(&mut self, shared: &Shared, what: &str, error: &io::Error) -> RollError {
-        tracing::error!(%error, what, dir = %self.lane.dir.display(), "the lane takes nothing for now");
+        tracing::error!(%error, what, dir = %self.lane.dir.display(), "cannot write to this data directory; will retry");
         if error.kind() == io::ErrorKind::StorageFull {
             self.out_of_space(shared);
         }
@@ -169,8 +169,8 @@ impl Core {
             number,
             uuid,
             rewritten: false,
+            file: shared.files.adopt(path.clone(), file),
             path,
-            file,
             first_group,
             len: AtomicU64::new(size),
             live: AtomicI64::new(0),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use tidemill_runtime::io::DurableError;
+use tidemill_runtime::io::{DurableError, File};
 use tidemill_types::entry::crc32c;
 
 use super::{Lane, core::Core, roll::RollError};
@@ -103,7 +103,7 @@ impl Core {
         self.mark_sealed(shared, &segment)?;
         segment.len.store(len, Ordering::Relaxed);
         // The extents may be used from here on, so the footer comes first.
-        let _ = segment.footer.set(tail.footer);
+        segment.set_sealed(tail.footer);
         self.move_rows(&segment, &built);
         add(&shared.counters.sealed_segments, 1);
         self.active = None;

@@ -51,7 +51,7 @@ impl Core {
         let space = match shared.disk.space(&self.lane.dir) {
             Ok(s) => s,
             Err(error) => {
-                tracing::warn!(%error, dir = %self.lane.dir.display(), "free space cannot be read");
+                tracing::warn!(%error, dir = %self.lane.dir.display(), "cannot read the disk's free space");
                 return;
             }
         };
@@ -78,7 +78,7 @@ impl Core {
             a.must_seal = true;
         }
         if state != before {
-            tracing::warn!(?before, ?state, used, dir = %self.lane.dir.display(), "space of the lane");
+            tracing::warn!(?before, ?state, used, dir = %self.lane.dir.display(), "the disk's space state changed");
         }
         self.lane.set_space_state(state);
     }

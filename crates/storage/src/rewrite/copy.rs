@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use tidemill_runtime::io::File;
 use tidemill_types::{EntryHeader, EntryId, LedgerId};
 
 use super::{Handles, Stop, unlink};
@@ -46,13 +47,13 @@ struct Live {
 }
 
 fn kept(error: &io::Error, segment: &Segment) -> Stop {
-    tracing::warn!(%error, path = %segment.path.display(), "rewriting stopped, the old segments stay");
+    tracing::warn!(%error, path = %segment.path.display(), "cannot rewrite segments; keeping the old ones");
     Stop::Kept
 }
 
 /// Damage in a source: it is kept for good, so that what it held is never denied (R14).
 fn keep(segment: &Segment) -> Stop {
-    tracing::error!(path = %segment.path.display(), "a segment is damaged and stays as it is");
+    tracing::error!(path = %segment.path.display(), "a segment is corrupt, so it is not rewritten");
     segment.keep.store(true, Ordering::Relaxed);
     Stop::Kept
 }
@@ -144,7 +145,7 @@ pub(super) fn copy(
     let file = match shared.cores[usize::from(lane.index)].lock().copy_file(shared, &path, size) {
         Ok(f) => f,
         Err(error) => {
-            tracing::warn!(%error, size, "no room to rewrite segments");
+            tracing::warn!(%error, size, "not enough free space to rewrite segments");
             return Err(Stop::Kept);
         }
     };
@@ -153,8 +154,8 @@ pub(super) fn copy(
         number,
         uuid: (shared.config.new_uuid)(),
         rewritten: true,
+        file: shared.files.adopt(path.clone(), file),
         path,
-        file,
         first_group: 1,
         len: AtomicU64::new(size),
         live: AtomicI64::new(0),
@@ -227,6 +228,6 @@ fn fill(
     segment.file.sync_data().map_err(|e| fatal(e, &segment.path))?;
     shared.disk.sync_dir(&lane.dir).map_err(|e| fatal(e, &lane.dir))?;
     segment.len.store(len, Ordering::Relaxed);
-    let _ = segment.footer.set(tail.footer);
+    segment.set_sealed(tail.footer);
     Ok(built.runs)
 }

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
+use tidemill_runtime::io::File;
 use tidemill_types::{Entry, LedgerId};
 
 use crate::{

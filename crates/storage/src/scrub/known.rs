@@ -62,7 +62,7 @@ pub(crate) fn keep(shared: &Shared) -> bool {
     }
     rows.truncate(MOST);
     if let Err(error) = write_durably(&*shared.disk, &lane.dir.join(NAME), &encode(&rows)) {
-        tracing::warn!(%error, "what is damaged was not written down: it is tried again");
+        tracing::warn!(%error, "cannot save the list of corrupt entries; will retry");
         shared.damage.changed.store(true, Ordering::Release);
         return false;
     }
@@ -82,7 +82,7 @@ pub(crate) fn recall(shared: &Shared) {
             }
         }
         Err(error) => {
-            tracing::warn!(%error, "what was damaged before the restart cannot be read: the scrub finds it again");
+            tracing::warn!(%error, "cannot read the saved list of corrupt entries; the scrubber will find them again");
         }
     }
 }

@@ -91,7 +91,7 @@ pub(crate) fn step(shared: &Shared, at: &mut ScrubPosition, pace: &dyn Fn(u64) -
         Ok(None) => return Scrubbed::Stopped,
         Err(error) => {
             add(&shared.counters.scrub_failed_reads, 1);
-            tracing::warn!(%error, path = %segment.path.display(), "a segment could not be read for its check");
+            tracing::warn!(%error, path = %segment.path.display(), "the scrubber cannot read a segment; the next scrub retries it");
             // The next pass tries it again; this one goes on.
             Checked::default()
         }
@@ -111,7 +111,7 @@ fn judge(shared: &Shared, segment: &Segment, checked: &Checked) -> u64 {
         add(&shared.counters.scrub_damaged_segments, 1);
         tracing::error!(
             path = %segment.path.display(), ?part,
-            "a sealed segment is damaged beside its entries: it is kept, and what cannot be found in it is repaired"
+            "a sealed segment has a corrupt header, index or footer; keeping it and repairing unreadable entries from other bookies"
         );
     }
     let mut damaged = 0;
@@ -132,6 +132,6 @@ fn keep(shared: &Shared, at: &ScrubPosition) {
     let Some(lane) = shared.lanes.first() else { return };
     if let Err(error) = save(&*shared.disk, &lane.dir, at) {
         // A restart begins further back, nothing else.
-        tracing::debug!(%error, "the position of the scrub was not written");
+        tracing::debug!(%error, "cannot save the scrubber's position");
     }
 }

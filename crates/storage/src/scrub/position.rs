@@ -55,7 +55,7 @@ pub(super) fn load(disk: &dyn Disk, dir: &Path) -> Option<ScrubPosition> {
     match read_all(disk, &dir.join(NAME), MAX_LEN) {
         Ok(bytes) => ScrubPosition::decode(&bytes?),
         Err(error) => {
-            tracing::debug!(%error, "the position of the scrub cannot be read");
+            tracing::debug!(%error, "cannot read the scrubber's position");
             None
         }
     }

@@ -4,23 +4,17 @@ use tidemill_types::{BookieId, Entry, EntryId, EntryRange, LedgerRecord, meta::F
 
 use crate::core::{AddAnswer, MetaOutcome, ReadAnswer};
 
-/// Switches for the model checker's negative tests; everything is on in production.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "independent switches")]
-pub struct RepairRules {
-    /// An entry that no source has is never skipped (off: a negative counts as "there is none").
-    pub no_gaps: bool,
-    /// An unknown answer never lets an entry be skipped either (R4; off: it does).
-    pub unknown_is_not_negative: bool,
-    /// The same bytes are written (R12; off: encoded anew with a LAC of the end).
-    pub same_bytes: bool,
-    /// After the version moved everything is listed again (off: what was copied before is trusted).
-    pub list_again: bool,
-}
-
-impl Default for RepairRules {
-    fn default() -> Self {
-        Self { no_gaps: true, unknown_is_not_negative: true, same_bytes: true, list_again: true }
+tidemill_types::safety_rules! {
+    /// Switches for the model checker's negative tests; everything is on in production.
+    pub struct RepairRules {
+        /// An entry that no source has is never skipped (off: a negative counts as "there is none").
+        pub no_gaps: bool = true,
+        /// An unknown answer never lets an entry be skipped either (R4; off: it does).
+        pub unknown_is_not_negative: bool = true,
+        /// The same bytes are written (R12; off: encoded anew with a LAC of the end).
+        pub same_bytes: bool = true,
+        /// After the version moved everything is listed again (off: what was copied before is trusted).
+        pub list_again: bool = true,
     }
 }
 

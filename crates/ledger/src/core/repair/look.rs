@@ -10,16 +10,11 @@ use super::{
 };
 use crate::BookieTable;
 
-/// Switches for the model checker's negative tests; everything is on in production.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct LookRules {
-    /// Only a pass in which each member answered clears anything (off: a silent member is skipped).
-    pub every_member_answers: bool,
-}
-
-impl Default for LookRules {
-    fn default() -> Self {
-        Self { every_member_answers: true }
+tidemill_types::safety_rules! {
+    /// Switches for the model checker's negative tests; everything is on in production.
+    pub struct LookRules {
+        /// Only a pass in which each member answered clears anything (off: a silent member is skipped).
+        pub every_member_answers: bool = true,
     }
 }
 

@@ -96,7 +96,12 @@ fn target(
         _ => &[],
     };
     for (ensemble, failed) in wanted {
-        let mut spares = table.spares(&ensemble, &failed);
+        let mut spares = table.spares_for(record.partition.topic, &ensemble, &failed);
+        // A busy bookie of the topic's pools is waited for: the replica would otherwise stay in another pool for good.
+        let preferred = table.preferred(record.partition.topic);
+        if spares.first().is_some_and(|b| preferred.contains(&b.id)) {
+            spares.retain(|b| preferred.contains(&b.id));
+        }
         spares.sort_by_key(|b| open_end.contains(&b.id));
         if spares.is_empty() {
             found = Copies::NoTarget;

@@ -10,7 +10,7 @@ use crate::core::{AddAnswer, AttemptCheck};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AddRefused {
     /// Fenced or closed.
-    #[error("the ledger takes no more entries")]
+    #[error("the ledger accepts no more entries")]
     Stopped,
     /// A close was begun.
     #[error("the ledger is being closed")]

@@ -15,7 +15,7 @@ pub enum CloseRefused {
     #[error("the ledger is fenced")]
     Fenced,
     /// Begun or done already.
-    #[error("a close was begun already")]
+    #[error("the ledger is already being closed")]
     AlreadyClosing,
 }
 

@@ -95,7 +95,9 @@ impl Question for WriteLacRequest {
                     let _gone = tx.send(codes::code(code) == Code::Ok);
                 }
             }
-            Err(status) => tracing::debug!(%status, "LACs are told one by one"),
+            Err(status) => {
+                tracing::debug!(%status, "the bookie does not accept batched confirmations; sending them one by one");
+            }
         }
     }
 }

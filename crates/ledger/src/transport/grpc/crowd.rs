@@ -1,4 +1,4 @@
-//! Questions to a bookie go alone and at once while few are under way, and share calls when there are many (ADR 0022).
+//! Questions to a bookie go alone and at once while few are under way, and share calls when there are many (docs/data-path.md).
 
 use std::{
     sync::{
@@ -81,7 +81,7 @@ async fn send<Q: Question>(channel: Channel, mut list: Vec<Waiting<Q>>) {
     }
     drop(list);
     if tokio::time::timeout(LONGEST, join_all(calls)).await.is_err() {
-        tracing::debug!("a shared call to a bookie was given up");
+        tracing::debug!("a batched request to a bookie was cancelled");
     }
 }
 

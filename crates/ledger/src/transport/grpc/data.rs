@@ -38,7 +38,7 @@ impl Question for ReadRequest {
 
     async fn together(reads: Vec<Self>, answers: Vec<Sender<Self::Answer>>, channel: Channel) {
         if let Err(status) = read_many(channel, reads, answers).await {
-            tracing::debug!(%status, "reads go on one by one");
+            tracing::debug!(%status, "continuing with one request per read");
         }
     }
 }

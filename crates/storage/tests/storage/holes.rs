@@ -9,8 +9,6 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::{
     fs,
     os::unix::fs::FileExt,
@@ -18,7 +16,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
 };
 
-use common::*;
+use crate::common::*;
 use tidemill_runtime::io::{CrashPlan, Disk, OpenMode, RealDisk};
 use tidemill_storage::*;
 use tidemill_types::{ClusterId, Incarnation, LedgerId};

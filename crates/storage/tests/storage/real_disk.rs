@@ -23,6 +23,8 @@ use tidemill_storage::*;
 use tidemill_types::{ClusterId, Entry, EntryId, Incarnation, LedgerId};
 use uuid::Uuid;
 
+const MAX_OPEN_SEGMENTS: usize = 4;
+
 fn entry(ledger: u64, id: i64) -> Bytes {
     let body = Bytes::from(vec![id.to_le_bytes()[0]; 1000]);
     let e = Entry::encode(LedgerId(ledger), EntryId(id), EntryId(id - 1), 0, b"e", &[body]).unwrap();
@@ -36,6 +38,7 @@ fn boot(dirs: &[PathBuf], incarnation: u64) -> Engine {
 fn boot_with(dirs: &[PathBuf], incarnation: u64, segment_bytes: u64) -> Engine {
     let mut config = EngineConfig::new(dirs.to_vec());
     config.segment_bytes = segment_bytes;
+    config.max_open_segments = MAX_OPEN_SEGMENTS;
     let mut scanned = Engine::open_scan(Arc::new(RealDisk), config).unwrap();
     assert!(!scanned.report().found_loss(), "{:?}", scanned.report().losses);
     scanned.write_pending(ClusterId(Uuid::from_u128(1)), Incarnation(incarnation)).unwrap();
@@ -164,4 +167,61 @@ fn groups_of_a_backlog_are_whole_after_a_crash() {
         assert!(engine.read(LedgerId(1), EntryId(id), ReadMode::Full) == ReadOutcome::Entry(bytes), "{id}");
     }
     engine.shutdown();
+}
+
+/// The segment files under `dir` that this process has open. The names of unlinked ones end in " (deleted)".
+#[cfg(target_os = "linux")]
+fn open_segments(dir: &std::path::Path) -> std::collections::BTreeSet<String> {
+    let targets =
+        std::fs::read_dir("/proc/self/fd").unwrap().filter_map(|fd| fd.ok()?.path().read_link().ok());
+    targets
+        .filter(|t| t.starts_with(dir))
+        .map(|t| t.display().to_string())
+        .filter(|t| t.contains(".seg"))
+        .collect()
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn open_files_are_bounded_while_writing_booting_reading_and_removing() {
+    const ENTRIES: i64 = 1_200;
+    let dir = tempfile::tempdir().unwrap();
+    let dirs = [dir.path().canonicalize().unwrap()];
+    let segments = || {
+        dirs[0]
+            .read_dir()
+            .unwrap()
+            .filter(|f| f.as_ref().unwrap().path().extension() == Some("seg".as_ref()))
+            .count()
+    };
+    // Beside the cached ones, the active segment is open, and its successor during a roll.
+    let assert_bounded =
+        || assert!(open_segments(&dirs[0]).len() <= MAX_OPEN_SEGMENTS + 2, "{:?}", open_segments(&dirs[0]));
+    let read_all = |engine: &Engine| {
+        for e in 0..ENTRIES {
+            assert_eq!(engine.read(LedgerId(1), EntryId(e), ReadMode::Full), ReadOutcome::Entry(entry(1, e)));
+        }
+        assert_bounded();
+    };
+    let engine = boot_with(&dirs, 1, 64 << 10);
+    for first in (0..ENTRIES).step_by(20) {
+        let acks: Vec<_> = (first..first + 20).map(|e| add(&engine, entry(1, e), AddKind::Normal)).collect();
+        acks.iter().for_each(|ack| assert_eq!(ack.recv().unwrap(), AddOutcome::Ok));
+    }
+    assert!(segments() > 4 * MAX_OPEN_SEGMENTS, "{}", segments());
+    assert_bounded();
+    read_all(&engine);
+    engine.shutdown();
+    drop(engine);
+
+    let engine = boot_with(&dirs, 2, 64 << 10);
+    assert_bounded();
+    read_all(&engine);
+    let (tx, rx) = mpsc::channel();
+    engine.begin_collect(LedgerId(1)).unwrap().commit(Completion::new(move |o| tx.send(o).unwrap()));
+    assert_eq!(rx.recv().unwrap(), WriteOutcome::Ok);
+    while engine.maintain(&|_| {}).unwrap() {}
+    assert!(segments() <= 3, "{}", segments());
+    let open = open_segments(&dirs[0]);
+    assert!(open.iter().all(|name| name.ends_with(".seg")), "removed segments still take space: {open:?}");
 }

@@ -1,22 +1,13 @@
 //! Bookies with a real quorum of three members: everything over gRPC, everything on disk.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::float_cmp, reason = "a test")]
 
-#[path = "../bookie/calls.rs"]
-#[allow(dead_code, reason = "shared with the other tests")]
-mod calls;
 mod quorum;
-#[path = "../bookie/shelf.rs"]
-#[allow(dead_code, reason = "shared with the other tests")]
-mod shelf;
-#[path = "../bookie/wait.rs"]
-mod wait;
 
 use tidemill_proto::bookie::Code;
 use tidemill_types::{BookieState, LedgerState};
 
+use self::quorum::Quorum;
 use crate::{
     calls::{Adds, fence, held, read_codes},
-    quorum::Quorum,
     shelf::{Bookie, Disks, config},
     wait::until,
 };

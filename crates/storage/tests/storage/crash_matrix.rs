@@ -10,14 +10,12 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use common::*;
+use crate::common::*;
 use parking_lot::Mutex;
 use tidemill_runtime::io::{CrashPlan, Disk};
 use tidemill_storage::*;

@@ -8,11 +8,9 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::path::{Path, PathBuf};
 
-use common::*;
+use crate::common::*;
 use tidemill_runtime::io::{CrashPlan, Disk, OpenMode, read_all, write_durably};
 use tidemill_storage::*;
 use tidemill_types::{ClusterId, Incarnation, LedgerId};
@@ -306,7 +304,7 @@ fn wrong_folders_are_refused_with_advice() {
     let refused = bench.scan().unwrap_err();
     assert!(matches!(refused, OpenError::NoCookie { .. }));
     let text = refused.to_string();
-    assert!(text.contains("00000001.seg") && text.contains("empty the folder"), "{text}");
+    assert!(text.contains("00000001.seg") && text.contains("empty the directory"), "{text}");
 }
 
 /// Under the identity of a foreign cookie a boot would take the data over, and the bookie that the cookie is of would be there twice.
@@ -327,7 +325,7 @@ fn a_cookie_of_another_disk_is_refused_and_nothing_is_written() {
         let wrong = Bench { disk, ..Bench::new(0, 1) };
         let refused = wrong.scan().unwrap_err();
         assert!(matches!(refused, OpenError::OtherLane { .. }), "{refused}");
-        assert!(refused.to_string().contains("put back the cookie"), "{refused}");
+        assert!(refused.to_string().contains("restore the matching cookie"), "{refused}");
         write_durably(&wrong.disk, cookie, &own).unwrap();
         let (engine, report) = wrong.boot();
         assert_eq!(report.found_loss(), without_control);

@@ -2,14 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::cast_possible_truncation, reason = "a test")]
 
-mod common;
-
-#[path = "../../../fuzz/exercises/storage.rs"]
+#[path = "../../../../fuzz/exercises/storage.rs"]
 mod storage;
 
 use std::{fs, path::Path};
 
-use common::*;
+use crate::common::*;
 use tidemill_runtime::io::{Disk, OpenMode};
 use tidemill_storage::{
     AddKind, ReadOutcome, ScrubPosition,

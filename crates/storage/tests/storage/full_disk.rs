@@ -8,11 +8,9 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use tidemill_runtime::io::CrashPlan;
 use tidemill_storage::*;
 use tidemill_types::LedgerId;

@@ -8,9 +8,7 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
-use common::*;
+use crate::common::*;
 use tidemill_storage::*;
 use tidemill_types::{EntryId, LedgerId};
 

@@ -9,11 +9,9 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::{collections::BTreeSet, sync::Arc};
 
-use common::*;
+use crate::common::*;
 use parking_lot::Mutex;
 use tidemill_runtime::io::{CrashPlan, Fault, OpKind};
 use tidemill_storage::*;

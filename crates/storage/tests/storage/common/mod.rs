@@ -1,5 +1,6 @@
 //! A bookie's engine on a simulated disk, run by hand.
 #![allow(dead_code, reason = "each test file uses its part")]
+#![allow(clippy::unwrap_used, clippy::cast_possible_truncation, reason = "test helpers")]
 
 use std::{
     path::PathBuf,

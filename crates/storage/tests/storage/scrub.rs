@@ -8,14 +8,12 @@
     reason = "a test: a failure is a panic, and numbers are small"
 )]
 
-mod common;
-
 use std::{
     cell::Cell,
     path::{Path, PathBuf},
 };
 
-use common::*;
+use crate::common::*;
 use tidemill_runtime::io::{CrashPlan, Disk, OpenMode};
 use tidemill_storage::*;
 use tidemill_types::{EntryId, EntryRange, LedgerId};

@@ -1,0 +1,15 @@
+//! Integration tests of the storage engine.
+//!
+//! `allocations.rs` is a separate binary because it replaces the global allocator.
+
+mod common;
+mod corpus;
+mod corruption;
+mod crash_matrix;
+mod disk_faults;
+mod engine;
+mod full_disk;
+mod holes;
+mod read_ahead;
+mod real_disk;
+mod scrub;
