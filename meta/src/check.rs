@@ -45,9 +45,9 @@ impl LeaderCheck {
         let stopping = || NotLeading::Unproven("this member is stopping".to_owned());
         let (tx, rx) = oneshot::channel();
         self.tx.try_send(tx).map_err(|e| match e {
-            mpsc::error::TrySendError::Full(_) => {
-                NotLeading::Unproven(format!("{QUEUE} requests wait for a check of leadership"))
-            }
+            mpsc::error::TrySendError::Full(_) => NotLeading::Unproven(format!(
+                "too many requests ({QUEUE}) are waiting for a leadership check"
+            )),
             mpsc::error::TrySendError::Closed(_) => stopping(),
         })?;
         rx.await.map_err(|_| stopping())?
@@ -71,6 +71,8 @@ async fn check(raft: &Raft) -> Result<u64, NotLeading> {
         Ok(Ok(read)) => Ok(read.log_id().leader_id.term),
         Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_)))) => Err(NotLeading::Elsewhere),
         Ok(Err(e)) => Err(NotLeading::Unproven(e.to_string())),
-        Err(_) => Err(NotLeading::Unproven(format!("no quorum answered within {TIMEOUT:?}"))),
+        Err(_) => {
+            Err(NotLeading::Unproven(format!("a majority of the voters did not respond within {TIMEOUT:?}")))
+        }
     }
 }

@@ -11,37 +11,40 @@ use crate::MetaStartError;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct MetaConfig {
-    /// Folder of the log and the snapshots.
+    /// Directory for the Raft log and snapshots. Default: `tidemill-data/meta`.
     pub data_dir: PathBuf,
-    /// Where the gRPC server listens; port 0 lets the system choose.
+    /// Address of the gRPC server. Port 0 picks a free port. Default: `127.0.0.1:7450`.
     pub listen: SocketAddr,
-    /// `host:port` under which others reach it; absent = the bound address.
+    /// The `host:port` that other processes connect to. Default: the bound address.
     pub advertise: Option<String>,
-    /// Name for people, such as `meta-0`; not an identity.
+    /// Name in logs, metrics and status output. It does not identify the member's data. Default: `meta-0`.
     pub name: String,
-    /// Time to live of a session, ms.
+    /// Time after which the session of a silent broker or bookie expires, in milliseconds. Default: 3000.
     pub session_ttl_ms: u64,
-    /// Raft heartbeat, ms.
+    /// Time between Raft heartbeats, in milliseconds. Default: 150.
     pub raft_heartbeat_ms: u64,
-    /// Raft election time-out, lower bound, ms.
+    /// Lower bound of the Raft election timeout, in milliseconds. Default: 500.
     pub raft_election_min_ms: u64,
-    /// Raft election time-out, upper bound, ms.
+    /// Upper bound of the Raft election timeout, in milliseconds. Default: 1000.
     pub raft_election_max_ms: u64,
-    /// Quorum time moves so often, ms.
+    /// Time between updates of the quorum's clock, which retention uses, in milliseconds. Default: 10 seconds.
     pub tick_ms: u64,
-    /// Log entries between two snapshots.
+    /// Raft log entries between two snapshots. Default: 20000.
     pub snapshot_every: u64,
-    /// A broker that came back gets partitions after it has been live for so long, ms.
+    /// How long a returning broker must be live before it gets partitions, in milliseconds. Default: 2000.
     pub rebalance_after_ms: u64,
-    /// Purge needs two ticks past the deadline, so far apart at least, ms.
+    /// A deleted topic is purged only after two clock updates past its deadline that are at least this far apart,
+    /// in milliseconds. This guards against clock jumps. Default: 10 minutes.
     pub purge_wait_ms: u64,
-    /// A bookie without a session for so long is declared lost, when it is the only one, or all of them are of one zone, ms.
+    /// How long a bookie may be unreachable before it is declared lost and re-replicated, in milliseconds. It
+    /// applies only if no other bookie is unreachable, or all of them are in one zone. Default: 1 hour.
     pub lost_after_ms: u64,
-    /// What an owner gets to roll a ledger away from a bookie that leaves, before the auditor recovers it, ms.
+    /// How long a partition's owner has to roll a ledger off a departing bookie before the auditor recovers that
+    /// ledger, in milliseconds. Default: 1 minute.
     pub repair_grace_ms: u64,
-    /// Repairs that one bookie gets at once.
+    /// Concurrent repairs that copy to one bookie. Default: 16.
     pub repairs_per_bookie: usize,
-    /// All replicas of each closed ledger are compared so often, ms.
+    /// Time between comparisons of all replicas of each closed ledger, in milliseconds. Default: 7 days.
     pub compare_every_ms: u64,
 }
 
@@ -80,23 +83,26 @@ impl MetaConfig {
     pub fn check(&self) -> Result<(), MetaStartError> {
         let refuse = |key, why: String| Err(MetaStartError::Config { key, why });
         if self.data_dir.as_os_str().is_empty() {
-            return refuse("data-dir", "not empty".to_owned());
+            return refuse("data-dir", "must not be empty".to_owned());
         }
         if !(1..=253).contains(&self.name.len()) {
-            return refuse("name", "1 to 253 bytes".to_owned());
+            return refuse("name", "expected 1 to 253 bytes".to_owned());
         }
         match &self.advertise {
             Some(a) if !is_address(a) => return refuse("advertise", format!("{a:?} is not host:port")),
             None if self.listen.ip().is_unspecified() => {
                 return refuse(
                     "advertise",
-                    format!("needed, because {} is no address to reach it at", self.listen),
+                    format!(
+                        "required, because other processes cannot connect to the listen address {}",
+                        self.listen
+                    ),
                 );
             }
             _ => {}
         }
         if !(100..=600_000).contains(&self.session_ttl_ms) {
-            return refuse("session-ttl-ms", "100 to 600000".to_owned());
+            return refuse("session-ttl-ms", "expected 100 to 600000".to_owned());
         }
         if self.raft_heartbeat_ms == 0
             || self.raft_heartbeat_ms.saturating_mul(2) > self.raft_election_min_ms
@@ -104,7 +110,8 @@ impl MetaConfig {
         {
             return refuse(
                 "raft-election-min-ms",
-                "0 < 2 * raft-heartbeat-ms <= raft-election-min-ms < raft-election-max-ms".to_owned(),
+                "expected 0 < 2 * raft-heartbeat-ms <= raft-election-min-ms < raft-election-max-ms"
+                    .to_owned(),
             );
         }
         for (key, value) in [
@@ -113,26 +120,26 @@ impl MetaConfig {
             ("rebalance-after-ms", self.rebalance_after_ms),
         ] {
             if !(1..=600_000).contains(&value) {
-                return refuse(key, "1 to 600000".to_owned());
+                return refuse(key, "expected 1 to 600000".to_owned());
             }
         }
         if !(1..=7 * 24 * 3_600_000).contains(&self.purge_wait_ms) {
-            return refuse("purge-wait-ms", "1 to 604800000".to_owned());
+            return refuse("purge-wait-ms", "expected 1 to 604800000".to_owned());
         }
         if !(1_000..=30 * 24 * 3_600_000).contains(&self.lost_after_ms) {
-            return refuse("lost-after-ms", "1000 to 2592000000 (30 days)".to_owned());
+            return refuse("lost-after-ms", "expected 1000 to 2592000000 (30 days)".to_owned());
         }
         if !(100..=3_600_000).contains(&self.repair_grace_ms) {
-            return refuse("repair-grace-ms", "100 to 3600000".to_owned());
+            return refuse("repair-grace-ms", "expected 100 to 3600000".to_owned());
         }
         if !(1_000..=365 * 24 * 3_600_000).contains(&self.compare_every_ms) {
-            return refuse("compare-every-ms", "1000 to 31536000000 (a year)".to_owned());
+            return refuse("compare-every-ms", "expected 1000 to 31536000000 (a year)".to_owned());
         }
         if !(1..=1_000).contains(&self.repairs_per_bookie) {
-            return refuse("repairs-per-bookie", "1 to 1000".to_owned());
+            return refuse("repairs-per-bookie", "expected 1 to 1000".to_owned());
         }
         if !(10..=10_000_000).contains(&self.snapshot_every) {
-            return refuse("snapshot-every", "10 to 10000000".to_owned());
+            return refuse("snapshot-every", "expected 10 to 10000000".to_owned());
         }
         Ok(())
     }

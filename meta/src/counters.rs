@@ -34,32 +34,36 @@ pub(crate) struct Counters {
 
 impl Counters {
     pub(crate) fn register(&self, r: &mut Registry) {
-        r.register("proposals", "Commands of clients that were applied", self.proposals.clone());
-        r.register("reads", "Linearizable reads answered", self.reads.clone());
-        r.register("renewals", "Session renewals answered", self.renewals.clone());
-        r.register("expiries", "Expiries of sessions proposed", self.expiries.clone());
+        r.register("proposals", "Client commands applied", self.proposals.clone());
+        r.register("reads", "Linearizable reads served", self.reads.clone());
+        r.register("renewals", "Session renewals served", self.renewals.clone());
+        r.register("expiries", "Session expiries proposed", self.expiries.clone());
         r.register(
             "brokers_gone",
             "Brokers whose partitions moved before their session ended, because their process was gone",
             self.brokers_gone.clone(),
         );
-        r.register("not_leader", "Requests sent on to the leader", self.not_leader.clone());
+        r.register("not_leader", "Requests redirected to the leader", self.not_leader.clone());
         r.register(
             "overloaded",
-            "Proposals and watches refused because too many were under way",
+            "Proposals and watches rejected because too many were in progress",
             self.overloaded.clone(),
         );
         r.register(
             "audit_compared",
-            "Closed ledgers whose replicas are all the same",
+            "Closed ledgers whose replicas were compared and are identical",
             self.audit_compared.clone(),
         );
-        r.register("audit_copies", "Copies of entries that were compared", self.audit_copies.clone());
-        r.register("audit_divergent", "Ledgers with copies that differ", self.audit_divergent.clone());
-        r.register("audits", "Passes of the auditor", self.audits.clone());
+        r.register("audit_copies", "Entry replicas compared", self.audit_copies.clone());
+        r.register(
+            "audit_divergent",
+            "Ledgers found to have replicas that differ",
+            self.audit_divergent.clone(),
+        );
+        r.register("audits", "Auditor passes", self.audits.clone());
         r.register(
             "audit_looks",
-            "Ledgers whose members were asked what they hold",
+            "Ledgers whose bookies were asked which entries they store",
             self.audit_looks.clone(),
         );
         r.register(
@@ -97,40 +101,44 @@ fn gauges(node: &Arc<Node>) -> Vec<(&'static str, &'static str, u64)> {
     let index = |id: Option<crate::types::LogId>| id.map_or(0, |i| i.index);
     vec![
         ("term", "Raft term", m.current_term),
-        ("leads", "1 while this member leads", u64::from(m.state.is_leader())),
+        ("leads", "1 while this member is the leader", u64::from(m.state.is_leader())),
         ("last_log", "Index of the last log entry", m.last_log_index.unwrap_or(0)),
         ("applied", "Index of the last applied entry", index(m.last_applied)),
         ("snapshot_index", "Index of the last snapshot", index(m.snapshot)),
-        ("voters", "Voters of the quorum", m.membership_config.voter_ids().count() as u64),
+        ("voters", "Voting members of the quorum", m.membership_config.voter_ids().count() as u64),
         ("sessions", "Live sessions", state.sessions().count() as u64),
-        ("sessions_kept", "Sessions that this member counts as leader", node.duties.sessions() as u64),
+        ("sessions_kept", "Sessions that this member tracks as the leader", node.duties.sessions() as u64),
         (
             "brokers_attending",
-            "Brokers that keep a stream open to this member as the leader",
+            "Brokers with an open liveness stream to this member as the leader",
             node.duties.attending() as u64,
         ),
         ("partitions", "Partitions", state.partitions().count() as u64),
-        ("repair_ledgers", "Ledgers with copies to be made or looked for, on the leader", audit.ledgers),
-        ("repair_bytes", "Payload bytes of the copies to be made, at most, on the leader", audit.bytes),
+        ("repair_ledgers", "Ledgers that are under-replicated or need checking (leader only)", audit.ledgers),
+        ("repair_bytes", "Upper bound of the payload bytes to re-replicate (leader only)", audit.bytes),
         (
             "repair_oldest_seconds",
-            "How long the oldest of them has waited, on the leader",
+            "How long the oldest under-replicated ledger has waited (leader only)",
             u64::try_from(oldest).unwrap_or(0),
         ),
-        ("repairs_in_progress", "Repairs under way, on the leader", audit.in_progress.into()),
+        ("repairs_in_progress", "Repairs in progress (leader only)", audit.in_progress.into()),
         (
             "repair_eta_seconds",
-            "Until they are done at the rate of the last minutes, 0 when that is not known, on the leader",
+            "Estimated time until re-replication ends at the recent rate, 0 if unknown (leader only)",
             u64::try_from(audit.eta_ms).unwrap_or(0).div_ceil(1_000),
         ),
-        ("repair_stuck", "Ledgers that nobody can complete now, on the leader", audit.stuck),
-        ("ledgers_unlinked", "Ledgers of no partition that are being removed, on the leader", audit.unlinked),
-        ("ledgers_divergent", "Ledgers with copies that differ, on the leader; alarm", audit.divergent),
-        ("bookies_read_only", "Bookies that take no plain adds", bookies(BookieState::Ro)),
-        ("bookies_limbo", "Bookies that may have lost a part of what they had", bookies(BookieState::Limbo)),
-        ("bookies_draining", "Bookies that are being emptied", bookies(BookieState::Draining)),
-        ("bookies_lost", "Bookies that are given up and not retired yet", bookies(BookieState::Lost)),
-        ("log_cache_bytes", "Payload bytes of the log in memory", node.log.cached_bytes() as u64),
+        ("repair_stuck", "Ledgers that cannot be repaired at present (leader only)", audit.stuck),
+        ("ledgers_unlinked", "Orphaned ledgers that are being removed (leader only)", audit.unlinked),
+        (
+            "ledgers_divergent",
+            "Ledgers with replicas that differ (leader only); alert on any",
+            audit.divergent,
+        ),
+        ("bookies_read_only", "Read-only bookies", bookies(BookieState::Ro)),
+        ("bookies_limbo", "Bookies that may have lost data (limbo)", bookies(BookieState::Limbo)),
+        ("bookies_draining", "Bookies that are draining", bookies(BookieState::Draining)),
+        ("bookies_lost", "Bookies that are declared lost and not retired yet", bookies(BookieState::Lost)),
+        ("log_cache_bytes", "Payload bytes of the Raft log held in memory", node.log.cached_bytes() as u64),
         ("snapshot_bytes", "Bytes of the last snapshot", node.store.snapshot_bytes()),
     ]
 }

@@ -17,7 +17,7 @@ pub enum MetaStartError {
         why: String,
     },
     /// Another process works in the folder.
-    #[error("{dir} is in use by another process: end it, or choose another data-dir")]
+    #[error("{dir} is in use by another process: stop that process, or choose another data-dir")]
     Locked {
         /// The folder.
         dir: PathBuf,
@@ -34,8 +34,7 @@ pub enum MetaStartError {
     },
     /// Bytes on disk failed their check where no crash can have left them so.
     #[error(
-        "{path} is damaged at byte {offset}: {why}; this member cannot vote with it any more: move {dir} away, start it \
-         empty and add it to the quorum again"
+        "{path} is damaged at byte {offset}: {why}; this member can no longer vote. Move {dir} away, start the member empty and add it to the quorum again"
     )]
     Corrupt {
         /// The file.
@@ -49,7 +48,7 @@ pub enum MetaStartError {
     },
     /// Identity and state belong to different clusters.
     #[error(
-        "the identity file names cluster {identity}, the state is of cluster {state}: the folder was mixed up"
+        "the identity file belongs to cluster {identity}, but the state belongs to cluster {state}: the directory mixes files of two clusters"
     )]
     MixedUp {
         /// In the identity file.
@@ -61,7 +60,7 @@ pub enum MetaStartError {
     #[error(transparent)]
     Bind(#[from] BindError),
     /// The descriptions of the services cannot be read: a bug.
-    #[error("cannot offer reflection: {0}")]
+    #[error("cannot start gRPC reflection: {0}")]
     Reflection(String),
     /// The consensus library stopped.
     #[error("raft: {0}")]

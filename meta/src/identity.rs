@@ -60,7 +60,7 @@ impl Identity {
         }
         let version = u16::from_le_bytes([b[8], b[9]]);
         if version != VERSION {
-            return Err(format!("version {version}, only {VERSION} is known"));
+            return Err(format!("unsupported version {version}; expected {VERSION}"));
         }
         let id = |range: std::ops::Range<usize>| Uuid::from_slice(&b[range]).map_err(|e| e.to_string());
         let cluster = if b[10] == 1 { Some(ClusterId(id(32..48)?)) } else { None };

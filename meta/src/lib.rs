@@ -20,6 +20,7 @@ mod log;
 mod machine;
 mod network;
 mod node;
+#[cfg(feature = "test-util")]
 pub mod recode;
 mod server;
 mod service;

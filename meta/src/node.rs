@@ -90,7 +90,9 @@ impl Node {
                 let revision = Revision(written.log_id.index);
                 match written.data {
                     Outcome(Some(result)) => Proposed::Applied(revision, result),
-                    Outcome(None) => Proposed::Unknown("the entry came back without a result".to_owned()),
+                    Outcome(None) => {
+                        Proposed::Unknown("the log entry was applied without a result".to_owned())
+                    }
                 }
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Proposed::Elsewhere,

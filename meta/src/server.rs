@@ -85,7 +85,7 @@ pub(crate) async fn serve(router: Router, listener: Listener, sup: Supervisor, s
                 sup.fatal(&format!("the gRPC server ended: {error}"));
             }
         },
-        () = patience => tracing::info!("connections that did not end by themselves are left"),
+        () = patience => tracing::info!("abandoning connections that were still open at the shutdown deadline"),
     }
 }
 
@@ -108,7 +108,7 @@ pub(crate) async fn keep_health(node: Arc<Node>, switch: ServingSwitch) {
         } else if member {
             node.sup.health().waits_for(&key, "the metadata quorum has no leader");
         } else {
-            let why = "the metadata quorum is not initialised: `tidemill cluster init` makes it, once";
+            let why = "the metadata quorum is not initialised: run `tidemill cluster init` once";
             node.sup.health().waits_for(&key, why);
         }
         switch.set(leader).await;

@@ -141,7 +141,7 @@ pub async fn start_on(
     let raft_service = RaftService::new(raft.clone(), node.id, cluster, opened.folder, sup.token().clone());
     let (router, switch) = server::build(&node, raft_service).await?;
     // Before anybody can ask.
-    sup.health().waits_for(&server::health_key(&node), "the metadata quorum was not heard yet");
+    sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
     // Everything that hears of a term is there before the first one can begin.
     raft.run();
     sup.spawn_until_stop("meta leader check", checking);
@@ -285,7 +285,7 @@ impl Life {
         }
         self.serving.cancel();
         if let Err(e) = self.raft.shutdown().await {
-            tracing::warn!(error = %e, "raft did not stop in order");
+            tracing::warn!(error = %e, "Raft did not shut down cleanly");
         }
         sup.stop().await;
         let _ended = self.server.await;

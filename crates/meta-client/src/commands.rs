@@ -18,7 +18,7 @@ macro_rules! expect_reply {
     ($result:expr, $pattern:pat => $value:expr) => {
         match $result {
             Ok($pattern) => Ok(Ok($value)),
-            Ok(other) => Err(MetaError::Malformed { why: format!("a reply of another kind: {other:?}") }),
+            Ok(other) => Err(MetaError::Malformed { why: format!("unexpected reply: {other:?}") }),
             Err(rejection) => Ok(Err(rejection)),
         }
     };
@@ -126,5 +126,5 @@ impl MetaClient {
 }
 
 fn unexpected(answer: &Answer) -> MetaError {
-    MetaError::Malformed { why: format!("an answer of another kind: {answer:?}") }
+    MetaError::Malformed { why: format!("unexpected response: {answer:?}") }
 }

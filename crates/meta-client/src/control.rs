@@ -8,7 +8,7 @@ use tidemill_types::{
     meta::{Answer, Command, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Query, Reply},
 };
 
-use crate::{Applied, MetaClient, MetaError, operate::refusal, retry::Backoff};
+use crate::{Applied, MetaClient, MetaError, operate::refusal, retry::BACKOFF};
 
 /// All voters are asked one after the other in the worst case.
 const RAISE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -30,7 +30,7 @@ impl MetaClient {
     pub async fn control(&self, command: ControlCommand) -> Applied<ControlReply> {
         match self.propose(Command::Control(command)).await? {
             Ok(Reply::Control(reply)) => Ok(Ok(reply)),
-            Ok(other) => Err(MetaError::Malformed { why: format!("a reply of another kind: {other:?}") }),
+            Ok(other) => Err(MetaError::Malformed { why: format!("unexpected reply: {other:?}") }),
             Err(rejection) => Ok(Err(rejection)),
         }
     }
@@ -42,7 +42,7 @@ impl MetaClient {
     pub async fn control_query(&self, query: ControlQuery) -> Result<(ControlAnswer, Revision), MetaError> {
         match self.read(&Query::Control(query)).await? {
             (Answer::Control(answer), revision) => Ok((answer, revision)),
-            (other, _) => Err(MetaError::Malformed { why: format!("an answer of another kind: {other:?}") }),
+            (other, _) => Err(MetaError::Malformed { why: format!("unexpected response: {other:?}") }),
         }
     }
 
@@ -53,11 +53,11 @@ impl MetaClient {
     /// [`MetaError::OutcomeUnknown`].
     pub async fn raise_feature_level(&self, level: u32, dry_run: bool) -> Result<FeatureLevel, MetaError> {
         let quorum = &self.inner.quorum;
-        let mut backoff = Backoff::new(self.inner.config.give_up_after);
+        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
         let mut sent = false;
         loop {
             let why = match quorum.leader_or_next() {
-                None => "no member's address is known".to_owned(),
+                None => "no address of a quorum member is known".to_owned(),
                 Some(address) => match quorum.stub(&address).await {
                     Err(e) => {
                         quorum.failed(&address);
@@ -75,9 +75,9 @@ impl MetaClient {
                                     }
                                     Some(Outcome::Leader(hint)) => {
                                         quorum.hint(&address, &hint);
-                                        format!("{address} does not lead")
+                                        format!("{address} is not the leader")
                                     }
-                                    None => format!("{address}: an answer without content"),
+                                    None => format!("{address}: empty response"),
                                 }
                             }
                             Ok(Err(status)) => {
@@ -91,7 +91,7 @@ impl MetaClient {
                             Err(_) => {
                                 sent = true;
                                 quorum.failed(&address);
-                                format!("{address}: no answer in time")
+                                format!("{address}: the request timed out")
                             }
                         }
                     }

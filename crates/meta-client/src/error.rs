@@ -12,7 +12,7 @@ pub enum MetaError {
         why: String,
     },
     /// Nothing was applied, or a read got no answer: no member of the quorum answered in time.
-    #[error("the metadata quorum does not answer: {why}")]
+    #[error("the metadata quorum is unavailable: {why}")]
     Unavailable {
         /// What happened to the last try.
         why: String,
@@ -21,7 +21,7 @@ pub enum MetaError {
     #[error("the session with the metadata quorum is not live")]
     SessionExpired,
     /// The quorum belongs to another cluster.
-    #[error("the metadata quorum refuses the request: {why}")]
+    #[error("the metadata quorum rejected the request: {why}")]
     WrongCluster {
         /// The cluster that this client knows.
         known: Option<ClusterId>,
@@ -29,7 +29,7 @@ pub enum MetaError {
         why: String,
     },
     /// The request itself was refused (a limit, a format); a retry cannot help.
-    #[error("the metadata quorum refuses the request: {why}")]
+    #[error("the metadata quorum rejected the request: {why}")]
     Refused {
         /// The code that it gave.
         code: ErrorCode,
@@ -37,7 +37,7 @@ pub enum MetaError {
         why: String,
     },
     /// Bytes that this version cannot read.
-    #[error("the answer of the metadata quorum cannot be read: {why}")]
+    #[error("cannot decode the response of the metadata quorum: {why}")]
     Malformed {
         /// What is wrong.
         why: String,
@@ -72,6 +72,6 @@ pub enum OpenError {
     #[error(transparent)]
     Meta(#[from] MetaError),
     /// The quorum says no: another cluster, another live process of this identity, a retired uuid.
-    #[error("the metadata quorum refuses this member: {0}")]
+    #[error("the metadata quorum rejected this member: {0}")]
     Rejected(Rejection),
 }

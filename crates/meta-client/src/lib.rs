@@ -9,6 +9,7 @@
 //!
 //! A [`MetaClient`] is cheap to clone; clones share connections, the current session and the mirror.
 
+mod backup;
 mod boot;
 mod client;
 mod codec;
@@ -24,6 +25,7 @@ mod retry;
 mod session;
 mod view;
 
+pub use backup::Export;
 pub use boot::BookieBoot;
 pub use client::MetaClient;
 pub use commands::Applied;

@@ -15,7 +15,7 @@ use tidemill_types::{
 };
 use tonic::Status;
 
-use crate::{MetaClient, MetaError, retry::Backoff};
+use crate::{MetaClient, MetaError, retry::BACKOFF};
 
 /// How long a change of members may take: the new one first receives a snapshot.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -120,7 +120,7 @@ impl MetaClient {
             .map_err(|e| MetaError::Unavailable { why: e.to_string() })?;
         let answer = tokio::time::timeout(self.inner.config.attempt_timeout, stub.status(StatusRequest {}))
             .await
-            .map_err(|_| unavailable("no answer in time".to_owned()))?
+            .map_err(|_| unavailable("the request timed out".to_owned()))?
             .map_err(|s| {
                 self.inner.quorum.failed(address);
                 unavailable(s.message().to_owned())
@@ -174,10 +174,10 @@ impl MetaClient {
         let Some(first) = voters.first() else {
             return Err(MetaError::Refused {
                 code: ErrorCode::InvalidArgument,
-                why: "voters: none named".to_owned(),
+                why: "voters: at least one is required".to_owned(),
             });
         };
-        let mut backoff = Backoff::new(self.inner.config.give_up_after);
+        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
         loop {
             let why = match self.inner.quorum.stub(first).await {
                 Err(e) => e.to_string(),
@@ -189,7 +189,7 @@ impl MetaClient {
                         Ok(Err(status)) => {
                             refusal(&status).map_or_else(|| Ok(status.message().to_owned()), Err)?
                         }
-                        Err(_) => "no answer in time".to_owned(),
+                        Err(_) => "the request timed out".to_owned(),
                     }
                 }
             };
@@ -213,11 +213,11 @@ impl MetaClient {
                 Change::Readdress(Voter { node: *node, address: address.clone(), member: Vec::new() })
             }
         };
-        let mut backoff = Backoff::new(self.inner.config.give_up_after);
+        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
         let mut sent = false;
         loop {
             let why = match self.inner.quorum.leader_or_next() {
-                None => "no member's address is known".to_owned(),
+                None => "no address of a quorum member is known".to_owned(),
                 Some(address) => match self.inner.quorum.stub(&address).await {
                     Err(e) => {
                         self.inner.quorum.failed(&address);
@@ -233,9 +233,9 @@ impl MetaClient {
                                 Some(Outcome::Done(true)) => return Ok(()),
                                 Some(Outcome::Leader(hint)) => {
                                     self.inner.quorum.hint(&address, &hint);
-                                    format!("{address} does not lead")
+                                    format!("{address} is not the leader")
                                 }
-                                _ => format!("{address}: an answer without content"),
+                                _ => format!("{address}: empty response"),
                             },
                             Ok(Err(status)) => {
                                 if let Some(e) = refusal(&status) {
@@ -248,7 +248,7 @@ impl MetaClient {
                             Err(_) => {
                                 sent = true;
                                 self.inner.quorum.failed(&address);
-                                format!("{address}: no answer in time")
+                                format!("{address}: the request timed out")
                             }
                         }
                     }

@@ -13,7 +13,7 @@ use tidemill_types::{
 };
 use tonic::Status;
 
-use crate::{MetaError, client::Inner, codec, retry::Backoff};
+use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
 
 /// Hints that are followed without a pause; two members that name each other must not spin.
 const FREE_HINTS: u32 = 3;
@@ -36,7 +36,7 @@ enum Try {
 /// recognises a retry whose first try committed (R9).
 pub(crate) async fn propose(inner: &Inner, request: &Request) -> Result<Result<Reply, Rejection>, MetaError> {
     let bytes = Bytes::from(codec::encode_request(request)?);
-    let mut backoff = Backoff::new(inner.config.give_up_after);
+    let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     // Once a try of unknown outcome was sent, no later refusal proves that the command was not applied.
     let mut unsettled: Option<String> = None;
     let mut free_hints = FREE_HINTS;
@@ -87,7 +87,7 @@ fn settle(
 
 async fn one_try(inner: &Inner, request: Bytes, timeout: Duration) -> Try {
     let Some(address) = inner.quorum.leader_or_next() else {
-        return Try::NotSent("no member's address is known".to_owned());
+        return Try::NotSent("no address of a quorum member is known".to_owned());
     };
     let mut stub = match inner.quorum.stub(&address).await {
         Ok(stub) => stub,
@@ -108,7 +108,7 @@ async fn one_try(inner: &Inner, request: Bytes, timeout: Duration) -> Try {
         }
         Err(_) => {
             inner.quorum.failed(&address);
-            return Try::Unknown(format!("{address}: no answer in time"));
+            return Try::Unknown(format!("{address}: the request timed out"));
         }
     };
     match answer.outcome {
@@ -121,7 +121,7 @@ async fn one_try(inner: &Inner, request: Bytes, timeout: Duration) -> Try {
             }
         }
         Some(Outcome::Leader(hint)) => Try::Elsewhere { news: inner.quorum.hint(&address, &hint) },
-        None => Try::Unknown(format!("{address}: an answer without content")),
+        None => Try::Unknown(format!("{address}: empty response")),
     }
 }
 

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_proto::meta::{LeaderHint, meta_client::MetaClient as Stub};
-use tidemill_runtime::{defaults, net};
-use tonic::transport::{Channel, Endpoint};
+use tidemill_runtime::net;
+use tonic::transport::Channel;
 
 /// Largest message from the quorum: a piece of a view, an answer.
 const MAX_MESSAGE: usize = 64 << 20;
@@ -115,19 +115,12 @@ impl Quorum {
 
     async fn connect(&self, address: &str) -> Result<Channel, NotConnected> {
         let fail = |why: String| NotConnected { address: address.to_owned(), why };
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|e| fail(e.to_string()))?
-            .connect_timeout(self.connect_timeout)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(defaults::KEEP_ALIVE)
-            .keep_alive_timeout(defaults::KEEP_ALIVE)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(defaults::STREAM_WINDOW)
-            .initial_connection_window_size(defaults::CONNECTION_WINDOW);
+        let endpoint =
+            net::endpoint(address).map_err(|e| fail(e.to_string()))?.connect_timeout(self.connect_timeout);
         // Connecting here, not lazily: a connection that cannot be made proves that nothing was sent.
         let channel = tokio::time::timeout(self.connect_timeout, net::connect(&endpoint))
             .await
-            .map_err(|_| fail("no connection in time".to_owned()))?
+            .map_err(|_| fail("the connection attempt timed out".to_owned()))?
             .map_err(|e| fail(root_cause(&e)))?;
         self.state.lock().channels.insert(address.to_owned(), channel.clone());
         Ok(channel)

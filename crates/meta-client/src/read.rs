@@ -11,7 +11,7 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
-use crate::{MetaError, client::Inner, codec, retry::Backoff};
+use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
 
 /// Hints that are followed without a pause.
 const FREE_HINTS: u32 = 3;
@@ -25,7 +25,7 @@ enum Try {
 
 pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Revision), MetaError> {
     let bytes = codec::encode_query(query)?;
-    let mut backoff = Backoff::new(inner.config.give_up_after);
+    let mut backoff = BACKOFF.start_for(inner.config.give_up_after);
     let mut free_hints = FREE_HINTS;
     loop {
         let left = backoff.left().unwrap_or(Duration::ZERO).min(inner.config.attempt_timeout);
@@ -47,7 +47,7 @@ pub(crate) async fn read(inner: &Inner, query: &Query) -> Result<(Answer, Revisi
 
 async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
     let Some(address) = inner.quorum.leader_or_next() else {
-        return Try::Again("no member's address is known".to_owned());
+        return Try::Again("no address of a quorum member is known".to_owned());
     };
     let again = |why: String| {
         inner.quorum.failed(&address);
@@ -72,7 +72,7 @@ async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
                 _ => again(why),
             };
         }
-        Err(_) => return again(format!("{address}: no answer in time")),
+        Err(_) => return again(format!("{address}: the request timed out")),
     };
     match answer.outcome {
         Some(Outcome::Answer(bytes)) => {
@@ -83,6 +83,6 @@ async fn one_try(inner: &Inner, query: Vec<u8>, timeout: Duration) -> Try {
             }
         }
         Some(Outcome::Leader(hint)) => Try::Elsewhere { news: inner.quorum.hint(&address, &hint) },
-        None => again(format!("{address}: an answer without content")),
+        None => again(format!("{address}: empty response")),
     }
 }

@@ -36,7 +36,7 @@ pub enum CodecError {
         what: &'static str,
     },
     /// Written by another version.
-    #[error("{what} has version {version}, only {CODEC_VERSION} is known")]
+    #[error("{what} has unsupported version {version}; expected {CODEC_VERSION}")]
     Version {
         /// What was to be read.
         what: &'static str,

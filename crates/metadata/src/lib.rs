@@ -13,6 +13,7 @@ pub mod limits;
 mod command;
 mod cow;
 mod reject;
+mod restore;
 mod snapshot;
 mod state;
 
@@ -21,5 +22,6 @@ pub use codec::{
     decode_watched, encode_answer, encode_positions, encode_query, encode_request, encode_result,
     encode_view, encode_watched,
 };
+pub use restore::MovedOffset;
 pub use snapshot::{Pieces, SNAPSHOT_PIECE_LEN, SNAPSHOT_VERSION, Snapshot, SnapshotError};
 pub use state::{Applied, FEATURE_LEVEL, State, StateRules, needed_level, unknown_level};

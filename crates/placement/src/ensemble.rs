@@ -21,6 +21,9 @@ pub struct Shortage {
 /// share of the ledgers that a bookie gets follows its free space; `hint` (say, the partition and epoch in one number)
 /// draws: the same input gives the same ensemble.
 ///
+/// The `preferred` bookies, those of the topic's pools, come before all others, also before the spread across zones. Others
+/// fill the places that remain.
+///
 /// With `allow_fewer`, a shortage is answered with what there is, never below the ack quorum (R28).
 ///
 /// # Errors
@@ -31,6 +34,7 @@ pub fn choose_ensemble(
     exclude: &[BookieId],
     hint: u64,
     allow_fewer: bool,
+    preferred: &[BookieId],
 ) -> Result<Vec<BookieId>, Shortage> {
     let copies = usize::from(replication.copies);
     let needed = if allow_fewer { usize::from(replication.ack_quorum) } else { copies };
@@ -39,7 +43,7 @@ pub fn choose_ensemble(
     if writable < needed {
         return Err(Shortage { needed, writable });
     }
-    Ok(std::iter::from_fn(|| pool.draw()).take(copies).collect())
+    Ok(std::iter::from_fn(|| pool.draw(preferred)).take(copies).collect())
 }
 
 /// Chooses the bookie that takes the place of a failed one beside those that stay.
@@ -56,7 +60,7 @@ pub fn choose_replacement(
     exclude: &[BookieId],
     hint: u64,
 ) -> Result<BookieId, Shortage> {
-    Pool::new(bookies, staying, exclude, hint).draw().ok_or(Shortage { needed: 1, writable: 0 })
+    Pool::new(bookies, staying, exclude, hint).draw(&[]).ok_or(Shortage { needed: 1, writable: 0 })
 }
 
 /// Bookies that may be named, best draw first, and how often each zone is taken.
@@ -83,10 +87,14 @@ impl<'a> Pool<'a> {
         Self { candidates: candidates.into_iter().map(|(_, _, m)| m).collect(), taken }
     }
 
-    /// The best draw of the zones that are taken least.
-    fn draw(&mut self) -> Option<BookieId> {
+    /// The best draw of the zones that are taken least, among the preferred bookies while there are any.
+    fn draw(&mut self, preferred: &[BookieId]) -> Option<BookieId> {
         let zone_of = |m: &Member| self.taken.get(m.zone.as_str()).copied().unwrap_or(0);
-        let (i, _) = self.candidates.iter().enumerate().min_by_key(|(i, m)| (zone_of(m), *i))?;
+        let (i, _) = self
+            .candidates
+            .iter()
+            .enumerate()
+            .min_by_key(|(i, m)| (!preferred.contains(&m.id), zone_of(m), *i))?;
         let m = self.candidates.remove(i);
         *self.taken.entry(m.zone.as_str()).or_insert(0) += 1;
         Some(m.id)
@@ -168,7 +176,7 @@ mod tests {
             let may: Vec<_> = members.iter()
                 .filter(|m| m.is_writable_bookie() && m.session.is_some() && m.id != exclude[0]).collect();
             let needed = usize::from(if fewer { qa } else { copies });
-            match choose_ensemble(&members, replication(copies, qa), &exclude, hint, fewer) {
+            match choose_ensemble(&members, replication(copies, qa), &exclude, hint, fewer, &[]) {
                 Err(s) => prop_assert_eq!((s.writable, s.needed, s.writable < s.needed), (may.len(), needed, true)),
                 Ok(e) => {
                     prop_assert_eq!(e.len(), usize::from(copies).min(may.len()));
@@ -182,14 +190,14 @@ mod tests {
                     // The same again, in whatever order the members come.
                     let mut turned = members.clone();
                     turned.reverse();
-                    prop_assert_eq!(choose_ensemble(&turned, replication(copies, qa), &exclude, hint, fewer), Ok(e));
+                    prop_assert_eq!(choose_ensemble(&turned, replication(copies, qa), &exclude, hint, fewer, &[]), Ok(e));
                 }
             }
         }
 
         #[test]
         fn goals_of_a_replacement(members in members(), hint in any::<u64>(), failed in 0usize..3) {
-            let Ok(e) = choose_ensemble(&members, replication(3, 2), &[], hint, false) else { return Ok(()) };
+            let Ok(e) = choose_ensemble(&members, replication(3, 2), &[], hint, false, &[]) else { return Ok(()) };
             let staying: Vec<_> = e.iter().copied().filter(|b| *b != e[failed]).collect();
             let spare: Vec<_> = members.iter()
                 .filter(|m| m.is_writable_bookie() && m.session.is_some() && !e.contains(&m.id)).collect();
@@ -209,7 +217,7 @@ mod tests {
         let members = [bookie(1, 0, 100), bookie(2, 0, 100), bookie(3, 0, 200)];
         let mut wins = [0u32; 3];
         for hint in 0..4_000 {
-            let e = choose_ensemble(&members, replication(1, 1), &[], hint, false).unwrap();
+            let e = choose_ensemble(&members, replication(1, 1), &[], hint, false, &[]).unwrap();
             wins[members.iter().position(|m| m.id == e[0]).unwrap()] += 1;
         }
         assert!((900..1_100).contains(&wins[0]) && (900..1_100).contains(&wins[1]), "{wins:?}");
@@ -221,9 +229,33 @@ mod tests {
         let mut members = [bookie(1, 0, 1_000_000), bookie(2, 0, 1), bookie(3, 0, 1)];
         members[0].restarting = true;
         for hint in 0..50 {
-            let e = choose_ensemble(&members, replication(2, 2), &[], hint, false).unwrap();
+            let e = choose_ensemble(&members, replication(2, 2), &[], hint, false, &[]).unwrap();
             assert!(!e.contains(&members[0].id));
         }
-        assert_eq!(choose_ensemble(&members, replication(3, 2), &[], 0, false).unwrap().len(), 3);
+        assert_eq!(choose_ensemble(&members, replication(3, 2), &[], 0, false, &[]).unwrap().len(), 3);
+    }
+
+    #[test]
+    fn preferred_bookies_come_first_and_others_fill_the_rest() {
+        let mut members =
+            [bookie(1, 0, 1), bookie(2, 0, 1), bookie(3, 1, 1), bookie(4, 0, 1_000), bookie(5, 2, 1_000)];
+        let ids = members.each_ref().map(|m| m.id);
+        let chosen = |members: &[Member], hint| -> BTreeSet<_> {
+            choose_ensemble(members, replication(3, 2), &[], hint, true, &ids[..3])
+                .unwrap()
+                .into_iter()
+                .collect()
+        };
+        for hint in 0..50 {
+            assert_eq!(chosen(&members, hint), BTreeSet::from([ids[0], ids[1], ids[2]]));
+        }
+        members[1].session = None;
+        for hint in 0..50 {
+            assert_eq!(
+                chosen(&members, hint),
+                BTreeSet::from([ids[0], ids[2], ids[4]]),
+                "in the unused zone"
+            );
+        }
     }
 }

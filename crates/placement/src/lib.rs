@@ -5,6 +5,10 @@
 
 mod ensemble;
 mod partitions;
+mod preference;
 
 pub use ensemble::{Shortage, choose_ensemble, choose_replacement};
 pub use partitions::{BrokerView, PartitionView, plan};
+pub use preference::{
+    BOOKIE_POOLS, NAME_LIST, OWNER_BROKERS, OWNER_ZONES, Preference, is_name_list, pool_of,
+};

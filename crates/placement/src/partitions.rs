@@ -1,10 +1,10 @@
-//! Partitions to brokers. Goals in order: never a draining owner; the count per broker within one; minimal moves.
+//! Partitions to brokers. Goals in order: never a draining owner; the topic's preferred brokers; the count per broker within one; minimal moves.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_types::meta::Assignment;
-use tidemill_types::{MemberId, PartitionId};
+use tidemill_types::{MemberId, PartitionId, TopicId};
 
 /// A broker that could own partitions: one with a live session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,29 +39,83 @@ impl PartitionView {
 /// Brokers that are not listed are gone, and so are their partitions' assignments. Without any broker that is not
 /// draining there is nowhere to go: the plan is empty and everything stays. A balanced assignment is left alone.
 /// Brokers and partitions may come in any order; duplicates count once.
+///
+/// A topic in `preferred` is spread over the brokers listed for it, or over all if none of those is available. The other topics
+/// then even out the counts as far as they can.
 #[must_use]
-pub fn plan(brokers: &[BrokerView], partitions: &[PartitionView]) -> Vec<Assignment> {
-    let mut counts: BTreeMap<MemberId, usize> =
-        brokers.iter().filter(|b| !b.draining).map(|b| (b.id, 0)).collect();
-    if counts.is_empty() {
+pub fn plan(
+    brokers: &[BrokerView],
+    partitions: &[PartitionView],
+    preferred: &BTreeMap<TopicId, BTreeSet<MemberId>>,
+) -> Vec<Assignment> {
+    let serving: BTreeSet<MemberId> = brokers.iter().filter(|b| !b.draining).map(|b| b.id).collect();
+    if serving.is_empty() {
         return Vec::new();
     }
+    let eligible: BTreeMap<TopicId, BTreeSet<MemberId>> = preferred
+        .iter()
+        .map(|(topic, brokers)| (*topic, brokers & &serving))
+        .filter(|(_, brokers)| !brokers.is_empty())
+        .collect();
     let partitions: BTreeMap<PartitionId, &PartitionView> = partitions.iter().map(|p| (p.id, p)).collect();
+    // Partitions with the same eligible brokers are balanced together, those with the fewest choices first.
+    let mut classes: BTreeMap<(usize, &BTreeSet<MemberId>), Vec<&PartitionView>> = BTreeMap::new();
+    for p in partitions.values() {
+        let brokers = eligible.get(&p.id.topic).unwrap_or(&serving);
+        classes.entry((brokers.len(), brokers)).or_default().push(p);
+    }
+    let mut load: BTreeMap<MemberId, usize> = BTreeMap::new();
+    let mut wanted: BTreeMap<PartitionId, MemberId> = BTreeMap::new();
+    for ((_, brokers), class) in classes {
+        let before = brokers.iter().map(|b| (*b, load.get(b).copied().unwrap_or(0))).collect();
+        for (partition, broker) in balance(&before, &class) {
+            *load.entry(broker).or_default() += 1;
+            wanted.insert(partition, broker);
+        }
+    }
+    partitions
+        .values()
+        .filter_map(|p| {
+            let broker = wanted.get(&p.id).copied();
+            (broker != p.assigned).then_some(Assignment { partition: p.id, broker })
+        })
+        .collect()
+}
+
+/// How many of `count` partitions each broker gets. Each one goes to the broker with the lowest load; among equals, to the one that
+/// would otherwise have to give most away.
+fn quotas(
+    load: &BTreeMap<MemberId, usize>,
+    homes: &BTreeMap<MemberId, Vec<&PartitionView>>,
+    count: usize,
+) -> BTreeMap<MemberId, usize> {
+    // At equal load, the broker with the highest total so far has the largest surplus.
+    let total = |b: &MemberId, load: usize| Reverse(load + homes.get(b).map_or(0, Vec::len));
+    let mut next: BTreeSet<_> = load.iter().map(|(b, load)| (*load, total(b, *load), *b)).collect();
+    let mut quota = BTreeMap::new();
+    for _ in 0..count {
+        let Some((load, total, b)) = next.pop_first() else { break };
+        *quota.entry(b).or_default() += 1;
+        next.insert((load + 1, total, b));
+    }
+    quota
+}
+
+/// Spreads `partitions` over the brokers in `load`, which holds how many others each has already.
+fn balance(
+    load: &BTreeMap<MemberId, usize>,
+    partitions: &[&PartitionView],
+) -> BTreeMap<PartitionId, MemberId> {
+    let mut counts: BTreeMap<MemberId, usize> = BTreeMap::new();
     let mut homes: BTreeMap<MemberId, Vec<&PartitionView>> = BTreeMap::new();
     let mut homeless: Vec<&PartitionView> = Vec::new();
-    for p in partitions.values() {
-        match p.home(&counts) {
+    for p in partitions {
+        match p.home(load) {
             Some(b) => homes.entry(b).or_default().push(p),
             None => homeless.push(p),
         }
     }
-    // The brokers that have most get the quotas that are one higher: so the fewest have to give.
-    let (each, one_more) = (partitions.len() / counts.len(), partitions.len() % counts.len());
-    let mut by_count: Vec<(Reverse<usize>, MemberId)> =
-        counts.keys().map(|b| (Reverse(homes.get(b).map_or(0, Vec::len)), *b)).collect();
-    by_count.sort_unstable();
-    let quota: BTreeMap<MemberId, usize> =
-        by_count.iter().enumerate().map(|(i, (_, b))| (*b, each + usize::from(i < one_more))).collect();
+    let quota = quotas(load, &homes, partitions.len());
 
     let mut wanted: BTreeMap<PartitionId, MemberId> = BTreeMap::new();
     for (b, mut at_home) in homes {
@@ -86,19 +140,12 @@ pub fn plan(brokers: &[BrokerView], partitions: &[PartitionView]) -> Vec<Assignm
             room.insert((Reverse(left - 1), b));
         }
     }
-    partitions
-        .values()
-        .filter_map(|p| {
-            let broker = wanted.get(&p.id).copied();
-            (broker != p.assigned).then_some(Assignment { partition: p.id, broker })
-        })
-        .collect()
+    wanted
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use tidemill_types::TopicId;
 
     use super::*;
 
@@ -151,7 +198,7 @@ mod tests {
     proptest! {
         #[test]
         fn every_goal((brokers, partitions) in views()) {
-            let plan_ = plan(&brokers, &partitions);
+            let plan_ = plan(&brokers, &partitions, &BTreeMap::new());
             let serving: BTreeMap<MemberId, usize> =
                 brokers.iter().filter(|b| !b.draining).map(|b| (b.id, 0)).collect();
             if serving.is_empty() {
@@ -183,7 +230,25 @@ mod tests {
             for a in &plan_ {
                 prop_assert!(partitions.iter().any(|p| p.id == a.partition && p.assigned != a.broker));
             }
-            prop_assert!(plan(&brokers, &after).is_empty());
+            prop_assert!(plan(&brokers, &after, &BTreeMap::new()).is_empty());
+        }
+
+        #[test]
+        fn preferred_brokers_own_a_topic_while_one_of_them_serves(
+            (brokers, mut partitions) in views(),
+            lists in proptest::collection::vec(proptest::collection::btree_set((0u8..8).prop_map(id), 0..4), 2),
+        ) {
+            for p in &mut partitions {
+                p.id.topic = TopicId(u64::from(p.id.index % 3));
+            }
+            let preferred: BTreeMap<_, _> = (0..).map(TopicId).zip(lists).collect();
+            let serving: BTreeSet<_> = brokers.iter().filter(|b| !b.draining).map(|b| b.id).collect();
+            let after = apply(&partitions, &plan(&brokers, &partitions, &preferred));
+            for p in after.iter().filter(|_| !serving.is_empty()) {
+                let available = preferred.get(&p.id.topic).map(|list| list & &serving).filter(|l| !l.is_empty());
+                prop_assert!(available.as_ref().unwrap_or(&serving).contains(&p.assigned.unwrap()));
+            }
+            prop_assert!(plan(&brokers, &after, &preferred).is_empty());
         }
 
         #[test]
@@ -191,7 +256,7 @@ mod tests {
             let (mut b, mut p) = (brokers.clone(), partitions.clone());
             b.reverse();
             p.reverse();
-            prop_assert_eq!(plan(&brokers, &partitions), plan(&b, &p));
+            prop_assert_eq!(plan(&brokers, &partitions, &BTreeMap::new()), plan(&b, &p, &BTreeMap::new()));
         }
     }
 
@@ -200,7 +265,7 @@ mod tests {
         let brokers = [1, 2].map(|n| BrokerView { id: id(n), draining: false });
         let partitions =
             [partition(0, None, Some(1)), partition(1, Some(1), Some(1)), partition(2, Some(1), Some(1))];
-        let moved = plan(&brokers, &partitions);
+        let moved = plan(&brokers, &partitions, &BTreeMap::new());
         assert_eq!(moved, [Assignment { partition: partitions[0].id, broker: Some(id(2)) }]);
     }
 
@@ -208,7 +273,21 @@ mod tests {
     fn neighbours_of_a_topic_spread() {
         let brokers = [1, 2, 3].map(|n| BrokerView { id: id(n), draining: false });
         let partitions: Vec<_> = (0..6).map(|i| partition(i, None, None)).collect();
-        let first: BTreeSet<_> = plan(&brokers, &partitions)[..3].iter().map(|a| a.broker).collect();
+        let first: BTreeSet<_> =
+            plan(&brokers, &partitions, &BTreeMap::new())[..3].iter().map(|a| a.broker).collect();
         assert_eq!(first.len(), 3);
+    }
+
+    #[test]
+    fn other_topics_even_out_a_pinned_one() {
+        let brokers = [1, 2, 3].map(|n| BrokerView { id: id(n), draining: false });
+        let mut partitions: Vec<_> = (0..9).map(|i| partition(i, None, None)).collect();
+        for p in &mut partitions[..3] {
+            p.id.topic = TopicId(2);
+        }
+        let preferred = BTreeMap::from([(TopicId(2), BTreeSet::from([id(3)]))]);
+        let after = apply(&partitions, &plan(&brokers, &partitions, &preferred));
+        let owners: Vec<_> = after.iter().map(|p| p.assigned.unwrap()).collect();
+        assert_eq!(owners, [3, 3, 3, 1, 2, 1, 2, 1, 2].map(id));
     }
 }

@@ -132,7 +132,7 @@ impl Duties {
         node.machine.with(known).then(|| {
             let (stream, is_back) = self.attendance.lock().begin(session);
             if is_back {
-                tracing::warn!(%session, %member, "a broker that was taken for gone is there");
+                tracing::warn!(%session, %member, "a broker that appeared to have stopped is reachable");
                 node.machine.plan_anew();
             }
             Attending { term, session, member, stream }
@@ -147,7 +147,7 @@ impl Duties {
     /// A broker begins to stop: others are to get what it hands over.
     pub(crate) fn hands_over(&self, node: &Node, a: &Attending) {
         if self.attendance.lock().leaves(a.session) {
-            tracing::debug!(session = %a.session, member = %a.member, "a broker leaves");
+            tracing::debug!(session = %a.session, member = %a.member, "a broker is shutting down");
             node.machine.plan_anew();
         }
     }
@@ -207,10 +207,10 @@ pub(crate) async fn run(node: Arc<Node>) {
         // Everything up to the first entry of the own term is applied when this answers (M26).
         match node.check.wait().await {
             Ok(proved) if proved == term => {
-                tracing::info!(term, "leads the metadata quorum");
+                tracing::info!(term, "became the leader of the metadata quorum");
                 tokio::select! {
                     () = lead(&node, term) => {}
-                    () = term_ends(&node, term) => tracing::info!(term, "leads no more"),
+                    () = term_ends(&node, term) => tracing::info!(term, "no longer the leader of the metadata quorum"),
                 }
             }
             _ => sleep(PAUSE).await,
@@ -301,7 +301,7 @@ async fn purges(node: &Arc<Node>, term: u64, jump: bool) {
     let due = node.duties.purges.lock().ticked(&state, jump, wait, node.duties.now());
     drop(state);
     for batch in due {
-        tracing::info!(topics = batch.len(), "the time of deleted topics has come: their data is purged");
+        tracing::info!(topics = batch.len(), "purging deleted topics whose grace period has ended");
         let action = ControlAction::PurgeTopics(batch);
         node.propose_own(Some(term), Command::Control(ControlCommand { epoch: None, action })).await;
     }

@@ -24,7 +24,7 @@ pub(crate) async fn broke_off(node: &Arc<Node>, attending: Attending, why: &Stat
     if !node.duties.leaves(attending) {
         return;
     }
-    tracing::debug!(%session, %member, why = why.message(), "the stream of a broker broke");
+    tracing::debug!(%session, %member, why = why.message(), "the liveness stream of a broker broke");
     for _ in 0..LOOKS {
         sleep(GRACE).await;
         let Some(at) = address(node, session, member) else { return };
@@ -34,7 +34,7 @@ pub(crate) async fn broke_off(node: &Arc<Node>, attending: Attending, why: &Stat
         if net::is_refused(&at.host, at.port, ANSWER).await {
             if node.duties.gone(node, term, session) {
                 tracing::warn!(%session, %member, host = at.host, port = at.port,
-                    "the process of a broker is gone: its partitions move before its session ends");
+                    "a broker's process has stopped; moving its partitions before its session expires");
                 node.counters.brokers_gone.inc();
             }
             return;

@@ -24,8 +24,8 @@ pub(crate) async fn hand_over(node: &Arc<Node>) {
         }
     });
     match handed.await {
-        Ok(()) => tracing::info!(to, "the lead was handed over"),
-        Err(_) => tracing::info!(to, "the lead was not taken over in time"),
+        Ok(()) => tracing::info!(to, "leadership was transferred"),
+        Err(_) => tracing::info!(to, "the leadership transfer timed out"),
     }
 }
 

@@ -7,9 +7,9 @@ use std::{
 };
 
 use tidemill_metadata::{State, needed_level};
-use tidemill_placement::{BrokerView, PartitionView, plan};
+use tidemill_placement::{BrokerView, PartitionView, Preference, plan};
 use tidemill_types::{
-    BookieState, MemberId, MemberRole, PartitionId, SessionId,
+    BookieState, MemberId, MemberRole, PartitionId, SessionId, TopicId,
     meta::{Assignment, Command, Eviction, MAX_BATCH},
 };
 
@@ -85,13 +85,29 @@ impl Planner {
                 assigned: p.assigned,
             })
             .collect();
-        let assignments = plan(&counted, &partitions);
+        let assignments = plan(&counted, &partitions, &preferred_owners(state));
         let evictions = evictions(state, gone, &assignments);
         let batches = assignments.chunks(MAX_BATCH).map(<[Assignment]>::to_vec).collect();
         let waiting = self.settled.iter().filter(|(id, _)| !given.contains(id));
         let again_at = waiting.map(|(_, (_, at))| *at).filter(|at| *at > now).min();
         Plan { batches, evictions, again_at }
     }
+}
+
+/// The brokers that each topic's placement settings name.
+fn preferred_owners(state: &State) -> BTreeMap<TopicId, BTreeSet<MemberId>> {
+    let brokers: Vec<_> = state.members().filter(|m| m.role == MemberRole::Broker).collect();
+    let mut preferred = BTreeMap::new();
+    for topic in state.topics() {
+        let preference = Preference::of(&topic.config.settings);
+        if preference.has_owners() {
+            preferred.insert(
+                topic.id,
+                brokers.iter().filter(|b| preference.prefers_owner(b)).map(|b| b.id).collect(),
+            );
+        }
+    }
+    preferred
 }
 
 /// The data partitions of brokers that are gone, as far as another one shall have them: without a place to go to they stay.
@@ -308,5 +324,29 @@ mod tests {
         let (c, mut p, _, second) = owning(5);
         let gone = gone([second]);
         assert_eq!(p.plan(1, &c.state, &gone, Duration::ZERO).evictions, [], "a member could not read it");
+    }
+
+    #[test]
+    fn a_topic_leaves_its_preferred_broker_only_while_that_is_away() {
+        let mut c = Cluster { state: State::new(), revision: 0 };
+        c.apply(SessionId::NONE, Command::Init { cluster: ClusterId(Uuid::from_u128(9)) });
+        let action = ControlAction::RaiseFeatureLevel { level: tidemill_types::SETTINGS_LEVEL };
+        c.apply(SessionId::NONE, Command::Control(ControlCommand { epoch: None, action }));
+        let (first, second) = (c.broker(1, 1), c.broker(2, 1));
+        let settings = [(tidemill_placement::OWNER_BROKERS, "broker-2")].into_iter().collect();
+        let config = TopicConfig { settings, ..TopicConfig::default() };
+        c.apply(first, Command::CreateTopic { name: TopicName::new("t").unwrap(), partitions: 4, config });
+        let secs = Duration::from_secs;
+        let mut p = Planner::new(secs(2), secs(3));
+        let mut owners = |c: &mut Cluster, at| {
+            let plan = p.plan(1, &c.state, &NOBODY, secs(at));
+            c.run(plan)
+        };
+        assert_eq!(owners(&mut c, 0), BTreeMap::from([(2, 4)]));
+        c.apply(second, Command::CloseSession);
+        assert_eq!(owners(&mut c, 1), BTreeMap::from([(1, 4)]));
+        c.broker(2, 2);
+        assert_eq!(owners(&mut c, 2), BTreeMap::from([(1, 4)]), "it has not settled yet");
+        assert_eq!(owners(&mut c, 4), BTreeMap::from([(2, 4)]));
     }
 }

@@ -42,14 +42,14 @@ fn encode(magic: &[u8; 8], flag: u8, a: u64, b: u64) -> [u8; LEN] {
 
 fn decode(magic: &[u8; 8], b: &[u8]) -> Result<(u8, u64, u64), String> {
     if b.len() != LEN || &b[..8] != magic {
-        return Err("not a file of this kind".to_owned());
+        return Err("the file has an unexpected format".to_owned());
     }
     if crc32c(&[&b[..32]]).to_le_bytes() != b[32..] {
         return Err("its checksum does not match".to_owned());
     }
     let version = u16::from_le_bytes([b[8], b[9]]);
     if version != VERSION {
-        return Err(format!("version {version}, only {VERSION} is known"));
+        return Err(format!("unsupported version {version}; expected {VERSION}"));
     }
     let word = |at: usize| {
         let mut x = [0; 8];

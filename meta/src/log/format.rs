@@ -89,20 +89,20 @@ pub(super) fn header(node: NodeId, first: u64) -> [u8; HEADER_LEN] {
 
 /// Index of the first entry, or what is wrong with the header.
 pub(super) fn parse_header(b: &[u8], node: NodeId) -> Result<u64, String> {
-    let Some(h) = b.get(..HEADER_LEN) else { return Err("the header is cut off".to_owned()) };
+    let Some(h) = b.get(..HEADER_LEN) else { return Err("the header is truncated".to_owned()) };
     if &h[..8] != MAGIC {
-        return Err("this is no file of a raft log".to_owned());
+        return Err("this is not a Raft log file".to_owned());
     }
     if crc32c(&[&h[..60]]).to_le_bytes() != h[60..] {
         return Err("the checksum of the header does not match".to_owned());
     }
     let version = u16::from_le_bytes([h[8], h[9]]);
     if version != VERSION {
-        return Err(format!("version {version}, only {VERSION} is known"));
+        return Err(format!("unsupported version {version}; expected {VERSION}"));
     }
     let of = u64_at(h, 16);
     if of != node {
-        return Err(format!("it is of node {of}, this is node {node}"));
+        return Err(format!("it belongs to node {of}, but this is node {node}"));
     }
     Ok(u64_at(h, 24))
 }
@@ -143,7 +143,7 @@ pub(super) fn parse(b: &[u8], at: usize) -> Result<Option<Record>, &'static str>
     }
     let record = parse_alone(rest)?;
     if record.synced > at as u64 {
-        return Err("a record that speaks of the future");
+        return Err("a record refers to a later position in the log");
     }
     let payload = at + record.payload.start..at + record.payload.end;
     Ok(Some(Record { payload, next: at + record.next, ..record }))
@@ -151,18 +151,18 @@ pub(super) fn parse(b: &[u8], at: usize) -> Result<Option<Record>, &'static str>
 
 /// The record at the beginning of `rest`, offsets counted from there.
 pub(super) fn parse_alone(rest: &[u8]) -> Result<Record, &'static str> {
-    let Some(h) = rest.get(..RECORD_LEN) else { return Err("a record is cut off") };
+    let Some(h) = rest.get(..RECORD_LEN) else { return Err("a record is truncated") };
     let len = u32_at(h, 0) as usize;
     if len > MAX_PAYLOAD {
-        return Err("a length above 8 MiB");
+        return Err("a record is longer than 8 MiB");
     }
-    let Some(kind) = Kind::from_byte(h[8]) else { return Err("a kind of record that is not known") };
+    let Some(kind) = Kind::from_byte(h[8]) else { return Err("unknown record type") };
     if h[9..16] != [0; 7] {
-        return Err("bytes that must be zero are not");
+        return Err("reserved bytes are not zero");
     }
     let end = record_len(len);
     let Some(payload) = rest.get(RECORD_LEN..RECORD_LEN + len).filter(|_| rest.len() >= end) else {
-        return Err("a record is cut off");
+        return Err("a record is truncated");
     };
     if crc32c(&[&h[8..], payload]) != u32_at(h, 4) {
         return Err("the checksum of a record does not match");

@@ -191,7 +191,7 @@ fn take(
     }
     let next = segment.next();
     if r.index != next {
-        return Err(format!("entry {} where {next} should stand", r.index));
+        return Err(format!("found entry {} where {next} was expected", r.index));
     }
     segment.offsets.push(at as u64);
     entries.push(Stored { kind: r.kind, term: r.term, payload: bytes.slice(r.payload.clone()) });
@@ -220,10 +220,7 @@ fn collect(disk: &dyn Disk, dir: &Path, found: Vec<Found>, out: &mut Loaded) -> 
             return Err(MetaStartError::Corrupt {
                 path: segment.path,
                 offset: 0,
-                why: format!(
-                    "it begins at entry {} where {next} should stand: a file is missing",
-                    segment.first
-                ),
+                why: format!("it starts at entry {} instead of {next}: a file is missing", segment.first),
                 dir: dir.to_path_buf(),
             });
         }

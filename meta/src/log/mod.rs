@@ -8,6 +8,7 @@ mod format;
 mod load;
 mod payload;
 mod reader;
+#[cfg(feature = "test-util")]
 mod recode;
 mod store;
 mod writer;
@@ -15,9 +16,11 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "test-util")]
+pub(crate) use self::files::{read_purged, read_vote_file, write_purged, write_vote};
+#[cfg(feature = "test-util")]
 pub use self::recode::log_file;
 pub(crate) use self::{
-    files::{read_purged, read_vote_file, write_purged, write_vote},
     payload::{decode_membership, encode_membership},
     store::LogStore,
 };

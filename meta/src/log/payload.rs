@@ -38,7 +38,7 @@ pub(crate) fn encode_membership(m: &Membership) -> Result<Vec<u8>, String> {
 pub(crate) fn decode_membership(bytes: &[u8]) -> Result<Membership, String> {
     let (stored, rest) = postcard::take_from_bytes::<StoredNodes>(bytes).map_err(|e| e.to_string())?;
     if !rest.is_empty() {
-        return Err("bytes behind a membership".to_owned());
+        return Err("trailing bytes after a membership".to_owned());
     }
     if stored.voters.is_empty() && stored.nodes.is_empty() {
         return Ok(Membership::default());
@@ -63,7 +63,7 @@ pub(super) fn load(index: u64, stored: &Stored) -> Result<Entry, String> {
         Kind::Blank => EntryPayload::Blank,
         Kind::Command => EntryPayload::Normal(Proposal(stored.payload.clone())),
         Kind::Membership => EntryPayload::Membership(decode_membership(&stored.payload)?),
-        Kind::Committed => return Err("a mark where an entry should stand".to_owned()),
+        Kind::Committed => return Err("found a marker where an entry was expected".to_owned()),
     };
     let log_id: LogId = log_id(stored.term, index);
     Ok(Entry { log_id, payload })

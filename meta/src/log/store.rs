@@ -312,7 +312,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             let next = s.first + s.slots.len() as u64;
             if first != next {
-                return Err(io::Error::other(format!("entry {first} appended where {next} should stand")));
+                return Err(io::Error::other(format!(
+                    "entry {first} was appended where {next} was expected"
+                )));
             }
             for e in &stored {
                 s.push(e.clone(), None);

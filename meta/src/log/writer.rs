@@ -89,7 +89,7 @@ impl Writer {
         if let Some(why) = self.shared.poison() {
             return Err(io::Error::other(why));
         }
-        what(self).inspect_err(|e| self.shared.set_poison(&format!("the raft log cannot be written: {e}")))
+        what(self).inspect_err(|e| self.shared.set_poison(&format!("cannot write the Raft log: {e}")))
     }
 
     /// Writes this job and the appends that wait behind it with one sync; returns the first job of another kind.

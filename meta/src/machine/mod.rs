@@ -8,9 +8,11 @@ mod store;
 #[cfg(test)]
 mod tests;
 
+#[cfg(feature = "test-util")]
+pub(crate) use self::snapshot::{read_head, write_head};
 pub(crate) use self::{
     ring::Resume,
     shared::Machine,
-    snapshot::{MAX_SNAPSHOT, SnapshotFile, SnapshotFolder, read_head, write_head},
+    snapshot::{MAX_SNAPSHOT, SnapshotFile, SnapshotFolder},
     store::MachineStore,
 };

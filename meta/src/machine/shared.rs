@@ -120,7 +120,7 @@ impl Machine {
                     .map_err(|e| format!("log entry {revision}: {e}"))?;
                 if let Some(level) = tidemill_metadata::unknown_level(&request) {
                     return Err(format!(
-                        "log entry {revision}: feature level {level} is not known to this binary, install a newer one"
+                        "log entry {revision}: this version does not support feature level {level}; install a newer one"
                     ));
                 }
                 let applied = s.state.apply(revision, &request);

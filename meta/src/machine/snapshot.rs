@@ -110,7 +110,7 @@ impl SnapshotFolder {
     /// Removes a temporary file that is not needed.
     pub(crate) fn discard(&self, path: &Path) {
         if let Err(e) = self.disk.remove(path) {
-            tracing::debug!(path = %path.display(), error = %e, "a temporary snapshot was not removed");
+            tracing::debug!(path = %path.display(), error = %e, "cannot remove a temporary snapshot");
         }
     }
 
@@ -140,7 +140,7 @@ impl SnapshotFolder {
         let applied = meta.last_log_id;
         let (found, head) = read_head(from)?;
         if found != *meta {
-            return Err(io::Error::other("the snapshot's file is another one than its metadata says"));
+            return Err(io::Error::other("the snapshot file does not match its metadata"));
         }
         let body = FileReader { file: from.file.clone(), at: head, end: from.len };
         let state = State::read_from(io::BufReader::with_capacity(BUFFER, body)).map_err(io::Error::other)?;
@@ -197,7 +197,7 @@ pub(crate) fn write_head(
 ) -> io::Result<u64> {
     let nodes = encode_membership(membership.membership()).map_err(io::Error::other)?;
     let len = u32::try_from(nodes.len()).ok().filter(|_| nodes.len() <= MAX_MEMBERSHIP);
-    let len = len.ok_or_else(|| io::Error::other("a membership above 1 MiB"))?;
+    let len = len.ok_or_else(|| io::Error::other("the membership exceeds 1 MiB"))?;
     let mut h = Vec::with_capacity(HEAD + nodes.len());
     h.extend_from_slice(MAGIC);
     h.extend_from_slice(&VERSION.to_le_bytes());
@@ -219,15 +219,15 @@ pub(crate) fn write_head(
 pub(crate) fn read_head(s: &SnapshotFile) -> io::Result<(SnapshotMeta, u64)> {
     let bad = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     if s.len > MAX_SNAPSHOT {
-        return Err(bad("a snapshot above 16 GiB"));
+        return Err(bad("the snapshot exceeds 16 GiB"));
     }
     let mut h = [0; HEAD];
     s.file.read_exact_at(&mut h, 0)?;
     if &h[..8] != MAGIC {
-        return Err(bad("this is no snapshot of a raft group"));
+        return Err(bad("the file is not a Raft snapshot"));
     }
     if h[8..10] != VERSION.to_le_bytes() {
-        return Err(bad("a version of the snapshot that is not known"));
+        return Err(bad("unsupported snapshot version"));
     }
     let word = |at: usize| {
         let mut x = [0; 8];
@@ -236,7 +236,7 @@ pub(crate) fn read_head(s: &SnapshotFile) -> io::Result<(SnapshotMeta, u64)> {
     };
     let len = u32::from_le_bytes([h[48], h[49], h[50], h[51]]) as usize;
     if len > MAX_MEMBERSHIP {
-        return Err(bad("a membership above 1 MiB"));
+        return Err(bad("the membership exceeds 1 MiB"));
     }
     let mut nodes = vec![0; len];
     s.file.read_exact_at(&mut nodes, HEAD as u64)?;

@@ -7,9 +7,9 @@ use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 
 use parking_lot::RwLock;
 use tidemill_runtime::io::{Disk, read_all, write_durably};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
-use tidemill_runtime::{defaults, net};
+use tidemill_runtime::net;
 
 use crate::{MetaStartError, config::is_address, types::NodeId};
 
@@ -78,7 +78,9 @@ impl AddressBook {
             return Ok(());
         }
         if overrides.len() >= MAX_OVERRIDES && !overrides.contains_key(&node) {
-            return Err(io::Error::other(format!("there are {MAX_OVERRIDES} overridden addresses")));
+            return Err(io::Error::other(format!(
+                "the limit of {MAX_OVERRIDES} overridden addresses is reached"
+            )));
         }
         let mut new = overrides.clone();
         new.insert(node, new_one);
@@ -93,16 +95,7 @@ impl AddressBook {
         if let Some(c) = self.inner.channels.read().get(address) {
             return Ok(c.clone());
         }
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|e| format!("{address}: {e}"))?
-            .connect_timeout(defaults::KEEP_ALIVE)
-            .tcp_nodelay(true)
-            .http2_keep_alive_interval(defaults::KEEP_ALIVE)
-            .keep_alive_timeout(defaults::KEEP_ALIVE)
-            .keep_alive_while_idle(true)
-            .initial_stream_window_size(defaults::STREAM_WINDOW)
-            .initial_connection_window_size(defaults::CONNECTION_WINDOW);
-        let channel = net::lazy(&endpoint);
+        let channel = net::lazy(&net::endpoint(address).map_err(|e| e.to_string())?);
         self.inner.channels.write().insert(address.to_owned(), channel.clone());
         Ok(channel)
     }

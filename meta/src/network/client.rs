@@ -110,7 +110,7 @@ impl Link {
             }
             // The connection may still live: the keep-alive decides, and reconnecting would only add to the load.
             Err(_) => {
-                let why = format!("{address}: no answer within {within:?}");
+                let why = format!("{address}: no response within {within:?}");
                 Err(RPCError::Network(NetworkError::from_string(why)))
             }
         }
@@ -155,7 +155,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         // Whoever hands over watches what comes of it (`lead::hand_over`). That the others stop at the same time is in order, and the raft
         // library would warn of it.
         Ok(told.await.unwrap_or_else(|error| {
-            tracing::debug!(%error, to = self.target, "a member did not hear that the lead is handed over");
+            tracing::debug!(%error, to = self.target, "cannot notify a member of the leadership transfer");
             Ok(())
         }))
     }

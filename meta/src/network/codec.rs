@@ -15,10 +15,10 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => match postcard::take_from_bytes(rest) {
             Ok((value, [])) => Ok(value),
-            Ok(_) => Err("bytes behind a raft message".to_owned()),
+            Ok(_) => Err("trailing bytes after a Raft message".to_owned()),
             Err(e) => Err(format!("a raft message cannot be read: {e}")),
         },
-        Some((v, _)) => Err(format!("a raft message of version {v}, only {VERSION} is known")),
+        Some((v, _)) => Err(format!("unsupported Raft message version {v}; expected {VERSION}")),
         None => Err("an empty raft message".to_owned()),
     }
 }

@@ -6,10 +6,9 @@ mod codec;
 mod server;
 mod snapshot;
 
+pub(crate) use self::{book::AddressBook, client::Network, codec::MAX_MESSAGE, server::RaftService};
+#[cfg(feature = "test-util")]
 pub(crate) use self::{
-    book::AddressBook,
-    client::Network,
-    codec::{MAX_MESSAGE, decode, encode},
-    server::RaftService,
+    codec::{decode, encode},
     snapshot::Head,
 };

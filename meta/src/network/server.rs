@@ -17,7 +17,10 @@ use tidemill_types::{ErrorCode, entry::crc32c};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{codec, snapshot::Head};
+use super::{
+    codec,
+    snapshot::{Head, STALL_TIMEOUT},
+};
 use crate::{
     machine::{SnapshotFile, SnapshotFolder},
     service::ClusterCell,
@@ -76,11 +79,11 @@ impl RaftService {
 
     async fn receive(&self, mut pieces: Streaming<SnapshotPiece>) -> Result<Response<Envelope>, Status> {
         let bad = |why: &str| refuse(ErrorCode::InvalidArgument, why);
-        let first = pieces.message().await?.ok_or_else(|| bad("a snapshot without a piece"))?;
+        let first = next_piece(&mut pieces).await?.ok_or_else(|| bad("the snapshot stream is empty"))?;
         self.check(&first.cluster, first.target)?;
         let head: Head = codec::decode(&first.head).map_err(|e| bad(&e))?;
         if head.len > crate::machine::MAX_SNAPSHOT {
-            return Err(bad("a snapshot above 16 GiB"));
+            return Err(bad("the snapshot exceeds 16 GiB"));
         }
         let disk = |e: std::io::Error| refuse(ErrorCode::Internal, &e.to_string());
         let (path, file) = self.folder.temp().map_err(disk)?;
@@ -92,7 +95,7 @@ impl RaftService {
                 || piece.data.len() > SNAPSHOT_PIECE
                 || at + piece.data.len() as u64 > head.len
             {
-                return Err(bad("a piece of a snapshot that does not follow on"));
+                return Err(bad("a snapshot piece is out of order or too large"));
             }
             if crc32c(&[&piece.data]) != piece.crc {
                 return Err(bad("the checksum of a piece does not match"));
@@ -103,10 +106,10 @@ impl RaftService {
             if piece.done {
                 break;
             }
-            piece = pieces.message().await?.ok_or_else(|| bad("a snapshot that breaks off"))?;
+            piece = next_piece(&mut pieces).await?.ok_or_else(|| bad("the snapshot stream ended early"))?;
         }
         if at != head.len {
-            return Err(bad("a snapshot of another length than it said"));
+            return Err(bad("the snapshot's length differs from its header"));
         }
         // From here on the file belongs to the state machine, even when the sender hangs up.
         guard.path = None;
@@ -118,6 +121,13 @@ impl RaftService {
         self.folder.discard(&path);
         answer(&result)
     }
+}
+
+/// Gives up on a sender that stalls, so that its partial file does not stay on the disk.
+async fn next_piece(pieces: &mut Streaming<SnapshotPiece>) -> Result<Option<SnapshotPiece>, Status> {
+    let stalled =
+        |_| refuse(ErrorCode::DeadlineExceeded, &format!("no snapshot data arrived for {STALL_TIMEOUT:?}"));
+    tokio::time::timeout(STALL_TIMEOUT, pieces.message()).await.map_err(stalled)?
 }
 
 async fn write(file: Arc<dyn File>, data: Bytes, at: u64) -> std::io::Result<()> {
@@ -158,7 +168,7 @@ impl Service for RaftService {
     async fn transfer_leader(&self, request: Request<Envelope>) -> Result<Response<Envelope>, Status> {
         let rpc: TransferLeaderRequest<TypeConfig> = self.open(request)?;
         if self.stopping.is_cancelled() {
-            return Err(refuse(ErrorCode::NotReady, "this member stops as well"));
+            return Err(refuse(ErrorCode::NotReady, "this member is stopping too"));
         }
         answer(&self.raft.handle_transfer_leader(rpc).await.map_err(|e| stopped(&e))?)
     }

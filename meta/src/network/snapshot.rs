@@ -22,8 +22,9 @@ use crate::{
     types::{SnapshotMeta, TypeConfig, Vote},
 };
 
-/// Without an answer for so long after the last piece, the transfer is given up: the receiver checks and installs.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// A transfer is abandoned when it makes no progress for this long: between two pieces, or between the last piece and the response,
+/// while the receiver verifies and installs. The whole transfer has no time limit.
+pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pieces under way.
 const IN_FLIGHT: usize = 4;
 
@@ -52,20 +53,40 @@ pub(super) async fn send(
     let (address, mut stub) = link.stub()?;
     let head = codec::encode(&Head { vote, meta: meta.clone(), len: snapshot.len }).map_err(network)?;
     let (tx, rx) = mpsc::channel(IN_FLIGHT);
-    let feed = feed(tx, link, head, snapshot);
-    let call =
-        async { tokio::time::timeout(INSTALL_TIMEOUT, stub.install_snapshot(ReceiverStream::new(rx))).await };
-    let (fed, answer) = tokio::join!(feed, call);
-    match answer {
+    let call = stub.install_snapshot(ReceiverStream::new(rx));
+    match transfer(feed(tx, link, head, snapshot), call).await {
         Ok(Ok(answer)) => codec::decode(&answer.into_inner().payload).map_err(network),
         Ok(Err(status)) => {
             link.failed(&address, &status);
             let why = format!("{address}: {}", status.message());
             Err(StreamingError::Unreachable(unreachable(&why)))
         }
-        Err(_) => {
-            Err(network(format!("{address}: no answer to a snapshot; {}", fed.err().unwrap_or_default())))
-        }
+        Err(why) => Err(network(format!("cannot send a snapshot to {address}: {why}"))),
+    }
+}
+
+/// Runs a call while `feed` supplies its pieces. The time for the response starts after the last piece.
+async fn transfer<T>(
+    feed: impl Future<Output = Result<(), String>>,
+    call: impl Future<Output = T>,
+) -> Result<T, String> {
+    let give_up = async {
+        feed.await?;
+        tokio::time::sleep(STALL_TIMEOUT).await;
+        Err(format!("no response within {STALL_TIMEOUT:?} of the last piece"))
+    };
+    tokio::select! {
+        biased;
+        response = call => Ok(response),
+        failed = give_up => failed,
+    }
+}
+
+/// Queues a piece. Returns false if the receiver has ended the call; its response says why.
+async fn send_piece<T>(tx: &mpsc::Sender<T>, piece: T) -> Result<bool, String> {
+    match tokio::time::timeout(STALL_TIMEOUT, tx.send(piece)).await {
+        Ok(sent) => Ok(sent.is_ok()),
+        Err(_) => Err(format!("it accepted no data for {STALL_TIMEOUT:?}")),
     }
 }
 
@@ -96,10 +117,48 @@ async fn feed(
             data: data.into(),
             done,
         };
-        // The receiver gave up: its answer says why.
-        if tx.send(piece).await.is_err() || done {
+        if !send_piece(&tx, piece).await? || done {
             return Ok(());
         }
         offset = next;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PIECES: usize = 20;
+
+    /// Sends all pieces to a receiver that takes `accepted` of them slowly, and then responds or hangs.
+    async fn send_slowly(accepted: usize, responds: bool) -> Result<(), String> {
+        let (tx, mut rx) = mpsc::channel(IN_FLIGHT);
+        let feed = async move {
+            for piece in 0..PIECES {
+                assert!(send_piece(&tx, piece).await?);
+            }
+            Ok(())
+        };
+        let call = async {
+            for piece in 0..accepted {
+                tokio::time::sleep(STALL_TIMEOUT / 6).await;
+                assert_eq!(rx.recv().await, Some(piece));
+            }
+            if !responds {
+                std::future::pending::<()>().await;
+            }
+        };
+        transfer(feed, call).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transfer_may_take_longer_than_the_timeout_while_it_makes_progress() {
+        assert_eq!(send_slowly(PIECES, true).await, Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_transfer_is_abandoned() {
+        assert!(send_slowly(3, false).await.unwrap_err().contains("accepted no data"));
+        assert!(send_slowly(PIECES, false).await.unwrap_err().contains("no response"));
     }
 }

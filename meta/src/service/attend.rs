@@ -32,7 +32,7 @@ pub(super) async fn attend(
 ) -> Result<Answers, Status> {
     let node = &service.node;
     let Ok(Ok(Some(r))) = timeout(FIRST, requests.message()).await else {
-        return Err(invalid("session", "the first message names the session and its member"));
+        return Err(invalid("session", "the first message must name the session and its member"));
     };
     node.cluster.check(&r.cluster)?;
     let member = convert::uuid("member", &r.member)

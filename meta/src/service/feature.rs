@@ -37,7 +37,7 @@ pub(super) async fn raise(
     }
     // Nobody joins while the level goes up.
     let Ok(_changing) = node.changing.try_lock() else {
-        return Err(refuse_for_now(ErrorCode::NotReady, "a change of members is under way", AGAIN_MS));
+        return Err(refuse_for_now(ErrorCode::NotReady, "a membership change is in progress", AGAIN_MS));
     };
     let known = highest(node).await;
     let level = node.machine.with(State::feature_level);
@@ -48,11 +48,13 @@ pub(super) async fn raise(
     let highest = known.map_err(|why| refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS))?;
     let wanted = if r.level == 0 { highest.max(level) } else { r.level };
     if wanted > highest {
-        let why = format!("level {wanted} is not known to every voter, the highest that is, is {highest}");
+        let why = format!(
+            "not every voter supports level {wanted}; the highest common level is {highest}. Upgrade all voters first"
+        );
         return Err(refuse(ErrorCode::FeatureLevelTooLow, &why));
     }
     if wanted < level {
-        let why = format!("the feature level is {level} and never goes down");
+        let why = format!("the feature level is {level} and cannot be lowered");
         return Err(refuse(ErrorCode::Conflict, &why));
     }
     if wanted > level && !propose(node, wanted).await {

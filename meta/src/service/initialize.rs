@@ -34,7 +34,7 @@ pub(super) async fn initialize(
     check_addresses(&r.voters)?;
     node.cluster.check(&r.cluster)?;
     let Ok(_changing) = node.changing.try_lock() else {
-        return Err(refuse_for_now(ErrorCode::NotReady, "a change of members is under way", AGAIN_MS));
+        return Err(refuse_for_now(ErrorCode::NotReady, "a membership change is in progress", AGAIN_MS));
     };
     let stopping = |e: &dyn std::fmt::Display| refuse(ErrorCode::NotReady, &e.to_string());
     if !node.raft.is_initialized().await.map_err(|e| stopping(&e))? {
@@ -42,7 +42,7 @@ pub(super) async fn initialize(
         node.raft
             .initialize(peers)
             .await
-            .map_err(|e| refuse(ErrorCode::Conflict, &format!("this member is not empty any more: {e}")))?;
+            .map_err(|e| refuse(ErrorCode::Conflict, &format!("this member is no longer empty: {e}")))?;
     }
     name_the_cluster(node, cluster, &r).await?;
     Ok(InitializeResponse { cluster: r.cluster })
@@ -68,16 +68,19 @@ async fn empty_peers(node: &Node, voters: &[String]) -> Result<BTreeMap<u64, Pee
     for (address, status) in futures::future::join_all(asked).await {
         let s = status.map_err(|why| refuse_for_now(ErrorCode::QuorumUnavailable, &why, AGAIN_MS))?;
         if s.role != "uninitialized" || !s.cluster.is_empty() {
-            let why = format!("{address} is not empty: it is a {} of a quorum already", s.role);
+            let why = format!("{address} is not empty: it is already a {} of a quorum", s.role);
             return Err(refuse(ErrorCode::Conflict, &why));
         }
         let peer = Peer { address: address.clone(), member: s.member };
         if out.insert(s.node, peer).is_some() {
-            return Err(invalid("voters", &format!("{address} is a member that is named twice")));
+            return Err(invalid(
+                "voters",
+                &format!("{address} is the same member as another listed address"),
+            ));
         }
     }
     if !out.contains_key(&node.id) {
-        return Err(invalid("voters", "the member that is asked must be one of them"));
+        return Err(invalid("voters", "the list must include the member that receives the request"));
     }
     Ok(out)
 }

@@ -58,7 +58,7 @@ pub(super) async fn change(
         }
     }
     let Ok(_changing) = node.changing.try_lock() else {
-        return Err(refuse_for_now(ErrorCode::NotReady, "a change of members is under way", AGAIN_MS));
+        return Err(refuse_for_now(ErrorCode::NotReady, "a membership change is in progress", AGAIN_MS));
     };
     let done = match change {
         Change::Add(address) => add(node, &address).await?,
@@ -108,7 +108,10 @@ async fn add(node: &Arc<Node>, address: &str) -> Result<Result<(), WriteError>, 
         return Err(refuse(ErrorCode::FeatureLevelTooLow, &why));
     }
     if voters.len() >= MAX_VOTERS {
-        return Err(refuse(ErrorCode::Conflict, &format!("there are {MAX_VOTERS} voters")));
+        return Err(refuse(
+            ErrorCode::Conflict,
+            &format!("the quorum already has the maximum of {MAX_VOTERS} voters"),
+        ));
     }
     let peer = Peer { address: address.to_owned(), member: status.member };
     let learning = node.raft.add_learner(status.node, peer, true);
@@ -134,7 +137,7 @@ async fn remove(node: &Arc<Node>, id: NodeId) -> Result<Result<(), WriteError>, 
         return Ok(node.raft.change_membership(ChangeMembers::RemoveNodes(ids), false).await.map(|_| ()));
     }
     if voters.len() == 1 {
-        return Err(refuse(ErrorCode::Conflict, "the last voter cannot leave"));
+        return Err(refuse(ErrorCode::Conflict, "the last voter cannot be removed"));
     }
     check_rest(node, id, &voters, &nodes).await?;
     Ok(node.raft.change_membership(ChangeMembers::RemoveVoters(ids), false).await.map(|_| ()))
@@ -161,7 +164,7 @@ async fn check_rest(
     let needed = stay.len() / 2 + 1;
     if well < needed {
         let why = format!(
-            "of the {} voters that would stay {well} answer and are up to date, {needed} are needed",
+            "of the {} remaining voters, {well} are reachable and up to date, but {needed} are needed",
             stay.len()
         );
         return Err(refuse(ErrorCode::Conflict, &why));
@@ -178,13 +181,16 @@ async fn readdress_here(node: &Arc<Node>, voter: &Voter) -> Result<(), Status> {
     let noted = tidemill_runtime::work::blocking(move || book.readdress(id, &known, &address)).await;
     noted
         .map_err(|e| refuse(ErrorCode::Internal, &e.to_string()))?
-        .map_err(|e| refuse(ErrorCode::Internal, &format!("the new address was not noted: {e}")))
+        .map_err(|e| refuse(ErrorCode::Internal, &format!("cannot save the new address: {e}")))
 }
 
 async fn readdress(node: &Arc<Node>, voter: &Voter) -> Result<Result<(), WriteError>, Status> {
     let (_, nodes) = members(node);
     let Some(known) = nodes.get(&voter.node) else {
-        return Err(refuse(ErrorCode::InvalidArgument, &format!("node {} is no member", voter.node)));
+        return Err(refuse(
+            ErrorCode::InvalidArgument,
+            &format!("node {} is not a member of the quorum", voter.node),
+        ));
     };
     if known.address == voter.address {
         return Ok(Ok(()));

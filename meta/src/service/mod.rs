@@ -2,6 +2,7 @@
 
 mod attend;
 mod cluster;
+mod export;
 mod feature;
 mod initialize;
 mod members;
@@ -18,10 +19,10 @@ use openraft::async_runtime::WatchReceiver;
 use tidemill_proto::{
     convert::{self, Details},
     meta::{
-        AttendRequest, ChangeMembersRequest, ChangeMembersResponse, InitializeRequest, InitializeResponse,
-        LeaderHint, ProposeRequest, ProposeResponse, RaiseFeatureLevelRequest, RaiseFeatureLevelResponse,
-        ReadRequest, ReadResponse, RenewRequest, RenewResponse, StatusRequest, StatusResponse, WatchEvent,
-        WatchRequest, meta_server::Meta,
+        AttendRequest, ChangeMembersRequest, ChangeMembersResponse, ExportRequest, InitializeRequest,
+        InitializeResponse, LeaderHint, ProposeRequest, ProposeResponse, RaiseFeatureLevelRequest,
+        RaiseFeatureLevelResponse, ReadRequest, ReadResponse, RenewRequest, RenewResponse, StatusRequest,
+        StatusResponse, WatchEvent, WatchRequest, meta_server::Meta,
     },
 };
 use tidemill_types::ErrorCode;
@@ -85,6 +86,7 @@ type Events = Pin<Box<dyn futures::Stream<Item = Result<WatchEvent, Status>> + S
 impl Meta for MetaService {
     type WatchStream = Events;
     type AttendStream = attend::Answers;
+    type ExportStream = export::Pieces;
 
     async fn propose(&self, r: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
         propose::propose(self, r.into_inner()).await.map(Response::new)
@@ -132,5 +134,9 @@ impl Meta for MetaService {
         r: Request<RaiseFeatureLevelRequest>,
     ) -> Result<Response<RaiseFeatureLevelResponse>, Status> {
         feature::raise(self, r.into_inner()).await.map(Response::new)
+    }
+
+    async fn export(&self, r: Request<ExportRequest>) -> Result<Response<export::Pieces>, Status> {
+        export::export(self, r.into_inner()).await.map(Response::new)
     }
 }

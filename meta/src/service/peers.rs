@@ -22,6 +22,6 @@ pub(super) async fn status_of(node: &Node, address: &str) -> Result<StatusRespon
             node.book.failed(address);
             Err(format!("{address}: {}", status.message()))
         }
-        Err(_) => Err(format!("{address}: no answer within {TIMEOUT:?}")),
+        Err(_) => Err(format!("{address}: no response within {TIMEOUT:?}")),
     }
 }

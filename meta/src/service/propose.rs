@@ -34,7 +34,7 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
     drop(request);
     let overloaded = |what: String| {
         node.counters.overloaded.inc();
-        refuse_for_now(ErrorCode::Overloaded, &format!("{what} proposals are under way"), OVERLOADED_MS)
+        refuse_for_now(ErrorCode::Overloaded, &format!("{what} proposals are in progress"), OVERLOADED_MS)
     };
     let Ok(_permit) = node.proposals.try_acquire() else { return Err(overloaded(format!("{PROPOSALS}"))) };
     let bytes = u32::try_from(r.request.len()).unwrap_or(u32::MAX);
@@ -44,8 +44,12 @@ pub(super) async fn propose(service: &MetaService, r: ProposeRequest) -> Result<
     match node.propose(r.request, None).await {
         Proposed::Applied(revision, result) => {
             node.counters.proposals.inc();
-            let bytes = encode_result(&result)
-                .map_err(|e| refuse(ErrorCode::OutcomeUnknown, &format!("applied, but the answer: {e}")))?;
+            let bytes = encode_result(&result).map_err(|e| {
+                refuse(
+                    ErrorCode::OutcomeUnknown,
+                    &format!("the command was applied, but its response failed: {e}"),
+                )
+            })?;
             Ok(ProposeResponse { outcome: Some(Outcome::Result(bytes)), revision: revision.0 })
         }
         Proposed::Elsewhere => {
@@ -68,7 +72,7 @@ fn check_sender(command: &Command, session: SessionId) -> Result<(), Status> {
         _ => None,
     };
     match own {
-        Some(name) => Err(invalid("command", &format!("{name} is proposed by the leader alone"))),
+        Some(name) => Err(invalid("command", &format!("only the leader may propose {name}"))),
         None if session == SessionId::NONE => match command {
             Command::BookieBoot(_) | Command::OpenSession(_) | Command::EndSession { .. } => Ok(()),
             // The wish of an operator, which is no member: the state machine judges it as anybody's.
@@ -77,6 +81,8 @@ fn check_sender(command: &Command, session: SessionId) -> Result<(), Status> {
                 restarting: false,
                 ..
             } => Ok(()),
+            // A restore comes before any session.
+            Command::Restore(_) => Ok(()),
             // So that an operator leads in a cluster without a broker too.
             Command::Control(ControlCommand {
                 action: ControlAction::AcquireOperatorEpoch { .. }, ..

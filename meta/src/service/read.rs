@@ -39,7 +39,7 @@ pub(super) async fn read(service: &MetaService, r: ReadRequest) -> Result<ReadRe
         .map_err(|e| refuse(ErrorCode::MessageTooLarge, &e.to_string()))?;
     if bytes.len() > MAX_ANSWER {
         let why = format!(
-            "an answer of {} bytes, at most {MAX_ANSWER} allowed: ask for less, or watch",
+            "the response has {} bytes, more than the limit of {MAX_ANSWER}: request less, or use a watch",
             bytes.len()
         );
         return Err(refuse(ErrorCode::MessageTooLarge, &why));

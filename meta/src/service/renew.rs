@@ -55,11 +55,15 @@ pub(super) async fn renew(service: &MetaService, r: RenewRequest) -> Result<Rene
         }
         Renewal::Gone => Outcome::Expired(true),
         Renewal::Expiring => {
-            let why = "the expiry of this session was proposed: its end is not known yet";
+            let why = "this session may be expiring; the outcome is not known yet";
             return Err(refuse_for_now(ErrorCode::NotReady, why, AGAIN_MS));
         }
         Renewal::OtherTerm => {
-            return Err(refuse_for_now(ErrorCode::NotReady, "the leader changed meanwhile", AGAIN_MS));
+            return Err(refuse_for_now(
+                ErrorCode::NotReady,
+                "the leader changed during the request",
+                AGAIN_MS,
+            ));
         }
     };
     let (tick, jumped) = node.machine.with(|s| (s.wall_ms(), s.jumped_ms()));

@@ -42,7 +42,11 @@ pub(super) fn watch(service: &MetaService, r: &WatchRequest) -> Result<Events, S
     service.node.cluster.check(&r.cluster)?;
     let Ok(permit) = service.node.watches.clone().try_acquire_owned() else {
         service.node.counters.overloaded.inc();
-        return Err(refuse_for_now(ErrorCode::Overloaded, &format!("{WATCHES} watches are served"), 1_000));
+        return Err(refuse_for_now(
+            ErrorCode::Overloaded,
+            &format!("the limit of {WATCHES} watches is reached"),
+            1_000,
+        ));
     };
     let (tx, rx) = mpsc::channel(IN_FLIGHT);
     let node = service.node.clone();
@@ -76,8 +80,8 @@ async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -
     let served: Result<Result<(), watch::error::RecvError>, _> = timeout(CATCH_UP, served).await;
     if !matches!(served, Ok(Ok(()))) {
         let why = match node.cluster.get() {
-            Some(_) => format!("this member is behind revision {at}"),
-            None => "this member has heard of no cluster yet".to_owned(),
+            Some(_) => format!("this member has not reached revision {at} yet"),
+            None => "this member has not joined a cluster yet".to_owned(),
         };
         let _gone = tx.send(Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, 100))).await;
         return Err(Over);
@@ -106,7 +110,7 @@ async fn run(node: &Arc<Node>, tx: &Sender, from: Revision, topics_only: bool) -
                     Err(_)
                         if moved.1.elapsed() > Duration::from_millis(node.config.tick_ms) * SILENT_TICKS =>
                     {
-                        let why = "this member has heard nothing of the quorum for a while";
+                        let why = "this member has lost contact with the quorum";
                         let _gone =
                             tx.send(Err(refuse_for_now(ErrorCode::QuorumUnavailable, why, 100))).await;
                         return Err(Over);

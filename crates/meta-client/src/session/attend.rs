@@ -1,32 +1,26 @@
 //! The stream that a broker keeps open to the leader. Nothing is said on it but that the broker leaves. That it breaks, and that nobody
 //! listens at the broker's address any more, tells the quorum that this process is gone, long before the session ends (metadata, Sessions).
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::{StreamExt, future, stream};
 use tidemill_proto::meta::{AttendRequest, attend_response::Outcome};
 
 use super::Session;
-use crate::{client::Inner, retry::Backoff};
-
-/// Tries that fail for so long begin anew with short pauses.
-const ROUND: Duration = Duration::from_secs(60);
+use crate::{client::Inner, retry::BACKOFF};
 
 /// Attends until the session is lost: at each leader in turn, and again after a broken connection.
 pub(super) async fn keep(client: Arc<Inner>, session: Session) {
-    let mut backoff = Backoff::new(ROUND);
+    let mut backoff = BACKOFF.start();
     while session.is_lost().is_none() {
         let (attended, why) = attend(&client, &session).await;
         tracing::debug!(session = %session.id(), attended, why, "a stream to the quorum ended");
         if attended {
-            backoff = Backoff::new(ROUND);
+            backoff.reset();
         }
-        let goes_on = tokio::select! {
+        tokio::select! {
             _ = session.lost() => return,
-            goes_on = backoff.pause() => goes_on,
-        };
-        if !goes_on {
-            backoff = Backoff::new(ROUND);
+            _ = backoff.pause() => {}
         }
     }
 }
@@ -34,7 +28,7 @@ pub(super) async fn keep(client: Arc<Inner>, session: Session) {
 /// One stream: whether the leader took it, and why it ended.
 async fn attend(client: &Inner, session: &Session) -> (bool, String) {
     let Some(address) = client.quorum.leader_or_next() else {
-        return (false, "no member's address is known".to_owned());
+        return (false, "no address of a quorum member is known".to_owned());
     };
     let mut stub = match client.quorum.stub(&address).await {
         Ok(stub) => stub,
@@ -61,7 +55,7 @@ async fn attend(client: &Inner, session: &Session) -> (bool, String) {
     let mut answers = match opening.await {
         Ok(Ok(answers)) => answers.into_inner(),
         Ok(Err(status)) => return (false, format!("{address}: {}", status.message())),
-        Err(_) => return (false, format!("{address}: no answer in time")),
+        Err(_) => return (false, format!("{address}: the request timed out")),
     };
     let mut attended = false;
     loop {
@@ -70,13 +64,15 @@ async fn attend(client: &Inner, session: &Session) -> (bool, String) {
                 Some(Outcome::Attended(_)) => attended = true,
                 Some(Outcome::Leader(hint)) => {
                     client.quorum.hint(&address, &hint);
-                    return (attended, format!("{address} does not lead"));
+                    return (attended, format!("{address} is not the leader"));
                 }
                 // The next renewal will hear of it too, and ends the session.
-                Some(Outcome::Expired(_)) => return (attended, format!("{address}: the session is gone")),
+                Some(Outcome::Expired(_)) => {
+                    return (attended, format!("{address}: the session no longer exists"));
+                }
                 None => {}
             },
-            Ok(None) => return (attended, format!("{address} ended it")),
+            Ok(None) => return (attended, format!("{address} closed the stream")),
             Err(status) => return (attended, format!("{address}: {}", status.message())),
         }
     }

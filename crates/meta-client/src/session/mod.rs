@@ -193,7 +193,7 @@ impl Session {
             return Err(MetaError::SessionExpired);
         }
         let Some(client) = self.inner.client.upgrade() else {
-            return Err(MetaError::Unavailable { why: "the client is gone".to_owned() });
+            return Err(MetaError::Unavailable { why: "the client has shut down".to_owned() });
         };
         let request = RequestId(self.inner.requests.fetch_add(1, Ordering::Relaxed));
         let request = Request { session: self.id(), request, command };

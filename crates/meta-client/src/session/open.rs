@@ -13,7 +13,7 @@ use tidemill_types::{
 use tokio::sync::watch;
 
 use super::{ConfirmedTime, Opened, ReportSource, Session, Shared, attend, renew, validity::Validity};
-use crate::{MetaClient, MetaError, OpenError, retry::Backoff};
+use crate::{MetaClient, MetaError, OpenError, retry::BACKOFF};
 
 impl MetaClient {
     /// Opens a session and keeps it renewed until it is lost or the client's supervisor stops. It becomes the client's
@@ -23,7 +23,7 @@ impl MetaClient {
     /// [`OpenError::Rejected`] when the quorum refuses the member, or the earlier session outlived
     /// `open_session_wait`; [`OpenError::Meta`] without an answer.
     pub async fn open_session(&self, spec: MemberSpec, report: ReportSource) -> Result<Session, OpenError> {
-        let mut wait = Backoff::new(self.inner.config.open_session_wait);
+        let mut wait = BACKOFF.start_for(self.inner.config.open_session_wait);
         let opened = loop {
             match self.try_open(&spec).await {
                 Err(OpenError::Rejected(Rejection::Conflict { why })) => {

@@ -6,7 +6,7 @@ use tidemill_proto::meta::{RenewRequest, renew_response::Outcome};
 use tokio::time::{Instant, sleep_until};
 
 use super::{Lost, QuorumTime, Session};
-use crate::{MetaError, client::Inner, codec, retry::Backoff};
+use crate::{MetaError, client::Inner, codec, retry::BACKOFF};
 
 /// What one renewal brought.
 enum Renewed {
@@ -17,7 +17,7 @@ enum Renewed {
 
 /// The first renewal, whose answer makes the session valid.
 pub(super) async fn first(client: &Inner, session: &Session) -> Result<(), MetaError> {
-    let mut backoff = Backoff::new(client.config.give_up_after);
+    let mut backoff = BACKOFF.start_for(client.config.give_up_after);
     loop {
         match renew(client, session).await {
             Renewed::Yes => return Ok(()),
@@ -36,7 +36,7 @@ pub(super) async fn keep(client: Arc<Inner>, session: Session) {
             _ = session.lost() => return,
             () = sleep_until(next) => {}
         }
-        let mut backoff = Backoff::new(Duration::from_secs(3600));
+        let mut backoff = BACKOFF.start();
         loop {
             let renewed = tokio::select! {
                 _ = session.lost() => return,
@@ -60,7 +60,7 @@ pub(super) async fn keep(client: Arc<Inner>, session: Session) {
 
 async fn renew(client: &Inner, session: &Session) -> Renewed {
     let Some(address) = client.quorum.leader_or_next() else {
-        return Renewed::No("no member's address is known".to_owned());
+        return Renewed::No("no address of a quorum member is known".to_owned());
     };
     let mut stub = match client.quorum.stub(&address).await {
         Ok(stub) => stub,
@@ -99,7 +99,7 @@ async fn renew(client: &Inner, session: &Session) -> Renewed {
         }
         Err(_) => {
             client.quorum.failed(&address);
-            return Renewed::No(format!("{address}: no answer in time"));
+            return Renewed::No(format!("{address}: the request timed out"));
         }
     };
     if answer.quorum_wall_ms > 0 {
@@ -124,8 +124,8 @@ async fn renew(client: &Inner, session: &Session) -> Renewed {
         Some(Outcome::Expired(true)) => Renewed::Expired,
         Some(Outcome::Leader(hint)) => {
             client.quorum.hint(&address, &hint);
-            Renewed::No(format!("{address} does not lead"))
+            Renewed::No(format!("{address} is not the leader"))
         }
-        _ => Renewed::No(format!("{address}: an answer without content")),
+        _ => Renewed::No(format!("{address}: empty response")),
     }
 }

@@ -6,7 +6,7 @@ use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_types::{Revision, TopicControl, meta::MetaView};
 
 use super::{MetaMirror, ViewEvent, table::MetaTable};
-use crate::{MetaClient, MetaError, client::Inner, codec, retry::Backoff};
+use crate::{MetaClient, MetaError, client::Inner, codec, retry::BACKOFF};
 
 /// Silence of a member after which another one is asked; it says something each second.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -24,12 +24,12 @@ pub(crate) fn follow(client: &MetaClient) -> MetaMirror {
 async fn keep(client: Weak<Inner>, mirror: MetaMirror) {
     loop {
         // Pauses start short again after each stream that delivered something.
-        let mut backoff = Backoff::new(Duration::from_secs(3600));
+        let mut backoff = BACKOFF.start();
         loop {
             let Some(client) = client.upgrade() else { return };
             let before = mirror.revision();
             if let Err(e) = stream(&client, &mirror).await {
-                tracing::debug!(error = %e, "the metadata watch broke off");
+                tracing::debug!(error = %e, "the metadata watch was interrupted");
             }
             drop(client);
             if mirror.revision() != before {
@@ -43,8 +43,10 @@ async fn keep(client: Weak<Inner>, mirror: MetaMirror) {
 /// One stream until it breaks.
 async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
     let unavailable = |why: String| MetaError::Unavailable { why };
-    let address =
-        client.quorum.next().ok_or_else(|| unavailable("no member's address is known".to_owned()))?;
+    let address = client
+        .quorum
+        .next()
+        .ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
     let failed = |why: String| {
         client.quorum.failed(&address);
         unavailable(format!("{address}: {why}"))
@@ -54,7 +56,7 @@ async fn stream(client: &Inner, mirror: &MetaMirror) -> Result<(), MetaError> {
     let request = WatchRequest { cluster: client.cluster_bytes(), from_revision, topics_only: false };
     let mut events = tokio::time::timeout(SILENCE, stub.watch(request))
         .await
-        .map_err(|_| failed("no answer in time".to_owned()))?
+        .map_err(|_| failed("the request timed out".to_owned()))?
         .map_err(|s| unavailable(format!("{address}: {}", s.message())))?
         .into_inner();
     let mut pieces = Pieces::default();
@@ -82,7 +84,7 @@ impl Pieces {
     fn count(&mut self) -> Result<(), MetaError> {
         self.count += 1;
         if self.count > MAX_PIECES {
-            return Err(MetaError::Malformed { why: "a view of too many pieces".to_owned() });
+            return Err(MetaError::Malformed { why: "the metadata view has too many chunks".to_owned() });
         }
         Ok(())
     }
@@ -101,7 +103,9 @@ fn take(mirror: &MetaMirror, pieces: &mut Pieces, event: WatchEvent) -> Result<(
                 let revision = table.revision();
                 // Versions never regress: a view older than what is known comes from a member that is behind.
                 if mirror.revision().is_some_and(|known| known > revision) {
-                    return Err(MetaError::Unavailable { why: "a view of the past".to_owned() });
+                    return Err(MetaError::Unavailable {
+                        why: "the member returned a stale metadata view".to_owned(),
+                    });
                 }
                 *shared.table.write() = table;
                 shared.revision.send_replace(Some(revision));

@@ -52,7 +52,8 @@ impl MetaClient {
     pub async fn watch_topics(&self, from: Revision) -> Result<TopicsWatch, MetaError> {
         let unavailable = |why: String| MetaError::Unavailable { why };
         let quorum = &self.inner.quorum;
-        let address = quorum.next().ok_or_else(|| unavailable("no member's address is known".to_owned()))?;
+        let address =
+            quorum.next().ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
         let mut stub = quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
         let request =
             WatchRequest { cluster: self.inner.cluster_bytes(), from_revision: from.0, topics_only: true };
@@ -61,7 +62,7 @@ impl MetaClient {
             Ok(Err(s)) => return Err(unavailable(format!("{address}: {}", s.message()))),
             Err(_) => {
                 quorum.failed(&address);
-                return Err(unavailable(format!("{address}: no answer in time")));
+                return Err(unavailable(format!("{address}: the request timed out")));
             }
         };
         Ok(TopicsWatch { stream, address, in_view: false, ready: std::collections::VecDeque::new() })

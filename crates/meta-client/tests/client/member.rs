@@ -89,6 +89,7 @@ pub(crate) struct Member {
 #[tonic::async_trait]
 impl Meta for Member {
     type WatchStream = ReceiverStream<Result<WatchEvent, Status>>;
+    type ExportStream = futures::stream::Empty<Result<tidemill_proto::meta::ExportResponse, Status>>;
     type AttendStream = ReceiverStream<Result<AttendResponse, Status>>;
 
     async fn propose(&self, r: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
@@ -195,6 +196,13 @@ impl Meta for Member {
         _: Request<RaiseFeatureLevelRequest>,
     ) -> Result<Response<RaiseFeatureLevelResponse>, Status> {
         Err(Status::unimplemented("not part of these tests"))
+    }
+
+    async fn export(
+        &self,
+        _: Request<tidemill_proto::meta::ExportRequest>,
+    ) -> Result<Response<Self::ExportStream>, Status> {
+        Err(Status::unimplemented("not used by these tests"))
     }
 }
 

@@ -20,10 +20,10 @@ pub(crate) const NEVER: Incarnation = Incarnation::NEVER;
 
 fn check_spec(spec: &BookieSpec) -> Result<(), Rejection> {
     if spec.incarnation == NEVER || spec.last_incarnation == Some(NEVER) {
-        return Err(invalid("incarnation", "zero stands for none"));
+        return Err(invalid("incarnation", "must not be zero"));
     }
     if spec.last_incarnation == Some(spec.incarnation) {
-        return Err(invalid("incarnation", "drawn anew for every boot"));
+        return Err(invalid("incarnation", "must differ from that of the previous boot"));
     }
     if spec.name.len() > MAX_NAME_LEN {
         return Err(invalid("name", format_args!("at most {MAX_NAME_LEN} bytes")));
@@ -35,7 +35,7 @@ fn check_spec(spec: &BookieSpec) -> Result<(), Rejection> {
     lanes.sort_unstable();
     lanes.dedup();
     if lanes.len() != spec.lanes.len() {
-        return Err(invalid("lanes", "each once"));
+        return Err(invalid("lanes", "must not contain duplicates"));
     }
     Ok(())
 }
@@ -75,10 +75,12 @@ impl State {
             return Ok(answer(member, member.state == BookieState::Lost));
         }
         if member.session.is_some() {
-            return Err(conflict("another process of this uuid has a live session"));
+            return Err(conflict("another process with this bookie's id has a live session"));
         }
         if spec.cluster.is_none() && member.incarnation != NEVER {
-            return Err(conflict("empty disks under a uuid that has been in use: draw a new one (R15)"));
+            return Err(conflict(
+                "the disks are empty, but this bookie id has been used before; the bookie needs a new id",
+            ));
         }
         let mut m = member.clone();
         let was_lost = m.state == BookieState::Lost;
@@ -109,10 +111,12 @@ impl State {
         out: &mut Vec<Change>,
     ) -> Result<Reply, Rejection> {
         if spec.cluster.is_some() || spec.last_incarnation.is_some() {
-            return Err(conflict("the cookies are of this cluster, which does not know the uuid"));
+            return Err(conflict(
+                "the disks belong to this cluster, but the cluster does not know this bookie id",
+            ));
         }
         if self.members.len() >= MAX_MEMBERS {
-            return Err(conflict(format_args!("there are {MAX_MEMBERS} members")));
+            return Err(conflict(format_args!("the limit of {MAX_MEMBERS} members is reached")));
         }
         // A fresh uuid that found a loss on its own empty disks would be a contradiction; limbo is the safe reading.
         let limbo = spec.found_loss;

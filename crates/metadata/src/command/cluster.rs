@@ -44,7 +44,7 @@ impl State {
             return Err(invalid("count", format_args!("1 to {MAX_PRODUCER_IDS}")));
         }
         let first = self.counters.next_producer;
-        let next = first.checked_add(i64::from(count)).ok_or_else(|| conflict("producer ids are used up"))?;
+        let next = first.checked_add(i64::from(count)).ok_or_else(|| conflict("no producer ids are left"))?;
         self.counters.next_producer = next;
         Ok(Reply::ProducerIds { first, count })
     }

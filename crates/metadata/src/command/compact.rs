@@ -57,7 +57,7 @@ impl State {
         for (i, id) in new.iter().enumerate() {
             let records = self.check_output(&p, *id)?;
             if new.get(..i).is_some_and(|before| before.contains(id)) {
-                return Err(invalid("new", format_args!("ledger {id} is named twice")));
+                return Err(invalid("new", format_args!("ledger {id} is listed twice")));
             }
             chain.push(ChainElement { ledger: *id, base_offset: base });
             base = end_of(base, records)?;
@@ -98,7 +98,7 @@ impl State {
             )));
         }
         if p.chain.iter().any(|e| e.ledger == id) {
-            return Err(conflict(format_args!("ledger {id} stands in the chain already")));
+            return Err(conflict(format_args!("ledger {id} is already in the chain")));
         }
         Ok(())
     }

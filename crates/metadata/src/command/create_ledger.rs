@@ -50,7 +50,7 @@ impl State {
         let l = self.find_ledger(ledger)?;
         let p = self.find_partition(l.partition)?;
         if p.chain.iter().any(|e| e.ledger == ledger) {
-            return Err(conflict(format_args!("ledger {ledger} stands in the chain of {}", p.id)));
+            return Err(conflict(format_args!("ledger {ledger} is in the chain of {}", p.id)));
         }
         if l.epoch == p.epoch {
             return Err(conflict(format_args!("ledger {ledger} is of the current epoch of {}", p.id)));

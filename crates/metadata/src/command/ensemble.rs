@@ -68,15 +68,15 @@ fn check_replacement(old: &[tidemill_types::BookieId], c: &EnsembleChange) -> Re
         let mut named = c.replaced.iter().filter(|(index, _)| usize::from(*index) == i);
         match (named.next(), named.next()) {
             (None, _) if before != after => {
-                return Err(invalid("replaced", format_args!("index {i} differs and is not named")));
+                return Err(invalid("replaced", format_args!("index {i} differs and is not listed")));
             }
             (None, _) => {}
-            (Some(_), Some(_)) => return Err(invalid("replaced", "no index twice")),
+            (Some(_), Some(_)) => return Err(invalid("replaced", "must not repeat an index")),
             (Some((_, failed)), None) if failed != before => {
-                return Err(conflict(format_args!("{before} stands at index {i}, not {failed}")));
+                return Err(conflict(format_args!("the bookie at index {i} is {before}, not {failed}")));
             }
             (Some(_), None) if old.contains(after) => {
-                return Err(invalid("ensemble", format_args!("{after} is a member already")));
+                return Err(invalid("ensemble", format_args!("{after} is already a member")));
             }
             (Some(_), None) => {}
         }

@@ -117,10 +117,7 @@ impl State {
                 if !f.ensemble.contains(b) {
                     let chosen = close.limbo_counts.iter().find(|(named, _)| named == b);
                     let Some((_, count)) = chosen else {
-                        return Err(invalid(
-                            "limbo_counts",
-                            format_args!("none for {b}, which is newly named"),
-                        ));
+                        return Err(invalid("limbo_counts", format_args!("missing for the new member {b}")));
                     };
                     self.check_nameable(*b, Some(*count))?;
                 }

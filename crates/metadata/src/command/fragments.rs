@@ -11,7 +11,7 @@ use crate::reject::invalid;
 
 pub(crate) fn check_distinct(ensemble: &[BookieId]) -> Result<(), Rejection> {
     if ensemble.iter().collect::<BTreeSet<_>>().len() != ensemble.len() {
-        return Err(invalid("ensemble", "no bookie twice"));
+        return Err(invalid("ensemble", "must not repeat a bookie"));
     }
     Ok(())
 }

@@ -26,7 +26,10 @@ fn check_config(c: &GroupConfig) -> Result<(), Rejection> {
         return Err(invalid("last_reset", format_args!("1 to {MAX_NAME_LEN} bytes")));
     }
     if c.static_assignment.is_empty() != (c.assignor != Assignor::Static) {
-        return Err(invalid("static_assignment", "given exactly with the assignor Static"));
+        return Err(invalid(
+            "static_assignment",
+            "required with the Static assignor and not allowed with any other",
+        ));
     }
     let mut seen = BTreeSet::new();
     for s in &c.static_assignment {
@@ -64,6 +67,7 @@ impl State {
         out: &mut Vec<Change>,
     ) -> Result<Reply, Rejection> {
         check_config(config)?;
+        self.check_settings(&config.settings)?;
         let old = self.groups.get(name);
         let current = old.map_or(Version(0), |g| g.version);
         check_version(version, current)?;

@@ -91,7 +91,7 @@ impl State {
         let mut new = l.clone();
         match closer {
             Closer::Writer if !close.fragments.is_empty() => {
-                return Err(invalid("fragments", "only a recoverer brings any"));
+                return Err(invalid("fragments", "allowed only during recovery"));
             }
             Closer::Writer => {}
             Closer::Recoverer => {
@@ -147,7 +147,7 @@ impl State {
             }
             for b in f.ensemble.iter().filter(|b| !last.ensemble.contains(b)) {
                 let Some((_, count)) = close.limbo_counts.iter().find(|(named, _)| named == b) else {
-                    return Err(invalid("limbo_counts", format_args!("none for {b}, which is newly named")));
+                    return Err(invalid("limbo_counts", format_args!("missing for the new member {b}")));
                 };
                 self.check_nameable(*b, Some(*count))?;
             }

@@ -140,7 +140,7 @@ impl State {
             )));
         }
         if p.chain.iter().any(|e| e.ledger == ledger) {
-            return Err(conflict(format_args!("ledger {} stands in the chain already", l.id)));
+            return Err(conflict(format_args!("ledger {} is already in the chain", l.id)));
         }
         if l.state != LedgerState::Open {
             return Err(Rejection::LedgerState { ledger: l.id, state: l.state });

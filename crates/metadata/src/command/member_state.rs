@@ -23,7 +23,10 @@ impl State {
                 MemberRole::Bookie => self.check_bookie_state(sender, m, state)?,
                 MemberRole::Broker if matches!(state, BookieState::Rw | BookieState::Draining) => {}
                 MemberRole::Broker | MemberRole::Meta => {
-                    return Err(invalid("state", format_args!("a {:?} is never {state:?}", m.role)));
+                    return Err(invalid(
+                        "state",
+                        format_args!("a {:?} cannot be in state {state:?}", m.role),
+                    ));
                 }
             }
         }
@@ -54,20 +57,22 @@ impl State {
         match (m.state, to) {
             // A bookie says how full its disks are; it does not undo what others wish.
             (Draining, Rw) if m.session == Some(sender) => {
-                Err(conflict("a bookie does not end its own draining"))
+                Err(conflict("a bookie cannot cancel its own drain"))
             }
             (Rw, Ro) | (Ro | Draining, Rw) | (Ro, Draining) => Ok(()),
             (Rw, Draining) => self.check_enough_writable_without(m),
             (Limbo, Rw) => self.check_out_of_limbo(sender, m),
             (Rw | Ro | Limbo | Draining, Lost) => match m.session {
-                Some(_) => Err(conflict("a bookie with a live session is not lost")),
+                Some(_) => {
+                    Err(conflict("a bookie with a live session cannot be declared lost; stop it first"))
+                }
                 None => Ok(()),
             },
             (Draining | Lost, Retired) => match self.named_count(m.id) {
                 0 => Ok(()),
-                n => Err(conflict(format_args!("{n} fragments and repairs name the bookie"))),
+                n => Err(conflict(format_args!("{n} ledger fragments and repairs still use the bookie"))),
             },
-            (from, to) => Err(conflict(format_args!("a bookie does not go from {from:?} to {to:?}"))),
+            (from, to) => Err(conflict(format_args!("a bookie cannot change from {from:?} to {to:?}"))),
         }
     }
 
@@ -77,7 +82,7 @@ impl State {
         let stay = self.members().filter(|m| m.is_writable_bookie() && m.id != leaving.id).count();
         if stay < copies {
             return Err(conflict(format_args!(
-                "{stay} writable bookies would stay, a topic wants {copies} copies"
+                "only {stay} writable bookies would remain, but a topic needs {copies} copies"
             )));
         }
         Ok(())
@@ -93,7 +98,10 @@ impl State {
             l.state != LedgerState::Closed && l.last_fragment().is_some_and(|f| f.ensemble.contains(&m.id))
         });
         match open {
-            Some(l) => Err(conflict(format_args!("ledger {} is not closed and names the bookie last", l.id))),
+            Some(l) => Err(conflict(format_args!(
+                "ledger {} is not closed and its last fragment uses the bookie",
+                l.id
+            ))),
             None => Ok(()),
         }
     }

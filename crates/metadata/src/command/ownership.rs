@@ -57,7 +57,8 @@ impl State {
             return Err(Rejection::EpochMismatch { current: p.epoch });
         }
         if p.assigned != Some(owner.broker) {
-            let why = p.assigned.map_or_else(|| "assigned to nobody".into(), |b| format!("assigned to {b}"));
+            let why =
+                p.assigned.map_or_else(|| "not assigned to a broker".into(), |b| format!("assigned to {b}"));
             return Err(Rejection::NotAvailable { why });
         }
         // An epoch passes on only when its owner released it, or the session named in its `Acquire` ended.

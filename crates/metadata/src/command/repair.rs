@@ -23,8 +23,11 @@ impl State {
 
     pub(crate) fn start_repair(&mut self, s: &StartRepair) -> Result<Reply, Rejection> {
         let l = self.find_for_repair(s.ledger, s.version)?;
+        if l.is_tier_only() {
+            return Err(conflict("a tier-only ledger has no replicas to repair"));
+        }
         if l.repair.is_some() {
-            return Err(conflict("a repair is under way; several may not overlap"));
+            return Err(conflict("a repair is in progress; repairs cannot overlap"));
         }
         // R22: the last fragment of a ledger that is not closed is its writer's, or its recoverer's.
         if l.state != LedgerState::Closed && l.fragments.len() < 2 {
@@ -60,7 +63,7 @@ impl State {
     pub(crate) fn finish_repair(&mut self, f: &FinishRepair) -> Result<Reply, Rejection> {
         let l = self.find_for_repair(f.ledger, f.version)?;
         let Some(repair) = l.repair.as_ref().filter(|r| r.target == f.target) else {
-            return Err(conflict(format_args!("no repair with the target {} is under way", f.target)));
+            return Err(conflict(format_args!("no repair with the target {} is in progress", f.target)));
         };
         let mut new = l.clone();
         new.repair = None;
@@ -89,7 +92,7 @@ impl State {
             return Err(Rejection::LedgerState { ledger, state: l.state });
         }
         if l.repair.is_some() {
-            return Err(conflict("a repair is under way"));
+            return Err(conflict("a repair is in progress"));
         }
         let mut new = l.clone();
         new.unchecked = false;
@@ -123,12 +126,12 @@ fn swap(
         }
         let ensemble = &mut l.fragments[i].ensemble;
         if ensemble.contains(&target) {
-            return Err(conflict(format_args!("{target} is a member of fragment {first} already")));
+            return Err(conflict(format_args!("{target} is already a member of fragment {first}")));
         }
         match from {
             Some(from) => match ensemble.iter_mut().find(|b| **b == from) {
                 Some(slot) => *slot = target,
-                None => return Err(conflict(format_args!("{from} is no member of fragment {first}"))),
+                None => return Err(conflict(format_args!("{from} is not a member of fragment {first}"))),
             },
             None if ensemble.len() >= usize::from(Replication::MAX_COPIES) => {
                 return Err(conflict("no more copies than the largest ensemble has"));

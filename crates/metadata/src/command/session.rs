@@ -17,12 +17,12 @@ fn check_spec(cluster: ClusterId, spec: &MemberSpec) -> Result<(), Rejection> {
     match spec.cluster {
         Some(named) if named != cluster => return Err(Rejection::WrongCluster { have: cluster, named }),
         None if spec.role == MemberRole::Bookie => {
-            return Err(invalid("cluster", "a bookie names the cluster of its cookies"));
+            return Err(invalid("cluster", "a bookie must send the cluster id from its cookies"));
         }
         _ => {}
     }
     if spec.incarnation == NEVER {
-        return Err(invalid("incarnation", "zero stands for none"));
+        return Err(invalid("incarnation", "must not be zero"));
     }
     for (field, value) in [("name", &spec.name), ("host", &spec.endpoint.host), ("zone", &spec.zone)] {
         if value.len() > MAX_NAME_LEN {
@@ -68,10 +68,10 @@ impl State {
                 return Err(conflict("another process of this member has a live session"));
             }
         } else if self.members.len() >= MAX_MEMBERS {
-            return Err(conflict(format_args!("there are {MAX_MEMBERS} members")));
+            return Err(conflict(format_args!("the limit of {MAX_MEMBERS} members is reached")));
         }
         if self.sessions.len() >= MAX_SESSIONS {
-            return Err(conflict(format_args!("there are {MAX_SESSIONS} live sessions")));
+            return Err(conflict(format_args!("the limit of {MAX_SESSIONS} live sessions is reached")));
         }
         let state = match (spec.role, known) {
             (MemberRole::Bookie, None) => return Err(not_found("bookie", spec.id)),
@@ -85,7 +85,7 @@ impl State {
                     None => m.incarnation == spec.incarnation && m.state != BookieState::Lost,
                 };
                 if !booted {
-                    return Err(conflict("a bookie boots before it opens a session (R16)"));
+                    return Err(conflict("a bookie must boot before it opens a session"));
                 }
                 bookie_state(m, spec)
             }

@@ -42,7 +42,9 @@ pub(crate) fn check_config(c: &TopicConfig) -> Result<(), Rejection> {
 impl State {
     fn check_room(&self, more: u32) -> Result<(), Rejection> {
         if self.partitions.len() + more as usize > MAX_PARTITIONS_IN_ALL {
-            return Err(conflict(format_args!("at most {MAX_PARTITIONS_IN_ALL} partitions in all")));
+            return Err(conflict(format_args!(
+                "a cluster can have at most {MAX_PARTITIONS_IN_ALL} partitions"
+            )));
         }
         Ok(())
     }
@@ -84,6 +86,11 @@ impl State {
         }
         check_config(config)?;
         self.check_level(config)?;
+        // Older binaries would treat such a topic as an internal one.
+        let (needed, level) = (tidemill_types::LISTENERS_LEVEL, self.counters.feature_level);
+        if name.as_str().starts_with("__") && !name.is_internal() && level < needed {
+            return Err(Rejection::FeatureLevel { needed, level });
+        }
         if let Some(there) = self.names.get(name) {
             self.check_no_tombstone(*there)?;
             return Err(Rejection::Exists { what: format!("topic {name}") });
@@ -109,6 +116,7 @@ impl State {
 
     /// Older binaries do not know the fields of a cleanup.
     fn check_level(&self, config: &TopicConfig) -> Result<(), Rejection> {
+        self.check_settings(&config.settings)?;
         if config.cleanup == Cleanup::default() { Ok(()) } else { self.check_compaction_level() }
     }
 
@@ -116,8 +124,8 @@ impl State {
         let tombstone = self.topic_control(topic).and_then(|c| c.tombstone.as_ref());
         let Some(t) = tombstone else { return Ok(()) };
         let name = self.topic(topic).map_or("", |t| t.name.as_str());
-        let by = t.former.as_ref().map_or("nobody", |f| f.owner.as_str());
-        let why = format!("topic {name} was deleted by {by} and is not purged yet");
+        let by = t.former.as_ref().map_or(String::new(), |f| format!(" by {}", f.owner));
+        let why = format!("topic {name} was deleted{by} and is not purged yet");
         Err(Rejection::Tombstoned { why })
     }
 
@@ -151,7 +159,7 @@ impl State {
                 return Err(invalid("partitions", format_args!("{} to {MAX_PARTITIONS}", old.partitions)));
             }
             if old.name.is_internal() && count != old.partitions {
-                return Err(invalid("partitions", "fixed for an internal topic"));
+                return Err(invalid("partitions", "cannot be changed for an internal topic"));
             }
             self.check_room(count - old.partitions)?;
             new.partitions = count;
@@ -187,6 +195,7 @@ impl State {
             for ledger in self.ledgers_created_for(id) {
                 self.drop_ledger(ledger);
             }
+            self.discard_upload(id, None);
             self.partitions.remove(&id);
             out.push(Change::PartitionRemoved(id));
         }

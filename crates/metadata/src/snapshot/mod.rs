@@ -43,11 +43,18 @@ const GROUPS: u8 = 7;
 // Only in version 3, only when not empty.
 const CONTROLS: u8 = 8;
 const OPERATOR: u8 = 9;
+const LISTENERS: u8 = 10;
+const TIERS: u8 = 11;
+const GARBAGE: u8 = 12;
+const RESTORE: u8 = 20;
+const IMPORT_PIECES: u8 = 21;
+const PENDING_OFFSETS: u8 = 22;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {
-    let plain = state.controls.len() == 0 && state.operator.epoch == 0;
-    if plain { PLAIN_VERSION } else { SNAPSHOT_VERSION }
+    let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
+    let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0;
+    if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }
 
 /// The state as of one revision. Shares its memory with the state that it was taken from.

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use tidemill_types::entry::crc32c;
+use tidemill_types::restore::GroupOffsets;
+use tidemill_types::tier::{Garbage, TierRecord};
 use tidemill_types::{
     GroupRecord, LedgerRecord, Member, PartitionRecord, SessionId, TopicControl, TopicRecord,
 };
@@ -13,6 +15,8 @@ use super::{
     CONTROLS, COUNTERS, GROUPS, HEADER_LEN, LEDGERS, MAGIC, MAX_RECORD_LEN, MEMBERS, OLDEST_VERSION,
     OPERATOR, PARTITIONS, PLAIN_VERSION, SESSIONS, SNAPSHOT_PIECE_LEN, SNAPSHOT_VERSION, TOPICS, version_of,
 };
+use super::{GARBAGE, TIERS};
+use super::{IMPORT_PIECES, PENDING_OFFSETS, RESTORE};
 use crate::State;
 use crate::cow::CowMap;
 use crate::state::{FEATURE_LEVEL, Session};
@@ -24,10 +28,12 @@ pub enum SnapshotError {
     #[error("snapshot cannot be read: {0}")]
     Io(#[from] std::io::Error),
     /// Not a snapshot.
-    #[error("this is no snapshot of the metadata")]
+    #[error("the file is not a metadata snapshot")]
     Magic,
     /// Written by another version, or by one with more features.
-    #[error("snapshot has version {version} and feature level {feature_level}, which are not known here")]
+    #[error(
+        "snapshot version {version} with feature level {feature_level} is not supported; install a newer version"
+    )]
     Version {
         /// Version of the bytes.
         version: u16,
@@ -153,7 +159,7 @@ impl<R: Read> Payload<R> {
         }
         match postcard::take_from_bytes(&self.take(len)?) {
             Ok((value, [])) => Ok(value),
-            Ok(_) => Err(SnapshotError::Malformed("bytes behind a record")),
+            Ok(_) => Err(SnapshotError::Malformed("trailing bytes after a record")),
             Err(e) => Err(SnapshotError::Record(e.to_string())),
         }
     }
@@ -188,11 +194,11 @@ impl<R: Read> Payload<R> {
     /// Checks that nothing follows.
     fn close(mut self) -> Result<(), SnapshotError> {
         if self.at != self.piece.len() || (!self.ended && self.next_piece()?) {
-            return Err(SnapshotError::Malformed("payload behind the last section"));
+            return Err(SnapshotError::Malformed("payload after the last section"));
         }
         match self.from.read(&mut [0])? {
             0 => Ok(()),
-            _ => Err(SnapshotError::Malformed("bytes behind the end")),
+            _ => Err(SnapshotError::Malformed("trailing bytes after the end")),
         }
     }
 }
@@ -237,7 +243,21 @@ impl State {
             match (tag, count) {
                 (_, 0) => return Err(SnapshotError::Malformed("an empty section that need not be there")),
                 (CONTROLS, n) => state.controls = p.records(n, |c: TopicControl| (c.topic, Arc::new(c)))?,
+                (super::LISTENERS, n) => {
+                    state.listeners =
+                        p.records(n, |r: tidemill_types::BrokerListeners| (r.member, Arc::new(r)))?;
+                }
                 (OPERATOR, 1) => state.operator = p.record()?,
+                (TIERS, n) => state.tiers = p.records(n, |t: TierRecord| (t.partition, Arc::new(t)))?,
+                (GARBAGE, n) => state.garbage = p.records(n, |g: Garbage| (g.key, g))?,
+                (RESTORE, 1) => state.restore.record = p.record()?,
+                (IMPORT_PIECES, n) => {
+                    state.restore.pieces =
+                        p.records(n, |(index, bytes): (u32, Vec<u8>)| (index, Arc::new(bytes)))?;
+                }
+                (PENDING_OFFSETS, n) => {
+                    state.restore.offsets = p.records(n, |g: GroupOffsets| (g.group.clone(), Arc::new(g)))?;
+                }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }
         }

@@ -4,12 +4,15 @@ use std::ops::Bound;
 
 use serde::Serialize;
 use tidemill_types::entry::crc32c;
+use tidemill_types::tier::TierKey;
 use tidemill_types::{GroupName, LedgerId, MemberId, PartitionId, SessionId, TopicId};
 
 use super::{
     CONTROLS, COUNTERS, GROUPS, LEDGERS, MAGIC, MAX_RECORD_LEN, MEMBERS, OPERATOR, PARTITIONS, SESSIONS,
     SnapshotError, TOPICS, version_of,
 };
+use super::{GARBAGE, TIERS};
+use super::{IMPORT_PIECES, PENDING_OFFSETS, RESTORE};
 use crate::State;
 use crate::cow::CowMap;
 
@@ -26,6 +29,12 @@ enum At {
     Groups(Option<GroupName>),
     Controls(Option<TopicId>),
     Operator,
+    Listeners(Option<MemberId>),
+    Tiers(Option<PartitionId>),
+    Garbage(Option<TierKey>),
+    Restore,
+    ImportPieces(Option<u32>),
+    PendingOffsets(Option<GroupName>),
     End,
     Done,
 }
@@ -120,7 +129,43 @@ impl Pieces {
                     section(buffer, OPERATOR, 1);
                     record(buffer, &state.operator)?;
                 }
-                Some(At::End)
+                Some(At::Listeners(None))
+            }
+            At::Listeners(_) if state.listeners.len() == 0 => Some(At::Tiers(None)),
+            At::Listeners(after) => {
+                walk(buffer, full, super::LISTENERS, &state.listeners, after, |_, r, b| {
+                    record(b, r.as_ref())
+                })?
+                .then_some(At::Tiers(None))
+            }
+            At::Tiers(_) if state.tiers.len() == 0 => Some(At::Garbage(None)),
+            At::Tiers(after) => {
+                walk(buffer, full, TIERS, &state.tiers, after, |_, t, b| record(b, t.as_ref()))?
+                    .then_some(At::Garbage(None))
+            }
+            At::Garbage(_) if state.garbage.len() == 0 => Some(At::Restore),
+            At::Garbage(after) => walk(buffer, full, GARBAGE, &state.garbage, after, |_, g, b| record(b, g))?
+                .then_some(At::Restore),
+            At::Restore => {
+                if !state.restore.is_empty() {
+                    section(buffer, RESTORE, 1);
+                    record(buffer, &state.restore.record)?;
+                }
+                Some(At::ImportPieces(None))
+            }
+            At::ImportPieces(_) if state.restore.pieces.len() == 0 => Some(At::PendingOffsets(None)),
+            At::ImportPieces(after) => {
+                walk(buffer, full, IMPORT_PIECES, &state.restore.pieces, after, |index, p, b| {
+                    record(b, &(index, p.as_ref()))
+                })?
+                .then_some(At::PendingOffsets(None))
+            }
+            At::PendingOffsets(_) if state.restore.offsets.len() == 0 => Some(At::End),
+            At::PendingOffsets(after) => {
+                walk(buffer, full, PENDING_OFFSETS, &state.restore.offsets, after, |_, g, b| {
+                    record(b, g.as_ref())
+                })?
+                .then_some(At::End)
             }
         };
         if let Some(next) = next {

@@ -39,6 +39,8 @@ fn sender(command: &Command) -> Sender {
         | Command::StartRepair(_)
         | Command::FinishRepair(_)
         | Command::MarkChecked { .. }
+        // Of a broker before its first session, or of an administrator; idempotent.
+        | Command::Restore(_)
         // Of a broker for its caller, or of the leader (purges, feature level); conditional as well.
         | Command::Control(_) => Sender::Any,
         Command::CloseSession
@@ -54,10 +56,12 @@ fn sender(command: &Command) -> Sender {
         | Command::Roll(_)
         | Command::Append(_)
         | Command::AdvanceLogStart { .. }
+        | Command::DropChain { .. }
         | Command::AllocateProducerIds { .. }
         | Command::ConfigureGroup { .. }
         | Command::RemoveGroup { .. }
         | Command::Compact(_)
+        | Command::Tier(_)
         | Command::ForceClose(_) => Sender::Session,
     }
 }
@@ -167,6 +171,9 @@ impl State {
             Command::Roll(roll) => self.roll(session, roll, out),
             Command::Close { close, epoch } => self.close(session, close, *epoch),
             Command::Append(append) => self.append(session, append, out),
+            Command::DropChain { partition, epoch, last } => {
+                self.drop_chain(session, *partition, *epoch, *last, out)
+            }
             Command::AdvanceLogStart { partition, epoch, to } => {
                 self.advance_log_start(session, *partition, *epoch, *to, out)
             }
@@ -182,6 +189,8 @@ impl State {
             Command::Control(c) => self.control(c, out).map(Reply::Control),
             Command::StartRecoveries(items) => self.start_recoveries(items),
             Command::Compact(c) => self.compact(session, c, out),
+            Command::Tier(c) => self.tier(session, c, out),
+            Command::Restore(step) => self.restore(step, out),
             Command::Evict(e) => self.evict(e, out),
             Command::ForceClose(f) => self.force_close(f),
         }

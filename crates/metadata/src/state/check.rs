@@ -15,12 +15,13 @@ impl State {
     pub fn check(&self) -> Result<(), String> {
         self.check_topics()?;
         self.check_members()?;
+        self.check_tiers()?;
         let mut linked = BTreeSet::new();
         for p in self.partitions() {
             self.check_chain(p)?;
             for e in &p.chain {
                 if !linked.insert(e.ledger) {
-                    return Err(format!("ledger {} stands in a chain twice", e.ledger));
+                    return Err(format!("ledger {} appears twice in a chain", e.ledger));
                 }
             }
         }
@@ -32,7 +33,7 @@ impl State {
                 return Err(format!("ledger {} belongs to no partition", l.id));
             };
             if l.epoch > p.epoch || l.id.0 >= self.counters.next_ledger {
-                return Err(format!("ledger {} is of the future", l.id));
+                return Err(format!("ledger {} has an id or epoch that was not issued yet", l.id));
             }
             for (b, n) in names_of(l) {
                 named.insert((b, l.id), n);
@@ -100,7 +101,7 @@ impl State {
                 return Err(format!("chain of {} has ledger {} of another partition", p.id, l.id));
             }
             if l.state != LedgerState::Closed && i + 1 != p.chain.len() {
-                return Err(format!("chain of {} goes on after {}, which is not closed", p.id, l.id));
+                return Err(format!("chain of {} continues after {}, which is not closed", p.id, l.id));
             }
             if next.is_some_and(|n| n != e.base_offset.0) {
                 return Err(format!("base offset of ledger {} does not follow on", l.id));
@@ -113,7 +114,7 @@ impl State {
 
 fn check_ledger(l: &LedgerRecord) -> Result<(), String> {
     let bad = |why: &str| Err(format!("ledger {}: {why}", l.id));
-    if l.fragments.first().is_none_or(|f| f.first_entry.0 != 0) {
+    if l.fragments.first().is_some_and(|f| f.first_entry.0 != 0) {
         return bad("no fragment at entry 0");
     }
     if !l.fragments.is_sorted_by(|a, b| a.first_entry < b.first_entry) {

@@ -34,6 +34,9 @@ impl State {
                     .collect(),
             ),
             ControlQuery::Try(command) => ControlAnswer::Tried(self.try_control(command)),
+            ControlQuery::Listeners => {
+                ControlAnswer::Listeners(self.listeners.iter().map(|(_, r)| r.as_ref().clone()).collect())
+            }
             ControlQuery::BookieStanding(bookie) => {
                 ControlAnswer::BookieStanding(self.bookie_standing(*bookie))
             }
@@ -50,7 +53,7 @@ impl State {
             ControlAction::ApplyTopics(_) | ControlAction::TombstoneTopics(_) => {
                 self.clone().control(command, &mut Vec::new())
             }
-            _ => Err(invalid("dry_run", "topics can be applied and deleted by way of trial, nothing else")),
+            _ => Err(invalid("dry_run", "a dry run is supported only for applying and deleting topics")),
         }
     }
 

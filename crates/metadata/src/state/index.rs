@@ -61,6 +61,8 @@ impl State {
         if let Some(old) = self.ledgers.remove(&id) {
             self.created_for.remove(&(old.partition, id));
             self.repairing.remove(&id);
+            self.discard_segment(old.partition, id);
+            self.discard_upload(old.partition, Some(id));
             self.recount(id, &names_of(&old), &BTreeMap::new());
         }
     }

@@ -7,10 +7,12 @@ mod index;
 mod query;
 mod rules;
 mod session;
+mod tier;
 
 use std::sync::Arc;
 
 use tidemill_types::meta::{Change, Command, ControlAction, ControlCommand, Rejection, Reply, Request};
+use tidemill_types::tier::{Garbage, TIER_LEVEL, TierKey, TierRecord};
 use tidemill_types::{
     BookieId, ClusterId, Epoch, GroupName, GroupRecord, LedgerId, LedgerRecord, Member, MemberId,
     OperatorEpoch, PartitionId, PartitionRecord, Revision, SessionId, TopicControl, TopicId, TopicName,
@@ -20,6 +22,7 @@ use tidemill_types::{
 pub use self::rules::StateRules;
 pub(crate) use self::session::Session;
 use crate::Snapshot;
+use crate::command::settings::has_settings;
 use crate::command::{compact::COMPACTION_LEVEL, evict::EVICTION_LEVEL, force_close::FORCE_CLOSE_LEVEL};
 use crate::cow::CowMap;
 use crate::reject::not_found;
@@ -27,7 +30,7 @@ use crate::reject::not_found;
 /// Highest feature level of this state machine. Raised when a command is added whose effect older code does not know:
 /// 1 ledgers and partitions, 2 configurations of groups, 3 control commands, 4 starts of many recoveries in one command,
 /// 5 key compaction, 6 partitions taken away before a session ends, 7 forced closes.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 /// Level of a state that was never raised.
 pub(crate) const FIRST_FEATURE_LEVEL: u32 = 2;
 
@@ -43,7 +46,14 @@ pub struct State {
     pub(crate) groups: CowMap<GroupName, Arc<GroupRecord>>,
     /// Claims and tombstones, of topics that have or had one.
     pub(crate) controls: CowMap<TopicId, Arc<TopicControl>>,
+    /// Ids and addresses of the brokers that have advertised listeners.
+    pub(crate) listeners: CowMap<MemberId, Arc<tidemill_types::BrokerListeners>>,
     pub(crate) operator: OperatorEpoch,
+    /// Of partitions that have objects in object storage.
+    pub(crate) tiers: CowMap<PartitionId, Arc<TierRecord>>,
+    /// Objects that have yet to be deleted.
+    pub(crate) garbage: CowMap<TierKey, Garbage>,
+    pub(crate) restore: crate::restore::Restore,
     /// Everything on; not part of what the members agree on.
     pub(crate) rules: StateRules,
     // What follows is derived from the maps above, kept with every change and rebuilt from a snapshot.
@@ -58,14 +68,14 @@ pub struct State {
     pub(crate) repairing: CowMap<LedgerId, ()>,
 }
 
-/// The single values of the state.
+/// The scalar values of the state.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Counters {
-    /// Of the last command.
+    /// Revision of the last command.
     pub(crate) revision: Revision,
     /// `None` before `Init`.
     pub(crate) cluster: Option<ClusterId>,
-    /// Which commands are allowed.
+    /// The feature level, which determines the allowed commands.
     pub(crate) feature_level: u32,
     /// Quorum time, ms since the Unix epoch.
     pub(crate) wall_ms: i64,
@@ -121,10 +131,17 @@ pub(crate) const RECOVERIES_LEVEL: u32 = 4;
 #[must_use]
 pub fn needed_level(command: &Command) -> u32 {
     match command {
+        Command::Control(ControlCommand { action: ControlAction::AdvertiseListeners { .. }, .. }) => {
+            tidemill_types::LISTENERS_LEVEL
+        }
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
+        Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
+        Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,
         Command::ForceClose(_) => FORCE_CLOSE_LEVEL,
+        Command::Tier(_) => TIER_LEVEL,
+        command if has_settings(command) => tidemill_types::SETTINGS_LEVEL,
         _ => FIRST_FEATURE_LEVEL,
     }
 }

@@ -52,6 +52,8 @@ impl State {
                     .take(page(*limit))
                     .collect(),
             ),
+            Query::Tier(q) => Answer::Tier(self.tier_query(q)),
+            Query::Restore(q) => Answer::Restore(self.restore_query(q)),
             Query::Control(q) => Answer::Control(self.control_query(q)),
             Query::Repairs { worker, after, limit } => Answer::Ledgers(
                 self.repairs(*after)
@@ -88,7 +90,7 @@ impl State {
         }
     }
 
-    fn partition_view(&self, id: PartitionId) -> Option<PartitionView> {
+    pub(super) fn partition_view(&self, id: PartitionId) -> Option<PartitionView> {
         let partition = self.partition(id)?.clone();
         let ledgers = partition.chain.iter().filter_map(|e| self.ledger(e.ledger)).cloned().collect();
         let owner_live = partition.owner.is_some_and(|o| self.is_live(o.session));

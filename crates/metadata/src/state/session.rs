@@ -10,16 +10,16 @@ use tidemill_types::{MemberId, MemberRole, RequestId};
 use crate::codec;
 use crate::limits::{MAX_REPLIES, MAX_REPLY_BYTES};
 
-/// What the state machine keeps of a live session; one that ended is forgotten.
+/// The state of a live session. It is removed when the session ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Session {
-    /// Whose it is.
+    /// The member that owns the session.
     pub(crate) member: MemberId,
-    /// What the member does.
+    /// The member's role.
     pub(crate) role: MemberRole,
-    /// Requests up to and with this id that are not in `replies`: executed or not, nobody knows.
+    /// The outcome is unknown for requests up to and including this ID that are not in `replies`.
     forgotten: Option<RequestId>,
-    /// Encoded results by request id; bytes rather than values because their size is what has to be bounded.
+    /// Encoded results by request ID. They are stored as bytes because their total size has to be bounded.
     replies: BTreeMap<RequestId, Arc<[u8]>>,
     /// Sum of the lengths in `replies`.
     reply_bytes: u64,

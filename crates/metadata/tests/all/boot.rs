@@ -53,13 +53,13 @@ fn a_bookie_that_did_not_boot_gets_no_session() {
     let open = |n, i| Command::OpenSession(member_spec(n, MemberRole::Bookie, i));
     assert!(matches!(c.no(SessionId::NONE, open(9, 5)), Rejection::NotFound { .. }));
     c.expire(1);
-    assert_conflict(&c.no(SessionId::NONE, open(1, 77)), "boots before");
+    assert_conflict(&c.no(SessionId::NONE, open(1, 77)), "must boot before");
     // The same process opens again after its session ran out.
     c.open(1, MemberRole::Bookie, 100);
     c.expire(1);
     // Another boot is under way: the older process is refused.
     boot(&mut c, boot_spec(1, Some(100), 101));
-    assert_conflict(&c.no(SessionId::NONE, open(1, 100)), "boots before");
+    assert_conflict(&c.no(SessionId::NONE, open(1, 100)), "must boot before");
     c.open(1, MemberRole::Bookie, 101);
 }
 
@@ -169,7 +169,7 @@ fn out_of_lost() {
     c.set_state(1, BookieState::Lost).unwrap();
     // The old process does not serve on.
     let open = Command::OpenSession(member_spec(1, MemberRole::Bookie, 100));
-    assert_conflict(&c.no(SessionId::NONE, open), "boots before");
+    assert_conflict(&c.no(SessionId::NONE, open), "must boot before");
     assert_eq!(boot(&mut c, boot_spec(1, Some(100), 101)), (false, true));
     // Declared lost while it boots: it starts again, knowing.
     c.set_state(1, BookieState::Lost).unwrap();
@@ -200,9 +200,9 @@ fn boots_that_are_refused() {
     assert_eq!(refused(&mut c, other), Rejection::WrongCluster { have: CLUSTER, named });
     assert_conflict(&refused(&mut c, boot_spec(1, Some(100), 101)), "live session");
     assert_conflict(&refused(&mut c, boot_spec(11, None, 101)), "Broker");
-    assert_conflict(&refused(&mut c, boot_spec(9, Some(1), 2)), "does not know the uuid");
+    assert_conflict(&refused(&mut c, boot_spec(9, Some(1), 2)), "does not know this bookie id");
     c.expire(1);
-    assert_conflict(&refused(&mut c, boot_spec(1, None, 101)), "draw a new one");
+    assert_conflict(&refused(&mut c, boot_spec(1, None, 101)), "needs a new id");
     assert_invalid(&refused(&mut c, boot_spec(9, None, 0)), "incarnation");
     assert_invalid(&refused(&mut c, boot_spec(1, Some(100), 100)), "incarnation");
     let no_lane = BookieSpec { lanes: Vec::new(), ..boot_spec(9, None, 1) };

@@ -62,7 +62,7 @@ fn rolls_that_are_refused() {
     assert_conflict(&c.no(s, roll(epoch, c.closing(l, 9, 0), next, 0)), "never rolled");
     assert_conflict(&c.no(s, roll(epoch, c.closing(next, 9, 7), next, 7)), "the last ledger");
     assert_conflict(&c.no(s, roll(epoch, close.clone(), next, 8)), "base offset is 7");
-    assert_conflict(&c.no(s, roll(epoch, close.clone(), l, 7)), "in the chain already");
+    assert_conflict(&c.no(s, roll(epoch, close.clone(), l, 7)), "already in the chain");
     assert!(matches!(c.no(s, roll(epoch, close.clone(), LedgerId(99), 7)), Rejection::NotFound { .. }));
     let stale = closing(l, Version(9), 9, 7);
     assert_eq!(c.no(s, roll(epoch, stale, next, 7)), Rejection::VersionMismatch { current: Version(1) });
@@ -288,7 +288,7 @@ fn a_linked_ledger_never_comes_back() {
     close_last(&mut c, 3, 4);
     // Linked, closed: neither it nor the one before.
     for again in [l, next] {
-        assert_conflict(&c.no(s, append(epoch, Some(next), again, 11)), "in the chain already");
+        assert_conflict(&c.no(s, append(epoch, Some(next), again, 11)), "already in the chain");
     }
     // Trimmed away: its record is gone.
     c.ok(s, trim(epoch, 7));
@@ -323,6 +323,28 @@ fn log_start_moves_forward_and_takes_whole_ledgers() {
     c.ok(s, append(epoch, Some(third), next, 17));
     c.ok(s, trim(epoch, 18));
     assert_eq!(chain(&c), [(4, 17)]);
+}
+
+#[test]
+fn a_chain_is_dropped_only_when_it_is_closed_and_all_its_records_are_deleted() {
+    let (mut c, last) = Cluster::with_open_ledger();
+    let (s, epoch) = c.owner(0);
+    let drop_chain = |epoch| Command::DropChain { partition: p(0), epoch, last };
+    assert!(matches!(c.no(s, drop_chain(epoch)), Rejection::FeatureLevel { needed: 9, .. }));
+    c.control(tidemill_types::meta::ControlAction::RaiseFeatureLevel { level: 9 });
+    assert!(matches!(c.no(s, drop_chain(epoch)), Rejection::LedgerState { .. }));
+    close_last(&mut c, 9, 5);
+    c.ok(s, trim(epoch, 4));
+    assert!(matches!(c.no(s, drop_chain(epoch)), Rejection::Conflict { .. }));
+    c.ok(s, trim(epoch, 5));
+    assert_eq!(c.no(s, drop_chain(Epoch(0))), Rejection::EpochMismatch { current: epoch });
+    c.ok(s, drop_chain(epoch));
+    assert!(chain(&c).is_empty() && c.state.ledger(last).is_none());
+    // Delayed commands that predate the drop link nothing.
+    let next = c.create(0);
+    c.no(s, append(epoch, None, next, 0));
+    c.no(s, append(epoch, Some(last), next, 5));
+    c.ok(s, append(epoch, None, next, 5));
 }
 
 #[test]

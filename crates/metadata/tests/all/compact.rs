@@ -86,7 +86,7 @@ fn swaps_that_are_refused() {
     assert_conflict(&c.no(s, swap(epoch, &l[..3], &[new])), "the new ledgers end at 12, the old ones at 15");
     assert_invalid(&c.no(s, swap(epoch, &l[..2], &[])), "new");
     assert_invalid(&c.no(s, swap(epoch, &[], &[new])), "old");
-    assert_conflict(&c.no(s, swap(epoch, &l[..2], &[l[2]])), "in the chain already");
+    assert_conflict(&c.no(s, swap(epoch, &l[..2], &[l[2]])), "already in the chain");
     assert!(matches!(c.no(s, swap(epoch, &l[..2], &[LedgerId(99)])), Rejection::NotFound { .. }));
     let open = c.create(0);
     let state = Rejection::LedgerState { ledger: open, state: LedgerState::Open };
@@ -125,7 +125,7 @@ fn only_what_stands_in_no_chain_is_discarded() {
     let (mut c, l) = chain_of_four();
     let (s, epoch) = c.owner(0);
     let (closed, open) = (output(&mut c, 5), c.create(0));
-    assert_conflict(&c.no(s, discard(epoch, &[closed, l[0]])), "in the chain already");
+    assert_conflict(&c.no(s, discard(epoch, &[closed, l[0]])), "already in the chain");
     assert!(c.state.ledger(closed).is_some(), "all or nothing");
     c.ok(s, discard(epoch, &[closed, open]));
     c.ok(s, discard(epoch, &[closed, open]));

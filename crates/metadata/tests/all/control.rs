@@ -68,7 +68,7 @@ fn nothing_of_it_below_its_feature_level() {
     let raise = |level| control(ControlAction::RaiseFeatureLevel { level });
     assert_invalid(&c.no(SessionId::NONE, raise(tidemill_metadata::FEATURE_LEVEL + 1)), "level");
     assert_eq!(c.control(ControlAction::RaiseFeatureLevel { level: 3 }), ControlReply::FeatureLevel(3));
-    assert_conflict(&c.no(SessionId::NONE, raise(2)), "never goes down");
+    assert_conflict(&c.no(SessionId::NONE, raise(2)), "cannot be lowered");
     c.ok(s, control(ControlAction::CheckEpoch));
     // A member that does not know a level stops at the log entry, before its state differs from the others'.
     let request = |level| Request {
@@ -174,7 +174,7 @@ fn adoption_of_a_topic_that_nobody_claims() {
     assert_claimed(apply(&mut c, wish("t", 2, Some(1), Adoption::Fail)), None);
     let differs = apply(&mut c, wish("t", 3, Some(1), Adoption::IfMatches));
     let Err(Rejection::Claimed { why, .. }) = &differs else { panic!("{differs:?}") };
-    assert!(why.contains("2 partitions, 3 wished"), "{why}");
+    assert!(why.contains("2 partitions instead of the requested 3"), "{why}");
     assert_eq!(done(&mut c, wish("t", 3, None, Adoption::Fail)), TopicDone::Changed, "without a claim");
     assert_eq!(done(&mut c, wish("t", 3, Some(1), Adoption::IfMatches)), TopicDone::Changed);
     assert_eq!(done(&mut c, wish("t", 4, Some(1), Adoption::Fail)), TopicDone::Changed, "it is its own now");
@@ -226,7 +226,7 @@ fn a_purge_names_its_tombstone_and_waits_for_its_time() {
     delete(&mut c, "u", Some(1), 500).unwrap();
     let early = reference(&c, "u", true);
     let purge = |r| ControlAction::PurgeTopics(vec![r]);
-    assert_conflict(&each(c.control(purge(early))).unwrap_err(), "its time comes at 1000500");
+    assert_conflict(&each(c.control(purge(early))).unwrap_err(), "cannot be purged before 1000500");
     // Undeleted and deleted again: the old reference is of another tombstone.
     done(&mut c, wish("u", 3, Some(1), Adoption::Fail));
     assert!(each(c.control(purge(early))).is_err());

@@ -44,9 +44,9 @@ macro_rules! names {
 names!(name_of_command, Command:
     CloseSession;
     BookieBoot OpenSession ReportBookies Assign Acquire Release CreateLedger ChangeEnsemble TakeOver Roll Append
-        StartRepair FinishRepair Control StartRecoveries Compact Evict ForceClose;
+        StartRepair FinishRepair Control StartRecoveries Compact Evict ForceClose Tier Restore;
     Init ExpireSession Tick SetMemberState CreateTopic AlterTopic DeleteTopic StartRecovery Close AdvanceLogStart
-        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession);
+        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession DropChain);
 names!(name_of_reply, Reply:
     Done;
     Topic Acquired Each Ledger Partition Group Control Ledgers;
@@ -59,31 +59,31 @@ names!(name_of_rejection, Rejection:
 names!(name_of_change, Change: ;
     Topic TopicRemoved Partition PartitionRemoved Member MemberRemoved Time Group GroupRemoved TopicControl; );
 names!(name_of_query, Query: Cluster Members View;
-    TopicByName Topic Partition Partitions Ledger Group Control; Topics LedgersOf Ledgers Groups Repairs);
+    TopicByName Topic Partition Partitions Ledger Group Control Tier Restore; Topics LedgersOf Ledgers Groups Repairs);
 names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger Ledgers View Group
-    Groups Control Partitions; );
+    Groups Control Partitions Tier Restore; );
 names!(name_of_action, ControlAction:
     CheckEpoch;
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims;
-    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel);
+    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel; );
-names!(name_of_control_query, ControlQuery: Operator; TopicsNamed Try BookieStanding; Topics);
-names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding; );
+names!(name_of_control_query, ControlQuery: Operator Listeners; TopicsNamed Try BookieStanding; Topics);
+names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Listeners; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
 const VARIANTS: [(&str, usize); 11] = [
-    ("command", 35),
+    ("command", 38),
     ("reply", 12),
     ("rejection", 18),
     ("change", 10),
-    ("query", 15),
-    ("answer", 12),
+    ("query", 17),
+    ("answer", 14),
     ("outcome", 4),
-    ("action", 9),
+    ("action", 10),
     ("control-reply", 7),
-    ("control-query", 5),
-    ("control-answer", 4),
+    ("control-query", 6),
+    ("control-answer", 5),
 ];
 
 struct Samples {
@@ -257,6 +257,7 @@ fn commands(s: &mut Samples) {
         ),
         ("", Command::EndSession { session: SessionId(9), member: member(4), incarnation: Incarnation(77) }),
         ("", Command::AdvanceLogStart { partition, epoch, to: Offset(300) }),
+        ("", Command::DropChain { partition, epoch, last: ledger }),
         ("", Command::AllocateProducerIds { count: 1_000 }),
         ("", Command::RemoveLedger { ledger, version }),
         ("", Command::StartRepair(start)),
@@ -313,6 +314,7 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
         (Some(300), ControlAction::AnnounceRestart { member: member(1), restarting: true }),
         (None, ControlAction::RaiseFeatureLevel { level: 3 }),
         (Some(300), ControlAction::CheckEpoch),
+        (None, crate::listeners::advertise(SessionId(300), "kafka", 9092)),
     ]
 }
 
@@ -363,6 +365,7 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlQuery::TopicsNamed(vec![name("orders")]),
         ControlQuery::Try(Box::new(ControlCommand { epoch: Some(300), action })),
         ControlQuery::BookieStanding(member(1)),
+        ControlQuery::Listeners,
     ] {
         let name = name_of_control_query(&query);
         s.add("control-query", name, &Query::Control(query), encode_query, decode_query);
@@ -382,6 +385,7 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlAnswer::Topics(vec![(topic.clone(), Some(tombstone(topic))), (topic.clone(), None)]),
         ControlAnswer::Tried(Ok(ControlReply::Done)),
         ControlAnswer::BookieStanding(Some(standing)),
+        ControlAnswer::Listeners(crate::listeners::records(&advertising_cluster().state)),
     ] {
         let name = name_of_control_answer(&answer);
         s.add("control-answer", name, &Answer::Control(answer), encode_answer, decode_answer);
@@ -494,6 +498,60 @@ fn reads_and_changes(s: &mut Samples, c: &Cluster) {
     }
 }
 
+fn tiers(s: &mut Samples) {
+    for (name, command) in crate::tier::samples() {
+        let request =
+            Request { session: SessionId(5), request: RequestId(6), command: Command::Tier(command) };
+        s.add("command", name, &request, encode_request, decode_request);
+    }
+    let state = crate::tier::tiered_cluster().state;
+    for (name, query) in [
+        ("Tier/partition", TierQuery::Partition(p(0))),
+        ("Tier/garbage", TierQuery::Garbage { after: None, limit: 10 }),
+    ] {
+        let query = Query::Tier(query);
+        s.add("query", name, &query, encode_query, decode_query);
+        s.add("answer", name, &state.query(&query), encode_answer, decode_answer);
+    }
+    let snapshot = state.snapshot().encode().unwrap();
+    let read = State::decode(&snapshot).unwrap();
+    assert!(read.tier_record(p(0)) == state.tier_record(p(0)) && read.garbage().eq(state.garbage()));
+    s.lines.insert("snapshot/tier".into(), snapshot);
+}
+
+fn restores(s: &mut Samples) {
+    use tidemill_types::restore::{ImportId, ImportScope, RestoreCommand, RestoreQuery};
+    let id = ImportId::of(b"ab");
+    let request =
+        |step| Request { session: SessionId::NONE, request: RequestId(0), command: Command::Restore(step) };
+    let piece = RestoreCommand::Piece { id, index: 0, bytes: b"ab".to_vec() };
+    for (name, step) in [
+        ("Restore/piece", piece.clone()),
+        ("Restore/data", RestoreCommand::Finish { id, scope: ImportScope::Data }),
+        ("Restore/quorum", RestoreCommand::Finish { id, scope: ImportScope::Quorum }),
+        ("Restore/offsets", RestoreCommand::OffsetsStored(vec![group_name("g")])),
+    ] {
+        s.add("command", name, &request(step), encode_request, decode_request);
+    }
+    let state = crate::restore::sample_state();
+    for (name, query) in [
+        ("Restore/record", RestoreQuery::Record),
+        ("Restore/offsets", RestoreQuery::PendingOffsets { after: None }),
+    ] {
+        let query = Query::Restore(query);
+        s.add("query", name, &query, encode_query, decode_query);
+        s.add("answer", name, &state.query(&query), encode_answer, decode_answer);
+    }
+    let mut importing = Cluster::empty();
+    importing.lead(Command::Init { cluster: CLUSTER });
+    assert!(importing.apply(&request(piece)).result.is_ok());
+    for (name, state) in [("snapshot/restored", state), ("snapshot/importing", importing.state)] {
+        let snapshot = state.snapshot().encode().unwrap();
+        assert_eq!(State::decode(&snapshot).unwrap().snapshot().encode().unwrap(), snapshot);
+        s.lines.insert(name.into(), snapshot);
+    }
+}
+
 fn sample_cluster() -> Cluster {
     let (mut c, l) = Cluster::with_open_ledger();
     let (s, _) = c.owner(0);
@@ -504,6 +562,14 @@ fn sample_cluster() -> Cluster {
     c.lead(Command::StartRepair(start));
     c.ok(s, Command::ConfigureGroup { name: group_name("billing"), version: None, config: group_config() });
     assert_eq!(c.member(1).incarnation, Incarnation(100));
+    c
+}
+
+/// With the snapshot section of listeners.
+fn advertising_cluster() -> Cluster {
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 9 });
+    c.control(crate::listeners::advertise(c.session(11), "kafka", 9092));
     c
 }
 
@@ -543,6 +609,8 @@ fn golden_bytes() {
     commands(&mut s);
     results(&mut s, &c);
     reads_and_changes(&mut s, &c);
+    tiers(&mut s);
+    restores(&mut s);
     controls(&mut s, c.state.topic(TopicId(1)).unwrap());
     for (kind, count) in VARIANTS {
         let of_kind = s.lines.keys().filter_map(|k| k.strip_prefix(kind)?.strip_prefix(' '));
@@ -553,6 +621,7 @@ fn golden_bytes() {
     s.lines.insert("snapshot".into(), snapshot);
     let controlled = controlled_cluster();
     s.lines.insert("snapshot/3".into(), controlled.state.snapshot().encode().unwrap());
+    s.lines.insert("snapshot/listeners".into(), advertising_cluster().state.snapshot().encode().unwrap());
 
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/all/golden.txt");
     let text = std::fs::read_to_string(&path).unwrap_or_default();

@@ -50,6 +50,7 @@ pub(crate) fn group_config() -> GroupConfig {
         rebalance_ms: Some(60_000),
         offsets_retention_ms: Some(604_800_000),
         last_reset: Some("r1".into()),
+        ..GroupConfig::default()
     }
 }
 

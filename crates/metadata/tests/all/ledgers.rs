@@ -97,7 +97,7 @@ fn ensemble_changes_that_are_refused() {
     assert_invalid(&no(2, 20, &[1, 2, 3], &[(0, 4), (0, 4)]), "replaced");
     assert_invalid(&no(2, 20, &[1, 9, 3], &[(0, 4)]), "replaced");
     // The failed uuid must still stand there.
-    assert_conflict(&no(2, 20, &[1, 2, 3], &[(0, 1)]), "stands at index 0");
+    assert_conflict(&no(2, 20, &[1, 2, 3], &[(0, 1)]), "the bookie at index 0");
     // Named as replaced, yet the same; or a member at another index.
     assert_invalid(&no(2, 20, &[4, 2, 3], &[(0, 4)]), "ensemble");
     assert_invalid(&no(2, 20, &[2, 4, 3], &[(0, 4), (1, 2)]), "ensemble");

@@ -65,7 +65,7 @@ fn every_step_of_the_table_and_no_other() {
 fn draining_leaves_enough_writable_bookies() {
     let mut c = Cluster::new();
     c.set_state(1, Draining).unwrap();
-    assert_conflict(&c.set_state(2, Draining).unwrap_err(), "2 writable bookies would stay");
+    assert_conflict(&c.set_state(2, Draining).unwrap_err(), "2 writable bookies would remain");
     let s = c.session(11);
     c.ok(s, Command::DeleteTopic { topic: tidemill_types::TopicId(1) });
     c.set_state(2, Draining).unwrap();
@@ -79,7 +79,7 @@ fn a_bookie_says_how_full_it_is_and_no_more() {
     c.ok(s, set(Ro));
     c.ok(s, set(Rw));
     c.set_state(4, Draining).unwrap();
-    assert_conflict(&c.no(s, set(Rw)), "its own draining");
+    assert_conflict(&c.no(s, set(Rw)), "its own drain");
     c.set_state(4, Rw).unwrap();
 }
 
@@ -87,7 +87,7 @@ fn a_bookie_says_how_full_it_is_and_no_more() {
 fn retired_only_when_nothing_names_it() {
     let (mut c, l) = Cluster::with_open_ledger();
     c.set_state(1, Draining).unwrap();
-    assert_conflict(&c.set_state(1, Retired).unwrap_err(), "1 fragments and repairs");
+    assert_conflict(&c.set_state(1, Retired).unwrap_err(), "1 ledger fragments and repairs");
     let (s, _) = c.owner(0);
     let version = c.ledger(l).version;
     c.ok(s, change(l, version, 0, &[4, 2, 3], &[(0, 1)]));

@@ -78,7 +78,7 @@ fn a_restarted_broker_acquires_anew() {
 fn acquisitions_that_are_refused_one_by_one() {
     let mut c = Cluster::new();
     let s = c.session(11);
-    assert_conflict(&try_acquire(&mut c, s, 0, 0).unwrap_err(), "assigned to nobody");
+    assert_conflict(&try_acquire(&mut c, s, 0, 0).unwrap_err(), "not assigned to a broker");
     assign(&mut c, 0, Some(12)).unwrap();
     assert_conflict(&try_acquire(&mut c, s, 0, 0).unwrap_err(), "assigned to");
     c.acquire(11, 1);

@@ -65,7 +65,7 @@ fn a_member_is_replaced() {
     assert_eq!(c.state.named_count(member(5)), 1);
     assert!(matches!(c.no(SessionId::NONE, command), Rejection::VersionMismatch { .. }));
     let second = start(&c, l, 6);
-    assert_conflict(&c.no(SessionId::NONE, second), "under way");
+    assert_conflict(&c.no(SessionId::NONE, second), "in progress");
     let seq = c.ledger(l).fragment_seq.0;
     let r = c.ledger_of(SessionId::NONE, finish(&c, l, 5, replaced(3, &[0, 10])));
     assert_eq!(r.fragments[0].ensemble, ids(&[1, 2, 5]));
@@ -91,7 +91,7 @@ fn only_a_whole_pass_clears_under_and_unchecked() {
     let command = start(&c, l, 1);
     c.lead(command);
     let command = mark(&c);
-    assert_conflict(&c.no(SessionId::NONE, command), "under way");
+    assert_conflict(&c.no(SessionId::NONE, command), "in progress");
     let command = finish(&c, l, 1, RepairOutcome::Filled);
     let r = c.ledger_of(SessionId::NONE, command);
     assert!(r.unchecked && !r.fragments[0].under.is_empty());
@@ -208,7 +208,7 @@ fn ends_that_are_refused() {
     assert_invalid(&no(5, replaced(3, &[])), "fragments");
     assert_invalid(&no(5, replaced(3, &[10, 0])), "fragments");
     assert!(matches!(no(5, replaced(3, &[7])), Rejection::NotFound { .. }));
-    assert_conflict(&no(5, replaced(6, &[0])), "is no member");
+    assert_conflict(&no(5, replaced(6, &[0])), "is not a member");
     let stale =
         FinishRepair { ledger: l, version: Version(1), target: member(5), outcome: RepairOutcome::Abandoned };
     assert!(matches!(c.no(SessionId::NONE, Command::FinishRepair(stale)), Rejection::VersionMismatch { .. }));

@@ -23,7 +23,7 @@ impl Access {
     async fn record(&self, ledger: LedgerId) -> Result<Option<LedgerRecord>, MetaError> {
         match self.node.check.wait().await {
             Ok(term) if term == self.term => Ok(self.node.machine.with(|s| s.ledger(ledger).cloned())),
-            Ok(_) => Err(MetaError::Unavailable("the term is over".to_owned())),
+            Ok(_) => Err(MetaError::Unavailable("this member is no longer the leader".to_owned())),
             Err(e) => Err(MetaError::Unavailable(format!("{e:?}"))),
         }
     }
@@ -35,7 +35,9 @@ impl Access {
             .map_err(|e| MetaError::Unavailable(format!("a command cannot be encoded: {e}")))?;
         match self.node.propose(bytes.into(), Some(self.term)).await {
             Proposed::Applied(_, result) => Ok(result),
-            Proposed::Elsewhere => Err(MetaError::Unavailable("the term is over".to_owned())),
+            Proposed::Elsewhere => {
+                Err(MetaError::Unavailable("this member is no longer the leader".to_owned()))
+            }
             Proposed::Refused(why) => Err(MetaError::Unavailable(why)),
             Proposed::Unknown(_) => Err(MetaError::OutcomeUnknown),
         }

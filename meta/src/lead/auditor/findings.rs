@@ -56,7 +56,7 @@ impl Memory {
                 match done {
                     Ok(()) => self.unpause(ledger),
                     Err(why) => {
-                        tracing::warn!(%ledger, why, "a ledger without an owner that rolls it could not be closed");
+                        tracing::warn!(%ledger, why, "cannot close a ledger whose owner did not roll it");
                         self.pause(ledger, tidemill_types::FragmentSeq(0), None, now);
                     }
                 }
@@ -86,11 +86,11 @@ impl Memory {
             }
             Compared::Differs { entry, bookie } => {
                 self.divergent.insert(record.id);
-                tracing::error!(ledger = %record.id, %entry, %bookie, "copies of an entry differ (R24): none is changed");
+                tracing::error!(ledger = %record.id, %entry, %bookie, "replicas of an entry differ; nothing was changed, and this needs manual intervention");
                 None
             }
             Compared::Lacks { bookie, limbo_count } => {
-                tracing::warn!(ledger = %record.id, %bookie, "a member lacks entries of a closed ledger");
+                tracing::warn!(ledger = %record.id, %bookie, "a bookie is missing entries of a closed ledger");
                 self.pause(record.id, record.fragment_seq, Some(bookie), now);
                 table.get(bookie).is_some_and(|b| b.live).then(|| start(record, bookie, limbo_count))
             }

@@ -111,10 +111,10 @@ impl Memory {
     /// Looks at everything.
     pub(super) fn pass(&mut self, state: &State, now: Duration) -> Pass {
         self.away.see(state, now);
-        let table = Arc::new(BookieTable::from_members(state.members()));
+        let table = Arc::new(BookieTable::from_members(state.members()).with_topics(state.topics()));
         let mut pass = Pass { table: table.clone(), ..Pass::default() };
         for bookie in self.away.lost(state, self.settings.lost_after, now) {
-            tracing::warn!(%bookie, "a bookie has been away for too long: it is declared lost");
+            tracing::warn!(%bookie, "a bookie has been unreachable for longer than lost-after-ms: it is declared lost");
             let (state, restarting) = (BookieState::Lost, false);
             pass.commands.push(Command::SetMemberState { member: bookie, state, restarting });
         }
@@ -147,7 +147,8 @@ impl Memory {
         busy: &mut BTreeMap<BookieId, usize>,
         pass: &mut Pass,
     ) {
-        let Some(partition) = state.partition(l.partition) else { return };
+        // A ledger that is only in object storage has no replicas.
+        let Some(partition) = state.partition(l.partition).filter(|_| !l.is_tier_only()) else { return };
         let linked = partition.chain.iter().find(|c| c.ledger == l.id);
         if linked.is_none() && l.epoch < partition.epoch {
             // In no chain and of an older epoch: nobody can link it any more (M23), so nothing was ever added to it.
@@ -163,7 +164,7 @@ impl Memory {
             self.progress.needs(l.id, bytes, state.wall_ms());
             self.progress.repairing();
             if self.is_stale(table, repair, now) && pass.commands.len() < COMMANDS {
-                tracing::info!(ledger = %l.id, target = %repair.target, "a repair is taken from its worker");
+                tracing::info!(ledger = %l.id, target = %repair.target, "cancelling a repair that its bookie has not finished");
                 pass.commands.push(Command::FinishRepair(FinishRepair {
                     ledger: l.id,
                     version: l.version,
@@ -180,6 +181,10 @@ impl Memory {
         };
         let other = |b: BookieId| room(b) && pause.is_none_or(|p| p.target != Some(b));
         let mut n = needs(l, table, copies, other);
+        if n.copies == Copies::Busy && pause.is_some_and(|p| p.target.is_some()) {
+            // A repair has failed, so the replica matters more than the topic's pools.
+            n = needs(l, &table.clone().with_topics([]), copies, other);
+        }
         if n.copies == Copies::Busy {
             n = needs(l, table, copies, room);
         }

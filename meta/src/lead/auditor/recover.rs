@@ -40,9 +40,11 @@ async fn records(end: &RecoveredEnd, base: Offset) -> Result<u64, String> {
     }
     let envelope = match &end.last {
         Some(entry) => entry.envelope(),
-        None => end.reader.read_head(last).await.map_err(|e| format!("last entry: {e}"))?.envelope,
+        None => {
+            end.reader.read_head(last).await.map_err(|e| format!("cannot read the last entry: {e}"))?.envelope
+        }
     };
-    let envelope = Envelope::decode(&envelope).map_err(|e| format!("last entry: {e}"))?;
+    let envelope = Envelope::decode(&envelope).map_err(|e| format!("cannot read the last entry: {e}"))?;
     u64::try_from(envelope.next_offset().0 - base.0)
-        .map_err(|_| format!("the last entry ends below base offset {base}"))
+        .map_err(|_| format!("the last entry ends before base offset {base}"))
 }

@@ -82,7 +82,7 @@ pub(in crate::lead) async fn run(node: &Arc<Node>, term: u64) {
         }
         for (ledger, base) in recoveries {
             node.counters.audit_recoveries.inc();
-            tracing::warn!(%ledger, "the owner did not roll a ledger in time: it is recovered");
+            tracing::warn!(%ledger, "the owner did not roll a ledger in time; recovering it");
             let (ledgers, access) = (ledgers.clone(), access.clone());
             tasks.spawn(async move {
                 let done = recover(&ledgers, &access, ledger, base).await;

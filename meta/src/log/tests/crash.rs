@@ -169,7 +169,10 @@ async fn a_failed_sync_is_final() {
     d.inject(Fault { kind: OpKind::Sync, after: 0, error: std::io::ErrorKind::Other });
     assert!(append(&mut log, vec![entry(1, 1, 10)]).await.is_err());
     let e = append(&mut log, vec![entry(1, 2, 10)]).await.unwrap_err().to_string();
-    assert!(e.contains("cannot be written"), "the next one is refused although its sync would pass: {e}");
+    assert!(
+        e.contains("cannot write the Raft log"),
+        "the next one is refused although its sync would pass: {e}"
+    );
     assert!(log.save_vote(&Vote::new(5, 1)).await.is_err());
     close(log, ended).await;
 }

@@ -21,7 +21,10 @@ fn check_claim(claim: &Claim) -> Result<(), Rejection> {
 
 fn check_wish(w: &TopicWish) -> Result<(), Rejection> {
     if w.name.is_internal() {
-        return Err(invalid("name", "names that begin with two underscores belong to the system"));
+        return Err(invalid(
+            "name",
+            "names that start with two underscores are reserved for internal topics",
+        ));
     }
     if !(1..=MAX_PARTITIONS).contains(&w.partitions) {
         return Err(invalid("partitions", format_args!("1 to {MAX_PARTITIONS}")));
@@ -34,10 +37,10 @@ fn check_wish(w: &TopicWish) -> Result<(), Rejection> {
 fn differences(w: &TopicWish, have: &TopicRecord) -> String {
     let mut all = Vec::new();
     if w.partitions != have.partitions {
-        all.push(format!("{} partitions, {} wished", have.partitions, w.partitions));
+        all.push(format!("{} partitions instead of the requested {}", have.partitions, w.partitions));
     }
     if w.config != have.config {
-        all.push("another configuration".to_owned());
+        all.push("a different configuration".to_owned());
     }
     all.join(" and ")
 }
@@ -51,10 +54,10 @@ fn may_have(w: &TopicWish, have: &TopicRecord, holder: Option<&Claim>) -> Result
         (None, None) => Ok(()),
         (None, Some(_)) => match w.adoption {
             Adoption::Take => Ok(()),
-            Adoption::Fail => refuse(format!("topic {} exists and is claimed by nobody", w.name)),
+            Adoption::Fail => refuse(format!("topic {} exists and is not claimed", w.name)),
             Adoption::IfMatches => match differences(w, have) {
                 d if d.is_empty() => Ok(()),
-                d => refuse(format!("topic {} exists, is claimed by nobody and has {d}", w.name)),
+                d => refuse(format!("topic {} exists, is not claimed and has {d}", w.name)),
             },
         },
     }
@@ -76,8 +79,8 @@ fn may_undelete(w: &TopicWish, have: &TopicRecord, former: Option<&Claim>) -> Re
     if allowed {
         return Ok(());
     }
-    let by = former.map_or("nobody", |f| f.owner.as_str());
-    let why = format!("topic {} was deleted by {by} and is not purged yet", w.name);
+    let by = former.map_or(String::new(), |f| format!(" by {}", f.owner));
+    let why = format!("topic {} was deleted{by} and is not purged yet", w.name);
     Err(Rejection::Tombstoned { why })
 }
 
@@ -121,7 +124,10 @@ impl State {
         if w.partitions < old.partitions {
             return Err(invalid(
                 "partitions",
-                format_args!("{} to {MAX_PARTITIONS}: a topic never shrinks", old.partitions),
+                format_args!(
+                    "{} to {MAX_PARTITIONS}; the number of partitions cannot be reduced",
+                    old.partitions
+                ),
             ));
         }
         more(w.partitions - old.partitions, room)?;

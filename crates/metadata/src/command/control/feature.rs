@@ -11,11 +11,14 @@ impl State {
     /// another state than the rest (the log's reader stops it, see [`crate::unknown_level`]).
     pub(crate) fn raise_feature_level(&mut self, level: u32) -> Result<ControlReply, Rejection> {
         if level > FEATURE_LEVEL {
-            return Err(invalid("level", format_args!("at most {FEATURE_LEVEL} is known here")));
+            return Err(invalid(
+                "level",
+                format_args!("at most {FEATURE_LEVEL}, the highest level that this version supports"),
+            ));
         }
         let have = self.counters.feature_level;
         if level < have {
-            return Err(conflict(format_args!("the feature level is {have} and never goes down")));
+            return Err(conflict(format_args!("the feature level is {have} and cannot be lowered")));
         }
         self.counters.feature_level = level;
         Ok(ControlReply::FeatureLevel(level))

@@ -4,6 +4,7 @@ mod apply_topics;
 mod claims;
 mod epoch;
 mod feature;
+mod listeners;
 mod purge;
 mod restart;
 mod tombstone;
@@ -58,6 +59,9 @@ impl State {
             }
             ControlAction::RaiseFeatureLevel { level } => self.raise_feature_level(*level),
             ControlAction::CheckEpoch => Ok(ControlReply::Done),
+            ControlAction::AdvertiseListeners { session, addresses } => {
+                self.advertise_listeners(*session, addresses)
+            }
         }
     }
 

@@ -15,7 +15,10 @@ impl State {
     fn purge_topic(&mut self, r: TombstoneRef, out: &mut Vec<Change>) -> Result<(), Rejection> {
         let (_, tombstone) = self.find_tombstone(r)?;
         if r.due && self.counters.wall_ms < tombstone.purge_at_ms {
-            return Err(conflict(format_args!("its time comes at {} ms", tombstone.purge_at_ms)));
+            return Err(conflict(format_args!(
+                "it cannot be purged before {} ms since the Unix epoch",
+                tombstone.purge_at_ms
+            )));
         }
         self.remove_topic(r.topic, out)
     }

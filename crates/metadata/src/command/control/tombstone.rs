@@ -25,7 +25,10 @@ impl State {
             return Ok(TopicTombstoned::Absent);
         };
         if topic.name.is_internal() {
-            return Err(invalid("name", "names that begin with two underscores belong to the system"));
+            return Err(invalid(
+                "name",
+                "names that start with two underscores are reserved for internal topics",
+            ));
         }
         let control = self.control_or_new(topic.id);
         if let Some(t) = &control.tombstone {

@@ -1,9 +1,9 @@
 //! Replays the fuzzer's corpus without the fuzzer.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-#[path = "../../fuzz/exercises/member_files.rs"]
+#[path = "../../../fuzz/exercises/member_files.rs"]
 mod member_files;
-#[path = "../../fuzz/exercises/raft_log.rs"]
+#[path = "../../../fuzz/exercises/raft_log.rs"]
 mod raft_log;
 
 /// What was understood of a target's files.

@@ -180,7 +180,7 @@ async fn grows_to_five_under_load_and_survives_two() {
     // Of the four that would stay without a live one only two answer: refused, the dead ones leave first.
     let live = client.meta.status_of(&members[0].address()).await.unwrap().node;
     let e = client.meta.change_members(&MemberChange::Remove(live)).await.unwrap_err();
-    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("2 answer")), "{e}");
+    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("2 are reachable")), "{e}");
     for node in gone {
         client.meta.change_members(&MemberChange::Remove(node)).await.unwrap();
     }
@@ -203,9 +203,9 @@ async fn a_fresh_cluster_has_the_level_of_its_voters_and_no_more_is_taken() {
     let f = three.client.meta.raise_feature_level(0, true).await.unwrap();
     assert_eq!((f.level, f.highest), (tidemill_metadata::FEATURE_LEVEL, tidemill_metadata::FEATURE_LEVEL));
     let e = three.client.meta.raise_feature_level(f.highest + 1, false).await.unwrap_err();
-    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("not known to every voter")), "{e}");
+    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("not every voter supports")), "{e}");
     let e = three.client.meta.raise_feature_level(1, false).await.unwrap_err();
-    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("never goes down")), "{e}");
+    assert!(matches!(&e, MetaError::Refused { why, .. } if why.contains("cannot be lowered")), "{e}");
     assert_eq!(three.client.meta.raise_feature_level(0, false).await.unwrap().level, f.level);
     three.stop().await;
 }

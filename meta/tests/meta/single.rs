@@ -146,7 +146,7 @@ async fn a_disk_that_refuses_a_sync_ends_the_member() {
         answer = lost => panic!("{answer:?}"),
         () = sup.token().cancelled() => {}
     }
-    assert!(sup.fatal_reason().unwrap().contains("raft log cannot be written"), "{:?}", sup.fatal_reason());
+    assert!(sup.fatal_reason().unwrap().contains("cannot write the Raft log"), "{:?}", sup.fatal_reason());
     handle.stop().await;
     client.sup.stop().await;
 

@@ -4,6 +4,7 @@
 
 mod attendance;
 mod common;
+mod corpus;
 mod leader;
 mod members;
 mod sessions;

@@ -74,7 +74,7 @@ async fn a_member_that_is_behind_the_watcher_does_not_serve_it() {
     let three = Three::start().await;
     let mut events = watch(&three.members[0].address(), 1_000_000).await;
     let refused = tokio::time::timeout(PATIENCE, events.message()).await.unwrap().unwrap_err();
-    assert!(refused.message().contains("behind revision 1000000"), "{refused}");
+    assert!(refused.message().contains("not reached revision 1000000"), "{refused}");
     three.stop().await;
 }
 
@@ -84,7 +84,7 @@ async fn a_member_that_knows_nothing_says_nothing() {
     let address = member.address();
     let mut events = watch(&address, 0).await;
     let refused = tokio::time::timeout(PATIENCE, events.message()).await.unwrap().unwrap_err();
-    assert!(refused.message().contains("no cluster yet"), "{refused}");
+    assert!(refused.message().contains("not joined a cluster yet"), "{refused}");
     // A watch that waits is served when there is something to say.
     let mut events = watch(&address, 0).await;
     Client::new(vec![address.clone()]).meta.initialize(cluster(), &[address]).await.unwrap();

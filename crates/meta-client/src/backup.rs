@@ -1,0 +1,143 @@
+//! Exports and imports snapshots of the quorum.
+
+use std::time::Duration;
+
+use tidemill_proto::meta::{ExportRequest, meta_client::MetaClient as Stub};
+use tidemill_types::{
+    RequestId, Revision, SessionId,
+    meta::{Answer, Command, Query, Request},
+    restore::{
+        GroupOffsets, IMPORT_PIECE_LEN, ImportId, ImportScope, RESTORE_LEVEL, RestoreAnswer, RestoreCommand,
+        RestoreQuery, RestoreRecord,
+    },
+};
+use tonic::transport::Channel;
+
+use crate::{Applied, MetaClient, MetaError, retry::BACKOFF};
+
+/// The largest snapshot that is exported, bytes.
+const MAX_EXPORT: usize = 2 << 30;
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A snapshot of the quorum's state.
+#[derive(Clone, Debug, Default)]
+pub struct Export {
+    /// The snapshot, as described in `docs/formats/metadata.md`.
+    pub bytes: Vec<u8>,
+    /// Its revision.
+    pub revision: Revision,
+    /// Its quorum time, ms since the Unix epoch.
+    pub wall_ms: i64,
+}
+
+impl MetaClient {
+    /// Downloads a snapshot from the leader. It has every command that was applied before the call.
+    ///
+    /// # Errors
+    /// [`MetaError::Unavailable`] if no leader sent one in time.
+    pub async fn export(&self) -> Result<Export, MetaError> {
+        let quorum = &self.inner.quorum;
+        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
+        loop {
+            let address = quorum.leader_or_next().unwrap_or_default();
+            let exported = match quorum.stub(&address).await {
+                Ok(stub) => tokio::time::timeout(EXPORT_TIMEOUT, self.export_from(stub, &address))
+                    .await
+                    .unwrap_or_else(|_| Err(format!("{address}: the export timed out"))),
+                Err(e) => Err(e.to_string()),
+            };
+            let why = match exported {
+                Ok(Some(export)) => return Ok(export),
+                Ok(None) => "no leader is known".to_owned(),
+                Err(why) => {
+                    quorum.failed(&address);
+                    why
+                }
+            };
+            if !backoff.pause().await {
+                return Err(MetaError::Unavailable { why });
+            }
+        }
+    }
+
+    /// `None` if the member is not the leader.
+    async fn export_from(&self, mut stub: Stub<Channel>, address: &str) -> Result<Option<Export>, String> {
+        let failed = |status: tonic::Status| format!("{address}: {}", status.message());
+        let request = ExportRequest { cluster: self.inner.cluster_bytes() };
+        let mut pieces = stub.export(request).await.map_err(failed)?.into_inner();
+        let mut export = Export::default();
+        while let Some(response) = pieces.message().await.map_err(failed)? {
+            if let Some(hint) = &response.leader {
+                self.inner.quorum.hint(address, hint);
+                return Ok(None);
+            }
+            if export.bytes.len() + response.piece.len() > MAX_EXPORT {
+                return Err("the snapshot is larger than 2 GiB".to_owned());
+            }
+            export.bytes.extend_from_slice(&response.piece);
+            (export.revision, export.wall_ms) = (Revision(response.revision), response.wall_ms);
+        }
+        Ok(Some(export))
+    }
+
+    /// Imports a prepared snapshot into a quorum that has never had a topic. Nothing is visible until all of it is. Idempotent.
+    ///
+    /// # Errors
+    /// As [`MetaClient::propose`].
+    pub async fn import(&self, snapshot: &[u8], scope: ImportScope) -> Applied<()> {
+        let id = ImportId::of(snapshot);
+        for (index, piece) in (0..).zip(snapshot.chunks(IMPORT_PIECE_LEN)) {
+            if let Err(rejection) =
+                self.restore(RestoreCommand::Piece { id, index, bytes: piece.to_vec() }).await?
+            {
+                return Ok(Err(rejection));
+            }
+        }
+        self.restore(RestoreCommand::Finish { id, scope }).await
+    }
+
+    /// Proposes one step of a restore.
+    ///
+    /// # Errors
+    /// As [`MetaClient::propose`].
+    pub async fn restore(&self, step: RestoreCommand) -> Applied<()> {
+        let request =
+            Request { session: SessionId::NONE, request: RequestId(0), command: Command::Restore(step) };
+        Ok(self.propose_request(&request).await?.map(drop))
+    }
+
+    /// What the quorum knows about restores of this cluster; a linearizable read.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub async fn restore_record(&self) -> Result<RestoreRecord, MetaError> {
+        match self.read(&Query::Cluster).await?.0 {
+            // The leader may be of a version that does not know the query.
+            Answer::Cluster(info) if info.feature_level < RESTORE_LEVEL => Ok(RestoreRecord::default()),
+            _ => match self.read(&Query::Restore(RestoreQuery::Record)).await?.0 {
+                Answer::Restore(RestoreAnswer::Record(record)) => Ok(record),
+                other => Err(unexpected(&other)),
+            },
+        }
+    }
+
+    /// The restored offsets that no coordinator has stored yet. Call it only in a restored cluster.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub async fn pending_offsets(&self) -> Result<Vec<GroupOffsets>, MetaError> {
+        let mut all: Vec<GroupOffsets> = Vec::new();
+        loop {
+            let after = all.last().map(|g| g.group.clone());
+            match self.read(&Query::Restore(RestoreQuery::PendingOffsets { after })).await?.0 {
+                Answer::Restore(RestoreAnswer::PendingOffsets(page)) if page.is_empty() => return Ok(all),
+                Answer::Restore(RestoreAnswer::PendingOffsets(page)) => all.extend(page),
+                other => return Err(unexpected(&other)),
+            }
+        }
+    }
+}
+
+fn unexpected(answer: &Answer) -> MetaError {
+    MetaError::Malformed { why: format!("unexpected response: {answer:?}") }
+}

@@ -1,0 +1,140 @@
+//! `Restore`: imports a prepared snapshot into a new quorum.
+
+use std::sync::Arc;
+
+use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
+use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
+use tidemill_types::tier::Garbage;
+
+use crate::State;
+use crate::cow::CowMap;
+use crate::reject::{conflict, invalid};
+
+/// The largest snapshot that is imported, in pieces: 2 GiB.
+const MAX_PIECES: u32 = 2_048;
+
+impl State {
+    pub(crate) fn restore(
+        &mut self,
+        command: &RestoreCommand,
+        out: &mut Vec<Change>,
+    ) -> Result<Reply, Rejection> {
+        match command {
+            RestoreCommand::Piece { id, .. } | RestoreCommand::Finish { id, .. }
+                if self.restore.record.imported == Some(*id) => {}
+            RestoreCommand::Piece { id, index, bytes } => self.store_piece(*id, *index, bytes)?,
+            RestoreCommand::Finish { id, scope } => self.finish_import(*id, *scope, out)?,
+            RestoreCommand::OffsetsStored(groups) if groups.len() > MAX_BATCH => {
+                return Err(invalid("groups", format_args!("at most {MAX_BATCH} per command")));
+            }
+            RestoreCommand::OffsetsStored(groups) => {
+                for group in groups {
+                    self.restore.offsets.remove(group);
+                }
+            }
+        }
+        Ok(Reply::Done)
+    }
+
+    /// IDs of topics and ledgers are taken from the snapshot, so none may have been allocated here.
+    fn check_unused(&self) -> Result<(), Rejection> {
+        if self.counters.next_topic > 1 || self.groups.len() > 0 || self.restore.record.imported.is_some() {
+            return Err(conflict("the cluster is already in use; only a new cluster can be restored"));
+        }
+        Ok(())
+    }
+
+    fn store_piece(&mut self, id: ImportId, index: u32, bytes: &[u8]) -> Result<(), Rejection> {
+        self.check_unused()?;
+        if !(1..=IMPORT_PIECE_LEN).contains(&bytes.len()) || index >= MAX_PIECES {
+            return Err(invalid(
+                "piece",
+                format_args!("at most {MAX_PIECES} of 1 to {IMPORT_PIECE_LEN} bytes"),
+            ));
+        }
+        let restore = &mut self.restore;
+        let continues = restore.record.importing == Some(id);
+        if index as usize > if continues { restore.pieces.len() } else { 0 } {
+            return Err(conflict("an earlier piece is missing; another import may have started"));
+        }
+        if !continues {
+            restore.record.importing = Some(id);
+            restore.pieces = CowMap::default();
+        }
+        restore.pieces.insert(index, Arc::new(bytes.to_vec()));
+        Ok(())
+    }
+
+    fn finish_import(
+        &mut self,
+        id: ImportId,
+        scope: ImportScope,
+        out: &mut Vec<Change>,
+    ) -> Result<(), Rejection> {
+        self.check_unused()?;
+        let bytes =
+            self.restore.pieces.iter().map(|(_, piece)| piece.as_slice()).collect::<Vec<_>>().concat();
+        if ImportId::of(&bytes) != id {
+            return Err(conflict("the stored pieces are not this snapshot; another import may have started"));
+        }
+        let from = Self::decode(&bytes).map_err(|e| invalid("snapshot", e))?;
+        match scope {
+            ImportScope::Data => self.import_data(from)?,
+            ImportScope::Quorum => self.import_quorum(from)?,
+        }
+        self.restore.record.importing = None;
+        self.restore.record.imported = Some(id);
+        self.restore.pieces = CowMap::default();
+        out.extend(self.members().cloned().map(Change::Member));
+        out.extend(self.topics().cloned().map(Change::Topic));
+        out.extend(self.topic_controls().cloned().map(Change::TopicControl));
+        out.extend(self.partitions().cloned().map(Change::Partition));
+        out.extend(self.groups().cloned().map(Change::Group));
+        Ok(())
+    }
+
+    fn import_data(&mut self, from: Self) -> Result<(), Rejection> {
+        if from.ledgers().any(|l| !l.is_tier_only()) || from.partitions().any(|p| p.owner.is_some()) {
+            return Err(invalid("snapshot", "offloaded ledgers only, and partitions without an owner"));
+        }
+        self.counters.next_topic = from.counters.next_topic;
+        self.counters.next_ledger = from.counters.next_ledger;
+        self.counters.next_producer = self.counters.next_producer.max(from.counters.next_producer);
+        for ledger in from.ledgers() {
+            self.put_ledger(ledger.clone());
+        }
+        self.topics = from.topics;
+        self.names = from.names;
+        self.controls = from.controls;
+        self.partitions = from.partitions;
+        self.tiers = from.tiers;
+        self.groups = from.groups;
+        self.restore = from.restore;
+        Ok(())
+    }
+
+    fn import_quorum(&mut self, mut from: Self) -> Result<(), Rejection> {
+        if from.counters.cluster != self.counters.cluster {
+            return Err(conflict("the backup is of another cluster than this quorum"));
+        }
+        if self.members.len() > 0 {
+            return Err(conflict("a bookie or a broker has already joined this quorum"));
+        }
+        // Revisions are positions in the Raft log, which has started again.
+        let revision = self.counters.revision;
+        let garbage: Vec<Garbage> = from.garbage.iter().map(|(_, g)| Garbage { revision, ..*g }).collect();
+        for object in garbage {
+            from.garbage.insert(object.key, object);
+        }
+        from.counters.revision = revision;
+        from.counters.feature_level = self.counters.feature_level;
+        from.counters.wall_ms = from.counters.wall_ms.max(self.counters.wall_ms);
+        from.counters.jumped_ms = from.counters.wall_ms;
+        if self.operator.epoch > from.operator.epoch {
+            from.operator = self.operator.clone();
+        }
+        from.rules = self.rules;
+        *self = from;
+        Ok(())
+    }
+}

@@ -1,0 +1,39 @@
+//! `Export`: streams a snapshot of the state, as of a moment after the request.
+
+use std::pin::Pin;
+
+use futures::{Stream, StreamExt, stream};
+use tidemill_proto::meta::{ExportRequest, ExportResponse};
+use tidemill_types::ErrorCode;
+use tonic::Status;
+
+use super::{MetaService, refuse, refuse_for_now};
+use crate::check::NotLeading;
+
+/// Retry hint while there is no quorum, ms.
+const NO_QUORUM_MS: u64 = 100;
+
+pub(super) type Pieces = Pin<Box<dyn Stream<Item = Result<ExportResponse, Status>> + Send>>;
+
+pub(super) async fn export(service: &MetaService, request: ExportRequest) -> Result<Pieces, Status> {
+    let node = &service.node;
+    node.cluster.check(&request.cluster)?;
+    match node.check.wait().await {
+        Ok(_) => {}
+        Err(NotLeading::Elsewhere) => {
+            let hint = ExportResponse { leader: Some(service.elsewhere()?), ..ExportResponse::default() };
+            return Ok(Box::pin(stream::iter([Ok(hint)])));
+        }
+        Err(NotLeading::Unproven(why)) => {
+            return Err(refuse_for_now(ErrorCode::QuorumUnavailable, &why, NO_QUORUM_MS));
+        }
+    }
+    let state = node.machine.state();
+    let (revision, wall_ms) = (state.revision().0, state.wall_ms());
+    // A piece has 1 MiB, and is encoded only when the client has room for it.
+    let pieces = stream::iter(state.snapshot().pieces()).map(move |piece| match piece {
+        Ok(piece) => Ok(ExportResponse { leader: None, piece, revision, wall_ms }),
+        Err(e) => Err(refuse(ErrorCode::Internal, &e.to_string())),
+    });
+    Ok(Box::pin(pieces))
+}
