@@ -6,12 +6,18 @@ use futures::future::BoxFuture;
 use tidemill_ledger::{LedgerClient, LedgerMeta, MetaError};
 use tidemill_runtime::clock::Clock;
 use tidemill_types::{
-    PartitionId, SessionId,
-    meta::{Command, PartitionView, Rejection, Reply, TakeOver},
+    PartitionId, SessionId, TopicConfig,
+    meta::{Answer, Command, PartitionView, Query, Rejection, Reply, TakeOver},
 };
 use tokio::sync::Semaphore;
 
-use crate::{CompactionCounters, PartitionLogConfig, cache::TailCache};
+use crate::{
+    CompactionCounters, PartitionLogConfig,
+    cache::TailCache,
+    retention::Rule,
+    source::{BookieSource, LedgerSource},
+    tier::{Bucket, Tier, TieredSource},
+};
 use tidemill_runtime::Pace;
 
 /// Partitions whose log start is being moved at once.
@@ -25,6 +31,9 @@ const TRIMS: usize = 16;
 pub trait PartitionMeta: LedgerMeta {
     /// The partition with the records of its ledgers; `None` when it does not exist (any more).
     fn partition(&self, partition: PartitionId) -> BoxFuture<'_, Result<Option<PartitionView>, MetaError>>;
+
+    /// A linearizable read that began after the call. Tiered storage uses it.
+    fn query(&self, query: Query) -> BoxFuture<'_, Result<Answer, MetaError>>;
 
     /// Quorum time now: the last tick heard and the own monotonic time since, ms since the Unix epoch. `None` before
     /// the first tick.
@@ -69,6 +78,10 @@ pub struct LogContext {
     pub session: Arc<dyn OwnerSession>,
     /// Numbers.
     pub config: PartitionLogConfig,
+    /// Object storage.
+    pub tier: Arc<Tier>,
+    /// Where ledgers are read from.
+    pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Arc<Semaphore>,
     /// Produce calls since the start: a compaction rests while there are any.
     pub(crate) calls: AtomicU64,
@@ -93,8 +106,24 @@ impl LogContext {
         session: Arc<dyn OwnerSession>,
         config: PartitionLogConfig,
     ) -> Arc<Self> {
+        Self::with_bucket(ledgers, meta, clock, session, config, None)
+    }
+
+    /// As [`Self::new`], and partitions offload to `bucket`.
+    #[must_use]
+    pub fn with_bucket(
+        ledgers: LedgerClient,
+        meta: Arc<dyn PartitionMeta>,
+        clock: Arc<dyn Clock>,
+        session: Arc<dyn OwnerSession>,
+        config: PartitionLogConfig,
+        bucket: Option<Bucket>,
+    ) -> Arc<Self> {
+        let tier = Tier::new(meta.clone(), bucket);
         let permits = |bytes: usize| Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS)));
         Arc::new(Self {
+            source: Box::new(TieredSource { bookies: BookieSource(ledgers.clone()), tier: tier.clone() }),
+            tier,
             in_flight: permits(config.in_flight_bytes),
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
@@ -122,6 +151,17 @@ impl LogContext {
     #[must_use]
     pub fn compaction(&self) -> Arc<CompactionCounters> {
         self.compaction.clone()
+    }
+
+    /// What retention keeps of a topic at this moment.
+    pub(crate) fn retention_rule(&self, topic: &TopicConfig) -> Rule {
+        if !topic.cleanup.policy.deletes() {
+            return Rule::default();
+        }
+        let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);
+        let kept_ms = topic.retention_ms.map_or(default_ms, |ms| if ms < 0 { i64::MAX } else { ms });
+        let expired_at = self.meta.confirmed_time_ms().and_then(|now| now.checked_sub(kept_ms));
+        Rule { bytes: topic.retention_bytes, expired_at: expired_at.filter(|at| *at >= 0) }
     }
 
     /// Bytes in the tail cache, over all partitions.

@@ -26,7 +26,7 @@ pub enum ProduceError {
     #[error("the outcome of the append is unknown")]
     Unknown,
     /// A gap in the sequence of an idempotent producer.
-    #[error("sequence {found} does not follow, {expected} is expected")]
+    #[error("out-of-order sequence {found}: expected {expected}")]
     OutOfOrder {
         /// The sequence that is expected next.
         expected: i32,
@@ -42,32 +42,34 @@ pub enum ProduceError {
         found: i16,
     },
     /// Nothing is known of the producer id (never seen, or expired), and the sequence is not 0.
-    #[error("nothing is known of producer id {id}, its first batch must have sequence 0")]
+    #[error("unknown producer id {id}: its first batch must have sequence 0")]
     UnknownProducer {
         /// The producer id.
         id: i64,
     },
     /// Somebody was told that nothing new of this producer epoch is written on the partition any more.
-    #[error("producer id {id} is closed on this partition: its last outcomes were asked for")]
+    #[error(
+        "producer id {id} was closed on this partition by a request for its batch outcomes; use a new producer id or epoch"
+    )]
     ProducerClosed {
         /// The producer id.
         id: i64,
     },
     /// An older duplicate whose offset is no longer known.
-    #[error("the batch was written before, its offset is no longer known")]
+    #[error("the batch is a duplicate, but its offset is no longer known")]
     DuplicateSequence,
     /// A call mixes batches that were written before with new ones, or one producer has more batches in it than are
     /// remembered: batches of a call are retried as they were (2.1.4).
-    #[error("the batches of one call must be retried together and unchanged")]
+    #[error("the batches of a request must be retried together and unchanged")]
     Rebatched,
-    /// Transactional batches need a coordinator, which this version does not have.
-    #[error("transactional batches are not supported")]
+    /// A transactional batch outside of an open transaction, or an ordinary batch inside one.
+    #[error("a producer's batches must be transactional if and only if its transaction is open")]
     Transactional,
     /// No batch in the call.
-    #[error("the call has no batch")]
+    #[error("the request has no batches")]
     Empty,
     /// A batch, or all of a call, is above the limit.
-    #[error("{bytes} bytes are more than the {max} allowed")]
+    #[error("{bytes} bytes exceed the limit of {max} bytes")]
     TooLarge {
         /// Bytes.
         bytes: usize,
@@ -75,7 +77,7 @@ pub enum ProduceError {
         max: usize,
     },
     /// The disks of so many bookies are full that no ack quorum is left, and stayed so.
-    #[error("the bookies' disks are full: fewer are writable than the {ack_quorum} that must acknowledge")]
+    #[error("the bookies' disks are full: fewer than the required {ack_quorum} bookies are writable")]
     DiskFull {
         /// Acknowledgements that an append waits for.
         ack_quorum: u8,
@@ -83,7 +85,7 @@ pub enum ProduceError {
         retry_after: Duration,
     },
     /// The in-flight budget of the broker stayed full.
-    #[error("too much data waits for acknowledgement")]
+    #[error("the broker has too much unacknowledged data; retry later")]
     Overloaded {
         /// Try again after.
         retry_after: Duration,
@@ -103,7 +105,7 @@ impl ProduceError {
             Self::UnknownProducer { .. } | Self::ProducerClosed { .. } => ErrorCode::UnknownProducer,
             Self::DuplicateSequence => ErrorCode::DuplicateSequence,
             Self::Rebatched | Self::Empty => ErrorCode::InvalidArgument,
-            Self::Transactional => ErrorCode::Unsupported,
+            Self::Transactional => ErrorCode::InvalidTransactionState,
             Self::TooLarge { .. } => ErrorCode::MessageTooLarge,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
             Self::Overloaded { .. } => ErrorCode::Overloaded,
@@ -128,10 +130,10 @@ pub enum FetchError {
     #[error("this broker does not own the partition")]
     NotOwner,
     /// The partition is being taken over.
-    #[error("the partition is being taken over")]
+    #[error("the partition is moving to this broker; retry shortly")]
     NotReady,
     /// Above the high watermark.
-    #[error("offset {offset} is outside of {log_start}..={high_watermark}")]
+    #[error("offset {offset} is out of range: the log starts at {log_start} and ends at {high_watermark}")]
     OutOfRange {
         /// The asked offset.
         offset: Offset,
@@ -141,7 +143,7 @@ pub enum FetchError {
         high_watermark: Offset,
     },
     /// The records are trimmed.
-    #[error("records below {log_start} are trimmed")]
+    #[error("records before offset {log_start} were deleted")]
     Trimmed {
         /// First offset of the log.
         log_start: Offset,
@@ -155,10 +157,10 @@ pub enum FetchError {
         why: String,
     },
     /// Stored bytes do not have the format.
-    #[error("stored data is not readable: {0}")]
+    #[error("stored data is corrupt: {0}")]
     Corrupt(String),
     /// Bookies or the quorum do not answer.
-    #[error("the data cannot be read now: {0}")]
+    #[error("the partition is temporarily unavailable: {0}")]
     Unavailable(String),
 }
 

@@ -15,11 +15,14 @@ pub mod index;
 mod partition;
 pub mod producers;
 pub mod retention;
+mod source;
+pub mod tier;
 mod types;
 
 pub use config::{PartitionLogConfig, roll_bytes, roll_ms};
 pub use context::{LogContext, OwnerSession, PartitionMeta};
 pub use error::{FetchError, ProduceError, WriteOutcome};
+pub use partition::entries::stored_batches;
 pub use partition::{
     ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle, Reservation, force_close,
     forecast_loss,

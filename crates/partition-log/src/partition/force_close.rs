@@ -9,8 +9,10 @@
 //! First the record is CLOSED and names no lost bookie any more, then the `lost` entries are written: until then nobody has seen
 //! one, from then on nobody reads other bytes in their places. Both halves may be cut off and repeated.
 
+use std::sync::Arc;
+
 use tidemill_ledger::{
-    LedgerReader, MetaError, RecoverError,
+    MetaError, RecoverError,
     core::forced::{Refusal, Remains},
 };
 use tidemill_types::{
@@ -18,10 +20,11 @@ use tidemill_types::{
     meta::{Command, ForceClose, PartitionView, Rejection, Reply},
 };
 
-use super::rebuild::{decode, newest_snapshot};
+use super::replay::{decode, newest_snapshot};
 use crate::{
     LogContext,
     envelope::{Compaction, ENVELOPE_LEN, Envelope, Kind},
+    source::ReadHandle,
 };
 
 /// Offsets that are given up behind an open end. How many records followed nobody knows, and none of their offsets may ever stand for
@@ -45,16 +48,23 @@ pub struct LostRecords {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForceCloseError {
     /// It belongs to no log; the auditor removes it.
-    #[error("ledger {0} stands in no partition's chain")]
+    #[error("ledger {0} does not belong to any partition")]
     NotInChain(LedgerId),
     /// Nothing of it is lost.
-    #[error("every entry of ledger {0} has a copy that is left: the repair makes the others")]
+    #[error(
+        "every entry of ledger {0} still has a replica, so repair will restore it without a forced close"
+    )]
     NothingLost(LedgerId),
+    /// Its records are in object storage.
+    #[error(
+        "ledger {0} is in object storage and needs no forced close; lower the topic's local.retention.ms to drop it from the bookies"
+    )]
+    Offloaded(LedgerId),
     /// It is not to be closed by force, or not yet.
     #[error(transparent)]
     Refused(#[from] Refusal),
     /// The quorum refused it.
-    #[error("refused: {0}")]
+    #[error("the metadata quorum rejected the close: {0}")]
     Rejected(Rejection),
     /// The quorum gave no answer.
     #[error(transparent)]
@@ -70,7 +80,9 @@ pub enum ForceCloseError {
         why: String,
     },
     /// The ledger is closed; the entries that tell of the loss are not all written yet.
-    #[error("closed, but readers are not told of the loss yet: {0}")]
+    #[error(
+        "the ledger is closed, but the loss is not recorded for consumers yet; run the command again: {0}"
+    )]
     NotTold(RecoverError),
 }
 
@@ -80,7 +92,9 @@ impl ForceCloseError {
     pub fn code(&self) -> ErrorCode {
         match self {
             Self::Refused(Refusal::TooFewBookies { .. }) => ErrorCode::NotEnoughBookies,
-            Self::NotInChain(_) | Self::NothingLost(_) | Self::Refused(_) => ErrorCode::WrongState,
+            Self::NotInChain(_) | Self::NothingLost(_) | Self::Offloaded(_) | Self::Refused(_) => {
+                ErrorCode::WrongState
+            }
             Self::Rejected(Rejection::FeatureLevel { .. }) => ErrorCode::FeatureLevelTooLow,
             Self::Rejected(_) => ErrorCode::Conflict,
             Self::Meta(MetaError::OutcomeUnknown) => ErrorCode::OutcomeUnknown,
@@ -100,7 +114,7 @@ pub async fn forecast_loss(
     view: &PartitionView,
     ledger: LedgerId,
 ) -> Result<Vec<LostRecords>, ForceCloseError> {
-    let job = Job::of(ctx, view, ledger)?;
+    let job = Job::of(ctx, view, ledger).await?;
     let remains = ctx.ledgers.remains(&job.record, false).await?;
     job.losses(&remains).await
 }
@@ -114,7 +128,7 @@ pub async fn force_close(
     view: &PartitionView,
     ledger: LedgerId,
 ) -> Result<(LedgerRecord, Vec<LostRecords>), ForceCloseError> {
-    let mut job = Job::of(ctx, view, ledger)?;
+    let mut job = Job::of(ctx, view, ledger).await?;
     // All that can stand against it, before the first bookie is fenced.
     ctx.ledgers.remains(&job.record, false).await?;
     if job.record.state == LedgerState::Open {
@@ -127,7 +141,7 @@ pub async fn force_close(
         job.record = job.store(&remains).await?;
     }
     job.tell(&remains.to_tell()).await?;
-    tracing::error!(partition = %view.partition.id, ledger = ledger.0, ?losses, "records are lost: an operator accepted it");
+    tracing::error!(partition = %view.partition.id, ledger = ledger.0, ?losses, "records are lost: an administrator closed their ledger by force");
     Ok((job.record, losses))
 }
 
@@ -150,17 +164,25 @@ struct Job<'a> {
 }
 
 impl<'a> Job<'a> {
-    fn of(ctx: &'a LogContext, view: &'a PartitionView, ledger: LedgerId) -> Result<Self, ForceCloseError> {
+    async fn of(
+        ctx: &'a LogContext,
+        view: &'a PartitionView,
+        ledger: LedgerId,
+    ) -> Result<Self, ForceCloseError> {
         let element = view.partition.chain.iter().find(|e| e.ledger == ledger);
         let record = view.ledgers.iter().find(|l| l.id == ledger);
         let (Some(element), Some(record)) = (element, record) else {
             return Err(ForceCloseError::NotInChain(ledger));
         };
+        let tier = if ctx.tier.bucket().is_ok() { ctx.tier.read(view.partition.id).await? } else { None };
+        if record.is_tier_only() || tier.is_some_and(|(_, tier)| tier.segment(ledger).is_some()) {
+            return Err(ForceCloseError::Offloaded(ledger));
+        }
         Ok(Self { ctx, view, record: record.clone(), base: element.base_offset })
     }
 
-    fn reader(&self, last: EntryId) -> LedgerReader {
-        self.ctx.ledgers.reader_up_to(self.record.clone(), last)
+    fn reader(&self, last: EntryId) -> Arc<dyn ReadHandle> {
+        self.ctx.source.open_up_to(self.record.clone(), last)
     }
 
     /// For people: offsets instead of entries.
@@ -257,7 +279,7 @@ impl<'a> Job<'a> {
         }
         let at = first.prev();
         let entry = self.reader(at).read(at).await.map_err(|e| self.unreadable(at, e))?;
-        let unreadable = |_| self.unreadable(at, "it is no entry of a partition");
+        let unreadable = |_| self.unreadable(at, "it is not a valid partition entry");
         let envelope = decode(&entry).map_err(unreadable)?;
         Ok(Before {
             next_offset: envelope.next_offset(),
@@ -283,7 +305,7 @@ impl<'a> Job<'a> {
         let Some(l) = earlier.filter(|l| l.last_entry.is_some_and(|e| e >= EntryId::FIRST)).last() else {
             return Ok(before);
         };
-        let reader = self.ctx.ledgers.reader(l.clone());
+        let reader = self.ctx.source.open(l.clone());
         let entry = reader.last_entry();
         // Without these times the entries that are written here would have other bytes at each try (R24).
         let unreadable = |why: String| ForceCloseError::Read {

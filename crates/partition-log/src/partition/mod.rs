@@ -1,66 +1,71 @@
-//! The handle of an owned partition.
+//! The handle of an owned partition, and the parts behind it.
+//!
+//! | part | private state | job |
+//! | --- | --- | --- |
+//! | `appender` | phase, producers, queue, open ledger | takeover, produce, rolling, proof of ownership, release |
+//! | `reader` | open handles, read-ahead | fetches and offset lookups |
+//! | `retention` | schedule | moves the log start and frees the ledgers before it |
+//! | `compactor` | progress | key compaction |
+//! | `offloader` | progress | uploads ledgers to object storage and drops them from the bookies |
+//!
+//! The parts share the immutable `owner`, the `chain` and the `tail`. Reader, retention and compactor are short-lived views that
+//! borrow their own state and what they need of these. They call the appender, which calls none of them. The compactor also asks
+//! the reader which batches are aborted. All of them read ledgers through [`crate::source::LedgerSource`].
 
-mod barrier;
-mod catch_up;
+mod appender;
 mod chain;
-mod compact;
-mod compact_input;
-mod compact_output;
-mod compact_swap;
-mod core;
-mod drive;
-mod ensemble;
+mod compactor;
+pub(crate) mod entries;
 mod force_close;
-mod offsets;
-mod op;
-mod outcome;
-mod read;
-mod read_ahead;
-mod rebuild;
-mod recover;
-mod runs;
-mod submit;
+mod offloader;
+mod owner;
+mod pending;
+mod reader;
+mod replay;
+mod retention;
+mod swap;
 mod tail;
-mod trim;
-mod upkeep;
+mod transactions;
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use tidemill_record::Batch;
+use tidemill_transaction::Isolation;
 use tidemill_types::{Epoch, Offset, PartitionId, SessionId, TopicConfig, meta::PartitionView};
 
-use self::{catch_up::CatchUp, core::Core, tail::Shared};
+use self::{
+    appender::Appender,
+    chain::Chain,
+    compactor::{Compactor, CompactorState},
+    offloader::{Offloader, OffloaderState},
+    owner::Owner,
+    reader::{Reader, ReaderState},
+    retention::{Retention, RetentionState},
+    tail::Tail,
+};
 use crate::{
     BatchOutcome, Description, FetchError, ListedOffset, LogContext, LogCounters, LogState, OffsetSpec,
-    ProduceError, ProduceOutcome, ReadResult, producers::Sequenced,
+    ProduceError, ProduceOutcome, ReadResult,
+    producers::Sequenced,
+    tier::{OffloadError, TierStatus},
 };
 
 pub use self::{
     force_close::{ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, force_close, forecast_loss},
-    op::{ProduceHandle, Reservation},
+    pending::{ProduceHandle, Reservation},
 };
-
-/// Why an operation on the chain did not end.
-#[derive(Debug)]
-enum Stop {
-    /// Still the owner, as far as is known: again after a while.
-    Retry(String),
-    /// Not the owner any more.
-    Drop(String),
-}
 
 /// One owned partition in one epoch. Work is driven by the callers' futures, by [`PartitionLog::maintain`], and, only
 /// while a ledger is open or the chain is being changed, by one task.
 pub struct PartitionLog {
-    ctx: Arc<LogContext>,
-    id: PartitionId,
-    epoch: Epoch,
-    /// The session named in the `Acquire` of this epoch: the only one that counts.
-    session: SessionId,
-    core: Mutex<Core>,
-    shared: Arc<Shared>,
-    catch_up: Mutex<Option<Box<CatchUp>>>,
+    owner: Owner,
+    chain: Arc<Chain>,
+    tail: Arc<Tail>,
+    appender: Arc<Appender>,
+    reader: ReaderState,
+    retention: RetentionState,
+    compactor: CompactorState,
+    offloader: OffloaderState,
 }
 
 impl PartitionLog {
@@ -76,57 +81,76 @@ impl PartitionLog {
         epoch: Epoch,
         config: Arc<TopicConfig>,
     ) -> Arc<Self> {
-        let log = Arc::new(Self {
-            id: view.partition.id,
-            epoch,
-            session: view.partition.owner.map_or(SessionId::NONE, |o| o.session),
-            shared: Shared::new(ctx.tail_cache.clone()),
-            core: Mutex::new(Core::new(view, config)),
-            catch_up: Mutex::new(None),
-            ctx,
-        });
-        log.drive_if_needed(&mut log.core.lock());
-        log
+        let tail = Tail::new(ctx.tail_cache.clone());
+        let chain = Arc::new(Chain::new(&view.partition, tail.clone()));
+        let session = view.partition.owner.map_or(SessionId::NONE, |o| o.session);
+        let owner = Owner { ctx, id: view.partition.id, epoch, session };
+        Arc::new(Self {
+            appender: Appender::start(owner.clone(), chain.clone(), tail.clone(), view, config),
+            owner,
+            chain,
+            tail,
+            reader: ReaderState::default(),
+            retention: RetentionState::default(),
+            compactor: CompactorState::default(),
+            offloader: OffloaderState::default(),
+        })
+    }
+
+    fn reader(&self) -> Reader<'_> {
+        Reader::new(&self.reader, &self.owner.ctx, &self.chain, &self.tail, &self.appender)
+    }
+
+    fn retention(&self) -> Retention<'_> {
+        Retention::new(&self.retention, &self.owner, &self.chain, &self.tail, &self.appender)
+    }
+
+    fn compactor(&self) -> Compactor<'_> {
+        Compactor::new(&self.compactor, &self.owner, &self.chain, &self.appender, self.reader())
+    }
+
+    fn offloader(&self) -> Offloader<'_> {
+        Offloader::new(&self.offloader, &self.owner, &self.chain, &self.tail, &self.appender)
     }
 
     /// The partition.
     #[must_use]
     pub fn id(&self) -> PartitionId {
-        self.id
+        self.owner.id
     }
 
     /// The epoch that this log serves.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        self.epoch
+        self.owner.epoch
     }
 
     /// Where it stands.
     #[must_use]
     pub fn state(&self) -> LogState {
-        self.core.lock().state
+        self.appender.phase()
     }
 
     /// Waits until the state is not [`LogState::Recovering`] and returns it.
     pub async fn ready(&self) -> LogState {
-        self.until(|s| s != LogState::Recovering).await
+        self.appender.wait_for_phase(|s| s != LogState::Recovering).await
     }
 
     /// Offset behind the last acknowledged record, from memory.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
-        self.shared.high_watermark()
+        self.tail.high_watermark()
     }
 
     /// First offset of the log.
     #[must_use]
     pub fn log_start(&self) -> Offset {
-        self.core.lock().log_start
+        self.chain.log_start()
     }
 
     /// New effective configuration of the topic. Copies and ack quorum count from the next ledger on.
     pub fn set_config(&self, config: Arc<TopicConfig>) {
-        self.core.lock().config = config;
+        self.appender.set_config(config);
     }
 
     /// Takes `bytes` of the in-flight budget; waits for it up to the configured time.
@@ -134,13 +158,13 @@ impl PartitionLog {
     /// # Errors
     /// [`ProduceError::Overloaded`], [`ProduceError::TooLarge`].
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, ProduceError> {
-        self.reserve_bytes(bytes).await
+        self.appender.reserve(bytes).await
     }
 
     /// Appends batches, each checked with [`tidemill_record::check()`], as one entry. Never waits: the order of calls is
     /// the order of offsets and of answers.
     pub fn submit(self: &Arc<Self>, batches: Vec<Batch>, reservation: Reservation) -> ProduceHandle {
-        self.submit_call(batches, reservation)
+        self.appender.submit(batches, reservation)
     }
 
     /// [`PartitionLog::reserve`] and [`PartitionLog::submit`]. Order among calls that wait for the budget is the order in
@@ -163,30 +187,34 @@ impl PartitionLog {
         batch: Sequenced,
         close: bool,
     ) -> Result<BatchOutcome, FetchError> {
-        self.outcome_of(batch, close).await
+        self.appender.batch_outcome(batch, close).await
     }
 
-    /// Reads from `offset` on: at least one batch when there is one, about `max_bytes`. At the high watermark: no batches,
-    /// after proof of ownership. Does not wait for data.
+    /// Reads about `max_bytes` of committed batches from `offset` on, and at least one entry. Markers and aborted batches are
+    /// left out, so `next_offset` can advance without any batch. At the last stable offset it returns no batches, after proof
+    /// of ownership. Does not wait for data.
     ///
     /// # Errors
     /// [`FetchError`].
     pub async fn read(self: &Arc<Self>, offset: Offset, max_bytes: usize) -> Result<ReadResult, FetchError> {
-        self.read_from(offset, max_bytes).await
+        self.reader().read_visible(offset, max_bytes, Isolation::ReadCommitted).await
     }
 
     /// Waits until the high watermark is above `offset`, or the log is not serving any more.
     pub async fn wait_for_data(&self, offset: Offset) {
-        self.until(|s| self.high_watermark() > offset || matches!(s, LogState::Closed | LogState::Dropped))
+        self.appender
+            .wait_for_phase(|s| {
+                self.high_watermark() > offset || matches!(s, LogState::Closed | LogState::Dropped)
+            })
             .await;
     }
 
-    /// An offset by position or time; `None`: no record has such a timestamp.
+    /// An offset by position or time, among committed records; `None`: no record has such a timestamp.
     ///
     /// # Errors
     /// [`FetchError`].
     pub async fn list_offset(self: &Arc<Self>, spec: OffsetSpec) -> Result<Option<ListedOffset>, FetchError> {
-        self.find_offset(spec).await
+        self.reader().list_visible_offset(spec, Isolation::ReadCommitted).await
     }
 
     /// Proves that this process owned the partition after the call began: by the session, else by a barrier, else by a
@@ -195,55 +223,93 @@ impl PartitionLog {
     /// # Errors
     /// [`FetchError::NotOwner`].
     pub async fn confirm_ownership(self: &Arc<Self>) -> Result<(), FetchError> {
-        self.prove_ownership().await
+        self.appender.prove_ownership().await
     }
 
-    /// Moves the log start forward, at most to the high watermark. Returns the log start after it.
+    /// Moves the log start forward, at most to the last stable offset. Returns the log start after it.
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
     pub async fn advance_log_start(self: &Arc<Self>, to: Offset) -> Result<Offset, FetchError> {
-        self.move_log_start(to).await
+        self.retention().advance_log_start(to).await
     }
 
     /// Deletes the records below `before`: as [`PartitionLog::advance_log_start`], but an offset beyond the high watermark is
-    /// refused, and a ledger for the producers' state is opened first when the last one that has it is to go.
+    /// refused, and a new ledger is opened first when all records of the last one are deleted, so that it can be freed.
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
     pub async fn delete_records(self: &Arc<Self>, before: Offset) -> Result<Offset, FetchError> {
-        self.delete_below(before).await
+        self.retention().delete_records(before).await
     }
 
     /// Gives the partition up in order: takes nothing new, finishes what is in flight, closes the open ledger. When it
     /// returns the state is [`LogState::Closed`] (or [`LogState::Dropped`]) and nothing that needs ownership is answered
     /// any more (M27): the `Release` may be sent.
     pub async fn release(self: &Arc<Self>) -> LogState {
-        self.release_in_order().await
+        self.appender.release().await
     }
 
     /// Drops the partition at once: another owner was seen, or the session of this epoch is gone. Calls that were handed
     /// to a ledger end with outcome unknown, the others as not written.
     pub fn abandon(&self) {
-        self.drop_log("abandoned");
+        self.appender.drop_log("abandoned");
     }
 
     /// Roll by size and age, idle close, expiry, memory. To be called about once a second; `now` is
     /// [`tidemill_runtime::Clock::boottime`].
     pub fn maintain(self: &Arc<Self>, now: Duration) {
-        self.maintain_at(now);
+        if !self.appender.maintain(now) {
+            return;
+        }
+        self.reader.expire(now);
+        if self.retention().claim_run(now) {
+            let log = self.clone();
+            tokio::spawn(async move { log.retention().run().await });
+        }
+        if self.compactor().claim_run(now) {
+            let log = self.clone();
+            tokio::spawn(async move { log.compactor().run().await });
+        }
+        if self.offloader().claim_run(now) {
+            let log = self.clone();
+            tokio::spawn(async move { log.offloader().run().await });
+        }
+    }
+
+    /// Seals the open ledger so that everything acknowledged so far is uploaded now. Returns the end of that range without
+    /// waiting: it is done when [`TierStatus::offloaded_end`] reaches it.
+    ///
+    /// # Errors
+    /// [`OffloadError`].
+    pub async fn offload_now(&self) -> Result<Offset, OffloadError> {
+        self.offloader().offload_now().await
+    }
+
+    /// The offsets and bytes in each tier, from the metadata quorum.
+    ///
+    /// # Errors
+    /// [`FetchError`].
+    pub async fn tier_status(&self) -> Result<TierStatus, FetchError> {
+        self.offloader().status().await
+    }
+
+    /// As [`Self::tier_status`], as of the offloader's last step. `None` without a bucket.
+    #[must_use]
+    pub fn last_tier_status(&self) -> Option<TierStatus> {
+        self.offloader.status()
     }
 
     /// For people and metrics.
     #[must_use]
     pub fn describe(&self) -> Description {
-        self.description()
+        self.appender.describe(self.compactor.status())
     }
 
     /// Rare events of this log.
     #[must_use]
     pub fn counters(&self) -> LogCounters {
-        self.core.lock().counters
+        self.appender.counters()
     }
 }
 
@@ -255,9 +321,14 @@ mod tests {
     /// chain, at most about 32 of them (ledger protocol 1.8), and what its producers left.
     #[test]
     fn an_idle_partition_costs_at_most_a_kibibyte() {
-        let counts = 2 * 2 * size_of::<usize>();
+        let counts = 4 * 2 * size_of::<usize>();
         let chain = 4 * size_of::<tidemill_types::ChainElement>();
-        let size = size_of::<PartitionLog>() + size_of::<Shared>() + counts + chain;
+        let size = size_of::<PartitionLog>()
+            + size_of::<Appender>()
+            + size_of::<Chain>()
+            + size_of::<Tail>()
+            + counts
+            + chain;
         assert!(size <= 1024, "{size} bytes");
     }
 }

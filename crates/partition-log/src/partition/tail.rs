@@ -1,7 +1,8 @@
-//! What acknowledgements touch: entries in flight, the high watermark, the partition's part of the tail cache.
+//! The state that acknowledgements change: entries in flight, the high watermark, and the partition's share of the
+//! tail cache.
 //!
-//! The ledger's writer calls [`Shared::ack`] under its own lock. So nothing here calls a writer, and the core's lock,
-//! under which writers are called, is never taken here.
+//! The ledger writer calls [`Tail::ack`] while it holds its own lock. So nothing here may call a writer, or take the
+//! appender's lock, under which writers are called.
 
 use std::{
     collections::VecDeque,
@@ -16,14 +17,14 @@ use parking_lot::Mutex;
 use tidemill_types::{EntryId, LedgerId, Offset};
 use tokio::sync::Notify;
 
-use super::op::{Done, Op, Place};
+use super::pending::{LogPosition, PendingEntry, Waiter};
 use crate::{
     StoredBatch,
     cache::{Tail as Evict, TailCache},
 };
 
 /// An acknowledged entry in the cache.
-struct Cached {
+struct CachedEntry {
     base: Offset,
     end: Offset,
     append_time_ms: i64,
@@ -31,49 +32,52 @@ struct Cached {
     bytes: usize,
 }
 
-pub(super) struct Tail {
+struct Inner {
     /// The open ledger, while its acknowledgements count.
     ledger: Option<LedgerId>,
     lac: EntryId,
-    /// Handed to the open ledger, in order.
-    pending: VecDeque<Op>,
-    /// Behind the last acknowledged record.
-    acked: Place,
-    cached: VecDeque<Cached>,
+    /// Submitted to the open ledger, in order.
+    pending: VecDeque<PendingEntry>,
+    /// The position after the last acknowledged record.
+    acked: LogPosition,
+    cached: VecDeque<CachedEntry>,
     cached_bytes: usize,
+    /// Entries that were discarded before the shared cache evicted them. That many evictions are skipped.
+    discarded: usize,
 }
 
-/// Shared by a partition log and the callbacks of its ledgers.
-pub(super) struct Shared {
-    tail: Mutex<Tail>,
+/// Shared by the parts of a partition log and by the callbacks of its ledger writers.
+pub(super) struct Tail {
+    inner: Mutex<Inner>,
     high_watermark: AtomicI64,
     in_flight: AtomicUsize,
-    /// Parked entries wait for room in flight.
+    /// Queued entries are waiting for an acknowledgement to make room.
     pub(super) flush_wanted: AtomicBool,
-    /// The high watermark or the state moved.
+    /// Notified when the high watermark or the log's phase changes.
     pub(super) progress: Notify,
     /// Wakes the driver.
-    pub(super) kick: Notify,
+    pub(super) wake_driver: Notify,
     cache: Arc<TailCache>,
     me: Weak<Self>,
 }
 
-impl Shared {
+impl Tail {
     pub(super) fn new(cache: Arc<TailCache>) -> Arc<Self> {
         Arc::new_cyclic(|me| Self {
-            tail: Mutex::new(Tail {
+            inner: Mutex::new(Inner {
                 ledger: None,
                 lac: EntryId::NONE,
                 pending: VecDeque::new(),
-                acked: Place::start(Offset(0)),
+                acked: LogPosition::start(Offset(0)),
                 cached: VecDeque::new(),
                 cached_bytes: 0,
+                discarded: 0,
             }),
             high_watermark: AtomicI64::new(0),
             in_flight: AtomicUsize::new(0),
             flush_wanted: AtomicBool::new(false),
             progress: Notify::new(),
-            kick: Notify::new(),
+            wake_driver: Notify::new(),
             cache,
             me: me.clone(),
         })
@@ -83,13 +87,13 @@ impl Shared {
         Offset(self.high_watermark.load(Ordering::Acquire))
     }
 
-    pub(super) fn acked(&self) -> Place {
-        self.tail.lock().acked
+    pub(super) fn acked(&self) -> LogPosition {
+        self.inner.lock().acked
     }
 
     /// The last acknowledged entry of the open ledger.
     pub(super) fn lac(&self) -> EntryId {
-        self.tail.lock().lac
+        self.inner.lock().lac
     }
 
     /// Entries in flight.
@@ -98,34 +102,34 @@ impl Shared {
     }
 
     pub(super) fn pending_bytes(&self) -> usize {
-        self.tail.lock().pending.iter().map(|o| o.bytes).sum()
+        self.inner.lock().pending.iter().map(|o| o.bytes).sum()
     }
 
     pub(super) fn cached_bytes(&self) -> usize {
-        self.tail.lock().cached_bytes
+        self.inner.lock().cached_bytes
     }
 
-    /// The log as another owner left it.
-    pub(super) fn adopt(&self, place: Place) {
-        self.tail.lock().acked = place;
+    /// Starts at the position where the previous owner stopped.
+    pub(super) fn adopt(&self, place: LogPosition) {
+        self.inner.lock().acked = place;
         self.high_watermark.store(place.next_offset.0, Ordering::Release);
         self.progress.notify_waiters();
     }
 
-    /// From now on acknowledgements of this ledger count.
+    /// Starts accepting acknowledgements of this ledger.
     pub(super) fn open(&self, ledger: LedgerId) {
-        let mut t = self.tail.lock();
+        let mut t = self.inner.lock();
         t.ledger = Some(ledger);
         t.lac = EntryId::NONE;
     }
 
-    /// Notes an entry that was handed to the open ledger. Its acknowledgement may have come already.
-    pub(super) fn push(&self, ledger: LedgerId, op: Op) {
+    /// Tracks an entry that was submitted to the open ledger. Its acknowledgement may already have arrived.
+    pub(super) fn push(&self, ledger: LedgerId, entry: PendingEntry) {
         self.in_flight.fetch_add(1, Ordering::AcqRel);
         let late = {
-            let mut t = self.tail.lock();
-            let late = op.entry <= t.lac;
-            t.pending.push_back(op);
+            let mut t = self.inner.lock();
+            let late = entry.id <= t.lac;
+            t.pending.push_back(entry);
             late.then_some(t.lac)
         };
         if let Some(lac) = late {
@@ -133,70 +137,70 @@ impl Shared {
         }
     }
 
-    /// Everything up to `lac` is acknowledged for ever.
+    /// Completes all entries up to `lac`.
     pub(super) fn ack(&self, ledger: LedgerId, lac: EntryId) {
-        let mut done: Vec<Done> = Vec::new();
+        let mut waiters: Vec<Waiter> = Vec::new();
         let mut sizes: Vec<u64> = Vec::new();
         {
-            let mut t = self.tail.lock();
+            let mut t = self.inner.lock();
             if t.ledger != Some(ledger) {
                 return;
             }
             t.lac = t.lac.max(lac);
             let mut n = 0;
-            while let Some(mut op) = t.pending.pop_front_if(|op| op.entry <= lac) {
+            while let Some(mut entry) = t.pending.pop_front_if(|entry| entry.id <= lac) {
                 n += 1;
-                t.acked = op.place();
-                done.append(&mut op.done);
-                sizes.push(op.bytes as u64);
-                t.cached_bytes += op.bytes;
-                t.cached.push_back(Cached {
-                    base: op.base,
-                    end: op.end(),
-                    append_time_ms: op.append_time_ms,
-                    batches: op.batches,
-                    bytes: op.bytes,
+                t.acked = entry.end_position();
+                waiters.append(&mut entry.waiters);
+                sizes.push(entry.bytes as u64);
+                t.cached_bytes += entry.bytes;
+                t.cached.push_back(CachedEntry {
+                    base: entry.base,
+                    end: entry.end(),
+                    append_time_ms: entry.append_time_ms,
+                    batches: entry.batches,
+                    bytes: entry.bytes,
                 });
             }
             self.in_flight.fetch_sub(n, Ordering::AcqRel);
             self.high_watermark.store(t.acked.next_offset.0, Ordering::Release);
         }
         if self.flush_wanted.swap(false, Ordering::AcqRel) {
-            self.kick.notify_one();
+            self.wake_driver.notify_one();
         }
         if sizes.is_empty() {
             return;
         }
-        done.into_iter().for_each(Done::written);
+        waiters.into_iter().for_each(Waiter::written);
         self.progress.notify_waiters();
         let me: Weak<dyn Evict> = self.me.clone();
         self.cache.admit(&me, &sizes);
     }
 
-    /// No acknowledgement counts any more; what was in flight, in order.
-    pub(super) fn stop(&self) -> VecDeque<Op> {
-        let mut t = self.tail.lock();
+    /// Stops accepting acknowledgements, and returns the entries in flight, in order.
+    pub(super) fn stop(&self) -> VecDeque<PendingEntry> {
+        let mut t = self.inner.lock();
         t.ledger = None;
         self.in_flight.store(0, Ordering::Release);
         std::mem::take(&mut t.pending)
     }
 
-    /// Lets a caller wait for the entry that holds `offset`. Gives it back when that is not in flight.
-    pub(super) fn wait_for(&self, offset: Offset, done: Done) -> Option<Done> {
-        let mut t = self.tail.lock();
-        let i = t.pending.partition_point(|op| op.end() <= offset);
+    /// Attaches a waiter to the entry that contains `offset`. Returns the waiter if that entry is not in flight.
+    pub(super) fn wait_for(&self, offset: Offset, waiter: Waiter) -> Option<Waiter> {
+        let mut t = self.inner.lock();
+        let i = t.pending.partition_point(|entry| entry.end() <= offset);
         match t.pending.get_mut(i) {
-            Some(op) if op.base <= offset => {
-                op.done.push(done);
+            Some(entry) if entry.base <= offset => {
+                entry.waiters.push(waiter);
                 None
             }
-            _ => Some(done),
+            _ => Some(waiter),
         }
     }
 
-    /// Batches from `offset` on, if that is in the cache: at least one entry, about `max_bytes`.
+    /// The cached batches from `offset` on: at least one entry, about `max_bytes`. `None` on a cache miss.
     pub(super) fn cached(&self, offset: Offset, max_bytes: usize) -> Option<Vec<StoredBatch>> {
-        let t = self.tail.lock();
+        let t = self.inner.lock();
         let first = t.cached.partition_point(|c| c.end <= offset);
         if t.cached.get(first).is_none_or(|c| c.base > offset) {
             return None;
@@ -213,15 +217,24 @@ impl Shared {
         Some(out)
     }
 
-    /// Gives back memory that an idle partition does not need.
+    /// Drops the cached entries that end at or before `offset`, because the log no longer contains them as they were written.
+    pub(super) fn discard_before(&self, offset: Offset) {
+        let mut t = self.inner.lock();
+        while let Some(c) = t.cached.pop_front_if(|c| c.end <= offset) {
+            t.cached_bytes -= c.bytes;
+            t.discarded += 1;
+        }
+    }
+
+    /// Frees memory that an idle partition does not need.
     pub(super) fn shrink(&self) {
-        let mut t = self.tail.lock();
+        let mut t = self.inner.lock();
         t.pending.shrink_to_fit();
         t.cached.shrink_to_fit();
     }
 }
 
-/// The batches of an entry that end above `offset`, with their offsets.
+/// Collects the batches of an entry that end after `offset`.
 fn split(base: Offset, time: i64, batches: &[(u32, Bytes)], offset: Offset, out: &mut Vec<StoredBatch>) {
     let mut at = base.0;
     for (count, bytes) in batches {
@@ -233,10 +246,12 @@ fn split(base: Offset, time: i64, batches: &[(u32, Bytes)], offset: Offset, out:
     }
 }
 
-impl Evict for Shared {
+impl Evict for Tail {
     fn evict_oldest(&self) {
-        let mut t = self.tail.lock();
-        if let Some(c) = t.cached.pop_front() {
+        let mut t = self.inner.lock();
+        if t.discarded > 0 {
+            t.discarded -= 1;
+        } else if let Some(c) = t.cached.pop_front() {
             t.cached_bytes -= c.bytes;
         }
     }

@@ -5,7 +5,7 @@
 //! | size | field |
 //! | ---: | --- |
 //! | 1 | version, 1 |
-//! | 1 | flags, 0 |
+//! | 1 | flags: 0, or 1 for a piece of the transaction state, which follows instead of producers |
 //! | 4 | index of the piece, from 0 |
 //! | 4 | number of pieces, at least 1 |
 //! | 4 | producers in this piece, then each of them |
@@ -24,6 +24,7 @@ pub const MAX_PIECE_BYTES: usize = 256 << 10;
 /// Most pieces of a snapshot: the most producers of the largest encoding.
 pub const MAX_PIECES: u32 = 1_024;
 const VERSION: u8 = 1;
+const TRANSACTIONS: u8 = 1;
 const HEAD: usize = 14;
 const PRODUCER: usize = 11;
 const BATCH: usize = 24;
@@ -48,8 +49,11 @@ pub enum SnapshotError {
         /// Its value.
         value: i64,
     },
+    /// A piece of the transaction state is malformed.
+    #[error("the transaction state in a state entry is malformed")]
+    Transactions,
     /// Pieces that do not belong together.
-    #[error("piece {found} of a snapshot stands where piece {expected} was expected")]
+    #[error("found piece {found} of a snapshot, expected piece {expected}")]
     Order {
         /// Index that follows.
         expected: u32,
@@ -89,6 +93,12 @@ impl Producers {
                 piece.extend_from_slice(&k.offset.to_be_bytes());
                 piece.extend_from_slice(&k.append_time_ms.to_be_bytes());
             }
+        }
+        for body in self.transactions.iter().flat_map(|t| t.snapshot(as_of)) {
+            let mut piece = vec![0; HEAD];
+            piece[1] = TRANSACTIONS;
+            piece.extend(body);
+            pieces.push((0, piece));
         }
         let of = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
         let seal = |(index, (count, mut piece)): (usize, (u32, Vec<u8>))| {
@@ -137,7 +147,7 @@ impl SnapshotReader {
             return Err(SnapshotError::Version(version));
         }
         let field = |field, value| Err(SnapshotError::Field { field, value });
-        if flags != 0 {
+        if flags != 0 && flags != TRANSACTIONS {
             return field("flags", flags.into());
         }
         let index = u32::from_be_bytes(c.take()?);
@@ -154,6 +164,10 @@ impl SnapshotReader {
         }
         self.of = of;
         self.next += 1;
+        if flags == TRANSACTIONS {
+            let restored = self.producers.transactions_from(Offset(0)).restore(c.0);
+            return restored.map(|()| self.next == of).map_err(|_| SnapshotError::Transactions);
+        }
         for _ in 0..count {
             self.producer(&mut c)?;
         }

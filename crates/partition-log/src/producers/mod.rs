@@ -14,6 +14,7 @@ mod codec;
 mod model;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use std::collections::{HashMap, VecDeque};
 
@@ -22,6 +23,8 @@ use tidemill_runtime::defaults::PRODUCER_BATCHES;
 use tidemill_types::Offset;
 
 pub use codec::{MAX_PIECE_BYTES, MAX_PIECES, SnapshotError, SnapshotReader};
+pub use transactions::{ProducerSummary, producer_of};
+pub(crate) use transactions::{decode_marker, encode_marker};
 
 /// Most producers of one partition.
 pub const MAX_PRODUCERS: usize = 1 << 20;
@@ -116,6 +119,7 @@ pub struct Producers {
         reason = "almost always absent: 8 bytes instead of 48 in every idle partition"
     )]
     closed: Option<Box<HashMap<i64, (i16, i64)>>>,
+    transactions: Option<Box<tidemill_transaction::PartitionTransactions>>,
 }
 
 /// The sequence after `sequence`.

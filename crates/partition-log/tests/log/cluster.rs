@@ -13,7 +13,7 @@ use tidemill_types::{
 };
 use uuid::Uuid;
 
-use crate::{
+use super::{
     bookies::{Bookie, Network},
     quorum::{Client, Quorum},
 };
@@ -145,6 +145,14 @@ impl Cluster {
             self.quorum.own(Command::ExpireSession { session: session.unwrap(), member: *id });
         }
         bookies
+    }
+
+    /// Registers a bookie again under another name.
+    pub(crate) fn rename_bookie(&self, id: MemberId, name: &str) {
+        let session = self.quorum.state.lock().member(id).and_then(|m| m.session);
+        self.quorum.own(Command::ExpireSession { session: session.unwrap(), member: id });
+        self.quorum
+            .own(Command::OpenSession(MemberSpec { name: name.to_owned(), ..spec(id, MemberRole::Bookie) }));
     }
 
     /// They are back.

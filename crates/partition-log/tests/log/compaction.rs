@@ -165,6 +165,29 @@ async fn the_last_record_of_each_key_stays_at_its_offset() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn records_within_the_minimum_lag_are_not_compacted() {
+    let c = cluster(|_| {});
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let mut config = config(CleanupPolicy::Compact);
+    config.settings.set("min.compaction.lag.ms", Some("36000000".to_owned()));
+    log.set_config(Arc::new(config));
+    let at_hour = |hour: i64| c.quorum.own(Command::Tick { wall_ms: NOW_MS + hour * 3_600_000, jump: false });
+    at_hour(9);
+    fill(&b, &log, 3, 5, &mut Map::new()).await;
+    let young = log.high_watermark();
+    c.clock.advance(Duration::from_hours(5));
+    fill(&b, &log, 3, 5, &mut Map::new()).await;
+    assert_eq!(read_all(&log, Offset(0), 1).await.0.len(), 72);
+    at_hour(11);
+    passes(&b, &log, 1).await;
+    let (seen, _) = read_all(&log, Offset(0), 1).await;
+    let kept = seen.iter().filter(|record| record.0 >= young.0).count();
+    assert_eq!(kept, 36);
+    assert!(seen.len() < 72, "the old records are compacted");
+}
+
+#[tokio::test(start_paused = true)]
 async fn keys_that_do_not_fit_take_several_passes() {
     // 56 keys fit at once; each ledger has 12 records.
     let c = cluster(|c| c.compaction_keys_bytes = 1);

@@ -56,7 +56,7 @@ impl Quorum {
         let result = state.apply(revision, request).result;
         state.check().unwrap();
         let members: Vec<_> = state.members().cloned().collect();
-        self.table.send_replace(Arc::new(BookieTable::from_members(&members)));
+        self.table.send_replace(Arc::new(BookieTable::from_members(&members).with_topics(state.topics())));
         if let Some(hear) = self.watcher.lock().as_ref() {
             hear(&state);
         }
@@ -114,7 +114,7 @@ impl Client {
     }
 
     /// Nothing more goes wrong on the way.
-    #[allow(dead_code, reason = "sim/tests/owner has use for it")]
+    #[allow(dead_code, reason = "sim/tests/sim/owner has use for it")]
     pub(crate) fn calm(&self) {
         self.faults.lock().clear();
     }
@@ -140,6 +140,7 @@ pub(crate) fn kind(c: &Command) -> &'static str {
         Command::Compact(_) => "compact",
         Command::ForceClose(_) => "force-close",
         Command::AdvanceLogStart { .. } => "trim",
+        Command::Tier(_) => "tier",
         _ => "other",
     }
 }
@@ -203,6 +204,11 @@ impl PartitionMeta for Client {
             }
         }
         .boxed()
+    }
+
+    fn query(&self, query: Query) -> BoxFuture<'_, Result<Answer, MetaError>> {
+        async move { self.unavailable().map_or_else(|| Ok(self.quorum.state.lock().query(&query)), Err) }
+            .boxed()
     }
 
     fn quorum_time_ms(&self) -> Option<i64> {

@@ -15,7 +15,7 @@ use crate::{
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn config(retention_bytes: Option<u64>, retention_ms: Option<i64>) -> Arc<TopicConfig> {
+pub(crate) fn config(retention_bytes: Option<u64>, retention_ms: Option<i64>) -> Arc<TopicConfig> {
     Arc::new(TopicConfig {
         replication: Replication { copies: 3, ack_quorum: 2 },
         roll_bytes: Some(1_000),
@@ -26,7 +26,7 @@ fn config(retention_bytes: Option<u64>, retention_ms: Option<i64>) -> Arc<TopicC
 }
 
 /// Some ledgers of about 1 000 bytes.
-async fn fill(b: &Broker, log: &Arc<PartitionLog>, ledgers: usize) {
+pub(crate) async fn fill(b: &Broker, log: &Arc<PartitionLog>, ledgers: usize) {
     for _ in 0..ledgers {
         let old = log.describe().open_ledger;
         for _ in 0..12 {

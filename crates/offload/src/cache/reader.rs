@@ -1,0 +1,199 @@
+//! Reads the entries of one object.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use tidemill_types::{Entry, EntryHeader, EntryId, entry::HEADER_LEN};
+
+use super::{
+    BlockCache, Object, Segment,
+    table::{FooterCell, Need, WINDOW_BYTES},
+    within_timeout,
+};
+use crate::{ObjectKey, ObjectRef, Store, StoreError, format::Footer};
+
+/// The most headers that one call returns.
+const MAX_HEADS: usize = 4_096;
+
+/// A ledger's object, open for reading. Reads end within 30 seconds and can be cancelled by dropping them.
+#[derive(Clone)]
+pub struct ObjectReader {
+    cache: BlockCache,
+    store: Store,
+    key: ObjectKey,
+    object: ObjectRef,
+    footer: FooterCell,
+}
+
+/// An entry in a cached block.
+struct Found<'a> {
+    header: EntryHeader,
+    bytes: &'a [u8],
+}
+
+impl ObjectReader {
+    pub(super) fn new(
+        cache: BlockCache,
+        store: Store,
+        key: ObjectKey,
+        object: ObjectRef,
+        footer: FooterCell,
+    ) -> Self {
+        Self { cache, store, key, object, footer }
+    }
+
+    /// Reads entries of `from..=to`, about `max_bytes` in all and at least one. It may stop early. The entries are copies, which
+    /// do not keep the cache's memory alive. Unless `from` equals `to`, the blocks after them are downloaded in the background.
+    ///
+    /// # Errors
+    /// The store's error, [`StoreError::Corrupt`] for the block of `from`, or [`StoreError::Invalid`] if there is no such entry.
+    pub async fn read_range(
+        &self,
+        from: EntryId,
+        to: EntryId,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, StoreError> {
+        let need = if to > from { Need::Stream } else { Need::Lookup };
+        let (footer, block, segment) = within_timeout(self.load(from, need)).await?;
+        let mut left = max_bytes;
+        let found = self.scan(footer, &segment, block, from, to, |header| {
+            let fits = header.total_len() <= left;
+            left = left.saturating_sub(header.total_len());
+            fits
+        })?;
+        if need == Need::Stream
+            && let Some(last) = found.last()
+        {
+            let count = footer.blocks.len();
+            let next = footer.block_of(last.header.entry.next()).unwrap_or(count);
+            self.cache.0.table.lock().advance(self.key, &segment.blocks, block, next, count);
+        }
+        let mut copy = BytesMut::with_capacity(found.iter().map(|entry| entry.bytes.len()).sum());
+        let entries = found.iter().map(|entry| {
+            copy.extend_from_slice(entry.bytes);
+            Entry::decode(copy.split().freeze()).map_err(|e| self.corrupt(e.to_string()))
+        });
+        entries.collect()
+    }
+
+    /// Reads headers and envelopes of `from..=to`, at least one. It downloads at most one block.
+    ///
+    /// # Errors
+    /// As [`Self::read_range`].
+    pub async fn read_heads(
+        &self,
+        from: EntryId,
+        to: EntryId,
+    ) -> Result<Vec<(EntryHeader, Bytes)>, StoreError> {
+        let (footer, block, segment) = within_timeout(self.load(from, Need::Lookup)).await?;
+        let mut count = 0;
+        let found = self.scan(footer, &segment, block, from, to, |_| {
+            count += 1;
+            count <= MAX_HEADS
+        })?;
+        let envelope =
+            |entry: &Found<'_>| Bytes::copy_from_slice(&entry.bytes[HEADER_LEN..entry.header.head_len()]);
+        Ok(found.iter().map(|entry| (entry.header, envelope(entry))).collect())
+    }
+
+    /// Checks that the object still exists with its size and footer. The cache is not used.
+    ///
+    /// # Errors
+    /// The store's error, or [`StoreError::Corrupt`].
+    pub async fn check(&self) -> Result<(), StoreError> {
+        within_timeout(self.store.footer(self.key, self.object)).await.map(drop)
+    }
+
+    /// Whether the read-ahead from `entry` reaches the end of the object, so that the next ledger should be prefetched.
+    #[must_use]
+    pub fn is_near_end(&self, entry: EntryId) -> bool {
+        self.footer.get().is_some_and(|footer| {
+            footer
+                .block_of(entry)
+                .is_none_or(|block| self.object.size - footer.blocks[block].start <= WINDOW_BYTES)
+        })
+    }
+
+    /// Downloads the footer and the first blocks in the background, as far as memory is free. Repeating it is cheap.
+    pub fn prefetch(&self) {
+        let this = self.clone();
+        tokio::spawn(async move {
+            match within_timeout(this.footer()).await {
+                Ok(footer) => this.cache.read_ahead(&mut this.cache.0.table.lock(), this.with(footer), 0),
+                // The read that follows tries again and reports the error.
+                Err(error) => tracing::debug!(key = %this.key, %error, "cannot prefetch an object"),
+            }
+        });
+    }
+
+    fn with<'a>(&'a self, footer: &'a Arc<Footer>) -> Object<'a> {
+        Object { store: &self.store, key: self.key, footer }
+    }
+
+    fn corrupt(&self, why: String) -> StoreError {
+        StoreError::corrupt(&self.key.to_string(), why)
+    }
+
+    async fn footer(&self) -> Result<&Arc<Footer>, StoreError> {
+        self.footer
+            .get_or_try_init(|| async { self.store.footer(self.key, self.object).await.map(Arc::new) })
+            .await
+    }
+
+    /// The block that has `entry`, and a segment in which that block is intact.
+    async fn load(
+        &self,
+        entry: EntryId,
+        need: Need,
+    ) -> Result<(&Arc<Footer>, usize, Arc<Segment>), StoreError> {
+        let footer = self.footer().await?;
+        let block = footer
+            .block_of(entry)
+            .ok_or_else(|| StoreError::Invalid(format!("{} has no entry {entry}", self.key)))?;
+        // The damage may have happened in transit, so the block is downloaded a second time.
+        for _ in 0..2 {
+            let segment = self.cache.segment(self.with(footer), block, need).await?;
+            if segment.block(block).is_some() {
+                return Ok((footer, block, segment));
+            }
+            self.cache.0.table.lock().discard(self.key, segment.blocks.start);
+        }
+        Err(self.corrupt(format!("block {block} is truncated or fails its checksum")))
+    }
+
+    /// The entry `from`, and those after it up to `to` while they are intact in the segment and `wanted` accepts them.
+    fn scan<'a>(
+        &self,
+        footer: &Footer,
+        segment: &'a Segment,
+        mut block: usize,
+        from: EntryId,
+        to: EntryId,
+        mut wanted: impl FnMut(&EntryHeader) -> bool,
+    ) -> Result<Vec<Found<'a>>, StoreError> {
+        let mut found = Vec::new();
+        let mut expected = footer.blocks[block].first_entry;
+        while let Some(bytes) = segment.block(block) {
+            let mut rest: &[u8] = bytes;
+            while !rest.is_empty() {
+                let header = EntryHeader::parse(rest).map_err(|e| self.corrupt(e.to_string()))?;
+                let split = rest.split_at_checked(header.total_len()).filter(|_| header.entry == expected);
+                let (bytes, after) =
+                    split.ok_or_else(|| self.corrupt(format!("entry {expected} is missing")))?;
+                if expected >= from {
+                    let accepted = wanted(&header) && expected <= to;
+                    if !accepted && !found.is_empty() {
+                        return Ok(found);
+                    }
+                    found.push(Found { header, bytes });
+                }
+                (rest, expected) = (after, expected.next());
+            }
+            block += 1;
+        }
+        if found.is_empty() {
+            return Err(self.corrupt(format!("entry {from} is missing")));
+        }
+        Ok(found)
+    }
+}

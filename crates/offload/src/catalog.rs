@@ -1,0 +1,103 @@
+//! Catalogs: what a new cluster needs besides the ledgers.
+
+use std::fmt;
+
+use bytes::{Buf, Bytes};
+use futures::TryStreamExt;
+use tidemill_types::Revision;
+
+use crate::{
+    Store, StoreError,
+    backend::MAX_WHOLE_OBJECT,
+    format::{self, CATALOG_MAGIC},
+};
+
+const FOLDER: &str = "catalog";
+/// Older catalogs stay for a while, because a restore may be reading one.
+const KEPT: usize = 5;
+
+/// Identifies a catalog. Newer catalogs sort last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CatalogKey {
+    /// The quorum's time before the snapshot was taken, in milliseconds since the Unix epoch.
+    pub created_ms: i64,
+    /// The revision of the snapshot.
+    pub revision: Revision,
+}
+
+impl CatalogKey {
+    fn parse(path: &str) -> Option<Self> {
+        let name = path.strip_prefix(FOLDER)?.strip_prefix('/')?.strip_suffix(".catalog")?;
+        let (created_ms, revision) = name.split_once('-')?;
+        let key = Self { created_ms: created_ms.parse().ok()?, revision: Revision(revision.parse().ok()?) };
+        (key.to_string() == path).then_some(key)
+    }
+}
+
+impl fmt::Display for CatalogKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{FOLDER}/{:020}-{:020}.catalog", self.created_ms, self.revision.0)
+    }
+}
+
+/// The content of a catalog. This crate does not interpret the two parts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Catalog {
+    /// A snapshot of the metadata quorum.
+    pub snapshot: Bytes,
+    /// The committed offsets of all groups.
+    pub offsets: Bytes,
+}
+
+impl Store {
+    /// Writes a catalog, and deletes all but the newest few.
+    ///
+    /// # Errors
+    /// The store's error. The catalog may exist.
+    pub async fn put_catalog(&self, key: CatalogKey, catalog: Catalog) -> Result<(), StoreError> {
+        let (bucket, _) = self.writable().await?;
+        if (catalog.snapshot.len() + catalog.offsets.len()) as u64 + 20 > MAX_WHOLE_OBJECT {
+            return Err(StoreError::Invalid("the catalog is larger than 2 GiB".to_owned()));
+        }
+        let len = Bytes::copy_from_slice(&(catalog.snapshot.len() as u64).to_be_bytes());
+        bucket
+            .put(&key.to_string(), format::frame(CATALOG_MAGIC, vec![len, catalog.snapshot, catalog.offsets]))
+            .await?;
+        let all = self.catalogs().await?;
+        let old: Vec<String> = all.iter().rev().skip(KEPT).map(ToString::to_string).collect();
+        bucket.delete(old).await
+    }
+
+    /// The newest catalog in the cluster's own prefix.
+    ///
+    /// # Errors
+    /// The store's error.
+    pub async fn latest_catalog(&self) -> Result<Option<CatalogKey>, StoreError> {
+        Ok(self.catalogs().await?.pop())
+    }
+
+    /// Reads a catalog.
+    ///
+    /// # Errors
+    /// The store's error, or [`StoreError::Corrupt`].
+    pub async fn get_catalog(&self, key: CatalogKey) -> Result<Catalog, StoreError> {
+        let name = key.to_string();
+        let bucket = self.own().ok_or_else(|| StoreError::NotFound(name.clone()))?;
+        let mut body = format::unframe(CATALOG_MAGIC, &name, &bucket.get(&name, None).await?.bytes)?;
+        match body.try_get_u64().ok().and_then(|len| usize::try_from(len).ok()) {
+            Some(len) if len <= body.len() => Ok(Catalog { snapshot: body.split_to(len), offsets: body }),
+            _ => Err(StoreError::corrupt(&name, "its snapshot has an impossible length")),
+        }
+    }
+
+    /// Oldest first.
+    async fn catalogs(&self) -> Result<Vec<CatalogKey>, StoreError> {
+        let Some(bucket) = self.own() else { return Ok(Vec::new()) };
+        let (mut items, mut keys) = (bucket.list(FOLDER), Vec::new());
+        while let Some(item) = items.try_next().await? {
+            keys.extend(CatalogKey::parse(&item.key));
+        }
+        keys.sort_unstable();
+        Ok(keys)
+    }
+}

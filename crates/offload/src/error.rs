@@ -1,0 +1,77 @@
+//! Errors of the object store.
+
+use tidemill_types::ErrorCode;
+
+/// Why an operation on the object store failed. The text includes the store's own message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// The location, endpoint or credentials are not usable.
+    #[error("{0}")]
+    Config(String),
+    /// The object does not exist. This is no proof of loss: a proxy or a wrong endpoint gives the same response.
+    #[error("object {0} does not exist")]
+    NotFound(String),
+    /// The bucket does not exist.
+    #[error("the bucket does not exist: {0}")]
+    NoBucket(String),
+    /// The credentials are wrong or lack a permission.
+    #[error("access was denied: {0}")]
+    Denied(String),
+    /// Another cluster writes to the prefix.
+    #[error("{location} belongs to cluster {owner}; each cluster needs its own prefix")]
+    PrefixInUse {
+        /// The prefix.
+        location: String,
+        /// The other cluster's id.
+        owner: String,
+    },
+    /// The store was opened for reading only.
+    #[error("the cluster has no bucket to write to")]
+    ReadOnly,
+    /// The bytes that were returned are truncated or fail a checksum. A retry may return good bytes.
+    #[error("object {key} is damaged: {why}")]
+    Corrupt {
+        /// The object.
+        key: String,
+        /// What is wrong.
+        why: String,
+    },
+    /// The caller asked for an entry that the object does not have, or wrote entries out of order.
+    #[error("{0}")]
+    Invalid(String),
+    /// Anything else, including timeouts. A write may have taken effect.
+    #[error("the object store is unavailable: {0}")]
+    Unavailable(String),
+}
+
+impl StoreError {
+    pub(crate) fn corrupt(key: &str, why: impl Into<String>) -> Self {
+        Self::Corrupt { key: key.to_owned(), why: why.into() }
+    }
+
+    /// One word for machines, such as the reason of a Kubernetes condition.
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::NoBucket(_) => "BucketNotFound",
+            Self::Denied(_) => "AccessDenied",
+            Self::PrefixInUse { .. } => "PrefixInUse",
+            _ => "Unreachable",
+        }
+    }
+
+    /// The error code that users see.
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Config(_) | Self::NoBucket(_) | Self::Denied(_) | Self::NotFound(_) => {
+                ErrorCode::InvalidArgument
+            }
+            Self::PrefixInUse { .. } => ErrorCode::WrongCluster,
+            Self::ReadOnly => ErrorCode::WrongState,
+            Self::Corrupt { .. } => ErrorCode::Corrupt,
+            Self::Invalid(_) => ErrorCode::Internal,
+            Self::Unavailable(_) => ErrorCode::NotReady,
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Ledgers in object storage: S3 and compatible stores, Google Cloud Storage, Azure Blob Storage and local folders.
+//!
+//! A [`Store`] is one cluster's prefix in a bucket. It writes ledgers through a [`LedgerWriter`], and holds manifests and
+//! catalogs. A [`BlockCache`] reads ledgers back within a memory budget. `docs/formats/offload.md` describes the keys and the
+//! objects. This crate does not decide what is uploaded or deleted.
+
+mod backend;
+mod bucket;
+mod cache;
+mod catalog;
+mod config;
+mod error;
+mod format;
+mod key;
+mod location;
+mod store;
+mod writer;
+
+#[cfg(feature = "test-util")]
+pub use backend::memory::{Faults, MemoryStore};
+pub use bucket::{Operation, StoreStats};
+pub use cache::{BlockCache, ObjectReader};
+pub use catalog::{Catalog, CatalogKey};
+pub use config::{CredentialSource, StoreConfig};
+pub use error::StoreError;
+pub use format::{LedgerInfo, ObjectInfo, ObjectRef};
+pub use key::{Listed, ObjectKey};
+pub use location::Location;
+pub use store::{Source, Store};
+pub use writer::LedgerWriter;

@@ -1,0 +1,8 @@
+//! Tests of the object store layer.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
+
+mod credentials;
+mod objects;
+mod prefixes;
+mod reads;
+mod support;

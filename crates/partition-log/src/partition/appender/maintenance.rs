@@ -1,0 +1,113 @@
+//! Periodic maintenance of the open ledger and the producers, orderly release, and status.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_types::Replication;
+use tokio::time::timeout;
+
+use super::Appender;
+use crate::{CompactionStatus, Description, LogState};
+
+/// The scan visits all producers, so it does not run on every tick. Lookups check expiry themselves.
+const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
+/// A ledger outside its topic's pools is rolled at this age at the earliest, so that a bookie that keeps failing causes few rolls.
+const PLACEMENT_ROLL_AGE: Duration = Duration::from_mins(1);
+
+impl Appender {
+    /// Returns whether the log is serving.
+    pub(in crate::partition) fn maintain(self: &Arc<Self>, now: Duration) -> bool {
+        let mut state = self.state.lock();
+        if state.phase != LogState::Serving {
+            return false;
+        }
+        let config = &self.owner.ctx.config;
+        let (roll_bytes, roll_age) = (config.roll_bytes(&state.config), config.roll_age(&state.config));
+        if let Some(o) = state.open.as_ref().filter(|o| !o.closing) {
+            // A ledger without data entries is never rolled.
+            let due = o.data_entries > 0
+                && (o.roll_requested
+                    || self.could_add_replicas(o.replicas, state.config.replication)
+                    || (now.saturating_sub(o.opened) >= PLACEMENT_ROLL_AGE
+                        && self.owner.could_improve_placement(&o.writer, state.config.replication))
+                    || o.writer.length() >= roll_bytes
+                    || now.saturating_sub(o.opened) >= roll_age);
+            let idle = now.saturating_sub(o.last_append) >= config.idle_close
+                && self.tail.in_flight() == 0
+                && state.queued.is_empty();
+            state.want_close = idle;
+            state.want_roll = due && !idle;
+        } else if state.open.is_none() && state.queued.is_empty() {
+            state.queued.shrink_to_fit();
+            state.deferred.shrink_to_fit();
+            self.chain.shrink();
+            self.tail.shrink();
+        }
+        if now.saturating_sub(state.expired_at) >= EXPIRY_INTERVAL {
+            state.expired_at = now;
+            let expired = self.expired_before(state.sequenced.append_time_ms.max(self.quorum_bound()));
+            state.producers.expire(expired);
+            if let Some(transactions) = state.producers.transactions() {
+                transactions.expire(expired, self.chain.log_start());
+            }
+        }
+        self.drive_if_needed(&mut state);
+        true
+    }
+
+    /// Whether a new ledger would get more replicas than one that was created while bookies were missing (R28).
+    fn could_add_replicas(&self, replicas: usize, wanted: Replication) -> bool {
+        replicas < usize::from(wanted.copies) && self.owner.available_replicas(wanted) > replicas
+    }
+
+    /// A time that has certainly passed, so that a wrong local clock expires no producer.
+    fn quorum_bound(&self) -> i64 {
+        self.owner.ctx.meta.quorum_time_ms().map_or(i64::MIN, |q| q.min(self.owner.ctx.clock.realtime_ms()))
+    }
+
+    pub(in crate::partition) async fn release(self: &Arc<Self>) -> LogState {
+        {
+            let mut state = self.state.lock();
+            match state.phase {
+                LogState::Closed | LogState::Dropped => return state.phase,
+                // No entry is in memory yet, and no ledger is open.
+                LogState::Recovering => {
+                    drop(state);
+                    self.drop_log("released before the takeover finished");
+                    return LogState::Dropped;
+                }
+                LogState::Serving | LogState::Releasing => state.phase = LogState::Releasing,
+            }
+            if state.driver_running {
+                self.tail.wake_driver.notify_one();
+            }
+            self.drive_if_needed(&mut state);
+        }
+        let stopped = self.wait_for_phase(|s| matches!(s, LogState::Closed | LogState::Dropped));
+        match timeout(self.owner.ctx.config.produce_wait, stopped).await {
+            Ok(state) => state,
+            Err(_) => {
+                self.drop_log("writes in flight did not finish in time");
+                LogState::Dropped
+            }
+        }
+    }
+
+    pub(in crate::partition) fn describe(&self, compaction: Option<CompactionStatus>) -> Description {
+        let state = self.state.lock();
+        let queued: usize = state.queued.iter().map(|o| o.bytes).sum();
+        Description {
+            partition: self.owner.id,
+            epoch: self.owner.epoch,
+            state: state.phase,
+            high_watermark: self.tail.high_watermark(),
+            log_start: self.chain.log_start(),
+            ledgers: self.chain.with(<[_]>::len),
+            open_ledger: state.open.as_ref().map(|o| o.ledger),
+            degraded: state.open.as_ref().is_some_and(|o| o.degraded),
+            pending_bytes: queued + self.tail.pending_bytes(),
+            producers: state.producers.len(),
+            cached_bytes: self.tail.cached_bytes(),
+            compaction,
+        }
+    }
+}

@@ -1,0 +1,329 @@
+//! The state under the appender's lock: offset order, producers, queued entries and the open ledger.
+//!
+//! Every append to a ledger happens under this lock, so an envelope describes exactly what precedes it. The lock is
+//! never held across an await, and writer callbacks never take it.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tidemill_ledger::{AppendHandle, AppendRefused, LedgerWriter};
+use tidemill_record::Batch;
+use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
+use tokio::sync::oneshot;
+
+use crate::{
+    LogCounters, LogState, ProduceError, ProduceOutcome,
+    envelope::{Compaction, Envelope, Kind},
+    index::{IndexBuilder, Position},
+    partition::{
+        pending::{LogPosition, PendingEntry, Reservation, Waiter},
+        tail::Tail,
+    },
+    producers::Producers,
+    roll_bytes,
+};
+
+/// A produce request that has no offsets yet.
+pub(super) struct Request {
+    pub(super) batches: Vec<Batch>,
+    pub(super) tx: oneshot::Sender<Result<ProduceOutcome, ProduceError>>,
+    pub(super) reservation: Option<Reservation>,
+}
+
+/// The open ledger.
+pub(super) struct OpenLedger {
+    pub(super) writer: LedgerWriter,
+    pub(super) ledger: LedgerId,
+    /// Offset of its first record.
+    pub(super) base: Offset,
+    /// Size of its ensemble. Smaller than the replication factor if bookies were missing when it was created.
+    pub(super) replicas: usize,
+    /// First piece of the newest complete snapshot.
+    state_entry: EntryId,
+    /// Its last piece.
+    state_end: EntryId,
+    since_state: u64,
+    /// Data entries submitted to it.
+    pub(super) data_entries: u64,
+    pub(super) index: IndexBuilder,
+    /// Monotonic time of the opening and of the last append.
+    pub(super) opened: Duration,
+    pub(super) last_append: Duration,
+    /// It is being closed, so nothing is submitted to it.
+    pub(super) closing: bool,
+    pub(super) fenced: bool,
+    pub(super) degraded: bool,
+    /// The writer or retention asked for a roll. Each asks only once.
+    pub(super) roll_requested: bool,
+    /// Bytes of the submitted batches, and whether they have triggered a roll.
+    bytes: u64,
+    full: bool,
+}
+
+pub(super) struct State {
+    pub(super) phase: LogState,
+    /// Whether reads before the high watermark may be served.
+    pub(super) readable: bool,
+    pub(super) config: Arc<TopicConfig>,
+    /// The view that the log was opened with. The first takeover attempt consumes it.
+    pub(super) view: Option<Box<PartitionView>>,
+    /// The position after everything that has offsets.
+    pub(super) sequenced: LogPosition,
+    /// The position after everything that was submitted to the open ledger.
+    pub(super) submitted: LogPosition,
+    pub(super) producers: Producers,
+    /// Entries that have offsets but are in no ledger yet, in order.
+    pub(super) queued: VecDeque<PendingEntry>,
+    /// Requests that arrived during the takeover.
+    pub(super) deferred: VecDeque<Request>,
+    pub(super) open: Option<Box<OpenLedger>>,
+    /// A ledger of this epoch that was created but not linked.
+    pub(super) spare: Option<Box<LedgerRecord>>,
+    pub(super) want_roll: bool,
+    pub(super) want_close: bool,
+    /// Open a ledger for a producer snapshot, even though nothing waits to be written.
+    pub(super) want_open: bool,
+    pub(super) driver_running: bool,
+    pub(super) barrier_waiters: Vec<oneshot::Sender<bool>>,
+    pub(super) barrier_running: bool,
+    pub(super) counters: LogCounters,
+    /// Monotonic time of the last scan for expired producers.
+    pub(super) expired_at: Duration,
+}
+
+/// The limits that apply when entries are submitted.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    pub(super) state_entry_every: u64,
+    pub(super) coalesce_after: usize,
+    pub(super) coalesce_bytes: usize,
+    pub(super) roll_bytes: u64,
+    pub(super) now: Duration,
+}
+
+impl State {
+    pub(super) fn new(view: PartitionView, config: Arc<TopicConfig>) -> Self {
+        let start = LogPosition::start(Offset(0));
+        Self {
+            phase: LogState::Recovering,
+            readable: false,
+            config,
+            view: Some(Box::new(view)),
+            sequenced: start,
+            submitted: start,
+            producers: Producers::default(),
+            queued: VecDeque::new(),
+            deferred: VecDeque::new(),
+            open: None,
+            spare: None,
+            want_roll: false,
+            want_close: false,
+            want_open: false,
+            driver_running: false,
+            barrier_waiters: Vec::new(),
+            barrier_running: false,
+            counters: LogCounters::default(),
+            expired_at: Duration::ZERO,
+        }
+    }
+
+    /// Whether the open ledger takes entries.
+    pub(super) fn can_append(&self) -> bool {
+        self.open.as_ref().is_some_and(|o| !o.closing && !o.fenced)
+    }
+
+    /// Whether the open ledger takes an entry now.
+    fn has_room(&self, tail: &Tail, limits: Limits) -> bool {
+        self.can_append() && tail.in_flight() < limits.coalesce_after
+    }
+
+    /// Submits an entry to the open ledger, or queues it after those that already wait.
+    pub(super) fn enqueue(&mut self, tail: &Tail, limits: Limits, entry: PendingEntry) {
+        self.queued.push_back(entry);
+        self.flush(tail, limits);
+        if !self.queued.is_empty() && self.can_append() {
+            tail.flush_wanted.store(true, std::sync::atomic::Ordering::Release);
+            // The acknowledgement that triggers the flush may have arrived before the flag was set.
+            if self.has_room(tail, limits) {
+                self.flush(tail, limits);
+            }
+        }
+    }
+
+    /// Submits queued entries and merges neighbours. Entries queue only while others are in flight or no ledger is
+    /// open.
+    pub(super) fn flush(&mut self, tail: &Tail, limits: Limits) {
+        while self.has_room(tail, limits) {
+            let Some(mut entry) = self.queued.pop_front() else { return };
+            while limits.coalesce_after != usize::MAX
+                && self.queued.front().is_some_and(|next| entry.can_merge(next, limits.coalesce_bytes))
+            {
+                let Some(next) = self.queued.pop_front() else { break };
+                entry.merge(next);
+            }
+            if let Err(entry) = self.submit(tail, limits, entry) {
+                self.queued.push_front(*entry);
+                return;
+            }
+        }
+    }
+
+    fn submit(
+        &mut self,
+        tail: &Tail,
+        limits: Limits,
+        mut entry: PendingEntry,
+    ) -> Result<(), Box<PendingEntry>> {
+        if self.open.as_ref().is_some_and(|o| o.since_state >= limits.state_entry_every) {
+            self.append_state();
+        }
+        let Some(open) = &mut self.open else { return Err(Box::new(entry)) };
+        let envelope = Envelope {
+            kind: Kind::Data,
+            compaction: Compaction::None,
+            count: entry.count,
+            base_offset: entry.base,
+            append_time_ms: entry.append_time_ms,
+            max_timestamp_ms: entry.max_timestamp_ms,
+            max_timestamp_so_far_ms: entry.max_timestamp_so_far_ms,
+            state_entry: open.state_entry,
+            hashes: Bytes::new(),
+        };
+        let body: Vec<Bytes> = entry.batches.iter().map(|(_, b)| b.clone()).collect();
+        match open.writer.append_shared(&envelope.encode(), tidemill_record::body_of(&body)) {
+            Ok((id, encoded)) => {
+                entry.id = id;
+                entry.share_body(&encoded);
+                let bytes = entry.bytes as u64;
+                open.since_state += bytes;
+                open.data_entries += 1;
+                open.bytes += bytes;
+                // Roll now, because the ledger can grow many times over before the next tick. If the roll is
+                // postponed, the ticks repeat the request.
+                if !open.full && open.bytes >= roll_bytes(&self.config, limits.roll_bytes) {
+                    open.full = true;
+                    self.want_roll = true;
+                    tail.wake_driver.notify_one();
+                }
+                open.last_append = limits.now;
+                let at = Position {
+                    entry: entry.id,
+                    offset: entry.base,
+                    max_timestamp_so_far_ms: entry.max_timestamp_so_far_ms,
+                };
+                open.index.note(at, bytes);
+                self.submitted = entry.end_position();
+                tail.push(open.ledger, entry);
+                Ok(())
+            }
+            Err(e) => {
+                open.note_refusal(e);
+                tail.wake_driver.notify_one();
+                Err(Box::new(entry))
+            }
+        }
+    }
+
+    /// Appends a snapshot of the producer state at the current position.
+    pub(super) fn append_state(&mut self) {
+        let pieces = self.producers.snapshot(self.submitted.next_offset);
+        let mut range: Option<(EntryId, EntryId)> = None;
+        for piece in pieces {
+            let Some(handle) = self.append_internal(Kind::State, &[piece]) else { return };
+            range = Some((range.map_or(handle.entry(), |r| r.0), handle.entry()));
+        }
+        if let (Some(open), Some((first, last))) = (&mut self.open, range) {
+            (open.state_entry, open.state_end) = (first, last);
+            open.since_state = 0;
+        }
+    }
+
+    /// The envelope of an entry without records that would be appended now.
+    pub(super) fn internal_envelope(&self, kind: Kind) -> Envelope {
+        Envelope {
+            kind,
+            compaction: Compaction::None,
+            count: 0,
+            base_offset: self.submitted.next_offset,
+            append_time_ms: self.submitted.append_time_ms,
+            max_timestamp_ms: -1,
+            max_timestamp_so_far_ms: self.submitted.max_timestamp_ms,
+            state_entry: self.open.as_ref().map_or(EntryId::NONE, |o| o.state_entry),
+            hashes: Bytes::new(),
+        }
+    }
+
+    /// Appends an entry without records; `None` when the ledger takes none.
+    pub(super) fn append_internal(&mut self, kind: Kind, body: &[Bytes]) -> Option<AppendHandle> {
+        let envelope = self.internal_envelope(kind).encode();
+        let open = self.open.as_mut()?;
+        match open.writer.append(&envelope, body) {
+            Ok(h) => Some(h),
+            Err(e) => {
+                open.note_refusal(e);
+                None
+            }
+        }
+    }
+
+    /// Puts entries that a ledger did not store back at the front of the queue.
+    pub(super) fn requeue(&mut self, entries: VecDeque<PendingEntry>, acked: LogPosition) {
+        for entry in entries.into_iter().rev() {
+            self.queued.push_front(entry);
+        }
+        self.submitted = acked;
+    }
+
+    /// Attaches a waiter to the entry that contains `offset`, or completes it if that entry is written.
+    pub(super) fn wait_for(&mut self, tail: &Tail, offset: Offset, waiter: Waiter) {
+        let Some(waiter) = tail.wait_for(offset, waiter) else { return };
+        let i = self.queued.partition_point(|entry| entry.end() <= offset);
+        match self.queued.get_mut(i) {
+            Some(entry) if entry.base <= offset => entry.waiters.push(waiter),
+            // It was acknowledged in the meantime.
+            _ if offset < tail.high_watermark() => waiter.written(),
+            _ => waiter.failed(ProduceError::Unknown),
+        }
+    }
+}
+
+impl OpenLedger {
+    pub(super) fn new(writer: LedgerWriter, replicas: usize, base: Offset, now: Duration) -> Self {
+        Self {
+            ledger: writer.ledger(),
+            writer,
+            base,
+            replicas,
+            state_entry: EntryId::NONE,
+            state_end: EntryId::NONE,
+            since_state: 0,
+            data_entries: 0,
+            index: IndexBuilder::default(),
+            opened: now,
+            last_append: now,
+            closing: false,
+            fenced: false,
+            degraded: false,
+            roll_requested: false,
+            bytes: 0,
+            full: false,
+        }
+    }
+
+    /// Whether a complete snapshot of the producer state is acknowledged in this ledger, and the ledger stays the last one.
+    pub(super) fn has_snapshot(&self) -> bool {
+        !self.closing && self.state_entry != EntryId::NONE && self.state_end <= self.writer.lac()
+    }
+
+    fn note_refusal(&mut self, e: AppendRefused) {
+        match e {
+            AppendRefused::Stopped(_) => self.fenced = true,
+            AppendRefused::Closing(_) => self.closing = true,
+            AppendRefused::Entry(e) => {
+                // Sizes are checked before offsets are assigned, so this is a bug. Continuing would leave a hole.
+                tracing::error!(ledger = self.ledger.0, error = %e, "an entry exceeds the limits of the ledger format; this is a bug, please report it");
+                self.fenced = true;
+            }
+        }
+    }
+}

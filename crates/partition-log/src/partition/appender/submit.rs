@@ -1,0 +1,289 @@
+//! Produce: a request is validated, gets its offsets and is submitted in one step under the appender's lock.
+
+use std::{
+    cmp,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidemill_ledger::BookieTable;
+use tidemill_record::Batch;
+use tidemill_types::{BookieState, EntryId, Offset};
+use tokio::{sync::oneshot, time::timeout};
+
+use super::{
+    Appender,
+    state::{Limits, Request, State},
+};
+use crate::{
+    LogState, ProduceError, ProduceOutcome,
+    partition::pending::{PendingEntry, ProduceHandle, Reservation, Waiter},
+    producers::{Sequenced, Verdict},
+};
+
+/// How far the append time of a queued request may lag behind the clock.
+const SHARED_TIME_MS: i64 = 100;
+
+/// The classification of a request. All of its batches must have the same one.
+enum Admission {
+    New,
+    Duplicate { outcome: ProduceOutcome, wait: Option<Offset>, rebuilt: bool },
+}
+
+impl Appender {
+    pub(in crate::partition) async fn reserve(&self, bytes: usize) -> Result<Reservation, ProduceError> {
+        let max = self.owner.ctx.config.max_entry_bytes.min(self.owner.ctx.config.in_flight_bytes);
+        if bytes > max {
+            return Err(ProduceError::TooLarge { bytes, max });
+        }
+        let permits = u32::try_from(bytes).map_err(|_| ProduceError::TooLarge { bytes, max })?;
+        let wait = self.owner.ctx.config.produce_wait;
+        self.wait_for_disks(wait).await?;
+        match timeout(wait, self.owner.ctx.in_flight.clone().acquire_many_owned(permits)).await {
+            Ok(Ok(permit)) => Ok(Reservation { _permit: permit }),
+            _ => Err(ProduceError::Overloaded { retry_after: wait }),
+        }
+    }
+
+    /// Waits for disk space before anything is submitted, so nothing is written if the disks stay full. All requests
+    /// share one deadline; otherwise the batches of one stream would each wait in turn.
+    async fn wait_for_disks(&self, wait: Duration) -> Result<(), ProduceError> {
+        let mut bookies = self.owner.ctx.meta.bookies();
+        let since = &self.owner.ctx.full_since;
+        let any_read_only = bookies.borrow().iter().any(|b| b.state == BookieState::Ro);
+        let ack_quorum = if any_read_only { self.state.lock().config.replication.ack_quorum } else { 0 };
+        if !disks_are_full(&bookies.borrow(), ack_quorum) {
+            if since.load(Ordering::Relaxed) != 0 {
+                since.store(0, Ordering::Relaxed);
+            }
+            return Ok(());
+        }
+        let now = u64::try_from(self.owner.ctx.clock.boottime().as_millis()).unwrap_or(u64::MAX - 1) + 1;
+        let first = match since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed) {
+            Ok(_) => now,
+            Err(first) => first,
+        };
+        let left = wait.saturating_sub(Duration::from_millis(now.saturating_sub(first)));
+        let room = timeout(left, bookies.wait_for(|table| !disks_are_full(table, ack_quorum))).await;
+        match room {
+            Ok(_) => Ok(()),
+            Err(_) => Err(ProduceError::DiskFull { ack_quorum, retry_after: wait }),
+        }
+    }
+
+    pub(in crate::partition) fn submit(
+        self: &Arc<Self>,
+        batches: Vec<Batch>,
+        reservation: Reservation,
+    ) -> ProduceHandle {
+        let (tx, receiver) = oneshot::channel();
+        let request = Request { batches, tx, reservation: Some(reservation) };
+        self.owner.ctx.calls.fetch_add(1, Ordering::Relaxed);
+        let mut state = self.state.lock();
+        match state.phase {
+            LogState::Recovering => state.deferred.push_back(request),
+            LogState::Serving => {
+                self.sequence(&mut state, request);
+                self.drive_if_needed(&mut state);
+            }
+            LogState::Releasing | LogState::Closed | LogState::Dropped => {
+                let _ = request.tx.send(Err(ProduceError::NotOwner));
+            }
+        }
+        ProduceHandle { receiver }
+    }
+
+    pub(super) fn limits(&self) -> Limits {
+        Limits {
+            state_entry_every: self.owner.ctx.config.state_entry_every,
+            coalesce_after: self.owner.ctx.config.coalesce_after,
+            coalesce_bytes: self.owner.ctx.config.coalesce_bytes,
+            roll_bytes: self.owner.ctx.config.roll_bytes,
+            now: self.owner.ctx.clock.boottime(),
+        }
+    }
+
+    /// The local clock, limited so that it never goes back and is never far ahead of the quorum's (metadata, Time).
+    pub(super) fn append_time(&self, state: &State) -> i64 {
+        let own = self.owner.ctx.clock.realtime_ms();
+        let ahead = i64::try_from(self.owner.ctx.config.append_time_ahead.as_millis()).unwrap_or(i64::MAX);
+        let bound = self.owner.ctx.meta.quorum_time_ms().map_or(i64::MAX, |q| q.saturating_add(ahead));
+        cmp::max(state.sequenced.append_time_ms, cmp::min(own, bound))
+    }
+
+    /// A producer whose last batch is not newer than this time is expired.
+    pub(super) fn expired_before(&self, now_ms: i64) -> i64 {
+        let expiry = i64::try_from(self.owner.ctx.config.producer_expiry.as_millis()).unwrap_or(i64::MAX);
+        now_ms.saturating_sub(expiry)
+    }
+
+    pub(super) fn sequence(self: &Arc<Self>, state: &mut State, request: Request) {
+        // Queued requests share an append time so that they can be merged into one entry.
+        let now = self.append_time(state);
+        let append_time_ms = match state.queued.back() {
+            Some(entry) if now - entry.append_time_ms <= SHARED_TIME_MS => entry.append_time_ms,
+            _ => now,
+        };
+        let (base, admission) =
+            (state.sequenced.next_offset, self.admit(state, &request.batches, append_time_ms));
+        match admission {
+            Err(e) => {
+                let _ = request.tx.send(Err(e));
+            }
+            Ok(Admission::Duplicate { outcome, wait, rebuilt }) => {
+                state.counters.duplicates_after_take_over += u64::from(rebuilt);
+                if rebuilt {
+                    tracing::debug!(target: "tidemill_rare", "duplicate answered from rebuilt state");
+                }
+                let waiter = Waiter { tx: request.tx, outcome, reservation: request.reservation };
+                match wait {
+                    None => waiter.written(),
+                    Some(offset) => state.wait_for(&self.tail, offset, waiter),
+                }
+            }
+            Ok(Admission::New) => {
+                state.push_transactional(&request.batches, base, append_time_ms);
+                let max_timestamp_ms =
+                    request.batches.iter().map(|b| b.header.max_timestamp).max().unwrap_or(-1);
+                let batches: Vec<_> = request.batches.into_iter().map(|b| (records(&b), b.bytes)).collect();
+                let entry = PendingEntry {
+                    id: EntryId::NONE,
+                    base,
+                    count: batches.iter().map(|(n, _)| n).sum(),
+                    append_time_ms,
+                    max_timestamp_ms,
+                    max_timestamp_so_far_ms: state.sequenced.max_timestamp_ms.max(max_timestamp_ms),
+                    bytes: batches.iter().map(|(_, b)| b.len()).sum(),
+                    batches,
+                    waiters: vec![Waiter {
+                        tx: request.tx,
+                        outcome: ProduceOutcome { base_offset: base, append_time_ms, duplicate: false },
+                        reservation: request.reservation,
+                    }],
+                };
+                state.sequenced = entry.end_position();
+                state.enqueue(&self.tail, self.limits(), entry);
+            }
+        }
+    }
+
+    /// Validates the batches of a request and records new ones. After an error nothing has changed.
+    fn admit(
+        &self,
+        state: &mut State,
+        batches: &[Batch],
+        append_time_ms: i64,
+    ) -> Result<Admission, ProduceError> {
+        self.check_sizes(state, batches)?;
+        let ids: Vec<i64> = match batches {
+            [_] => Vec::new(),
+            many => many.iter().filter_map(|b| Sequenced::of(&b.header)).map(|s| s.id).collect(),
+        };
+        let saved = state.producers.saved(ids.iter().copied());
+        let result = self.admit_each(state, batches, append_time_ms);
+        if result.is_err() {
+            state.producers.restore(saved);
+        }
+        result
+    }
+
+    fn check_sizes(&self, state: &State, batches: &[Batch]) -> Result<(), ProduceError> {
+        if batches.is_empty() {
+            return Err(ProduceError::Empty);
+        }
+        let max = self.owner.ctx.config.max_message_bytes(&state.config);
+        let mut sum = 0;
+        for b in batches {
+            if b.bytes.len() > max && !b.header.attributes.is_control() {
+                return Err(ProduceError::TooLarge { bytes: b.bytes.len(), max });
+            }
+            if !state.producers.fits_transaction(&b.header) {
+                return Err(ProduceError::Transactional);
+            }
+            sum += b.bytes.len();
+        }
+        let max = self.owner.ctx.config.max_entry_bytes;
+        if sum > max { Err(ProduceError::TooLarge { bytes: sum, max }) } else { Ok(()) }
+    }
+
+    fn admit_each(
+        &self,
+        state: &mut State,
+        batches: &[Batch],
+        append_time_ms: i64,
+    ) -> Result<Admission, ProduceError> {
+        let hwm = self.tail.high_watermark();
+        let expired = self.expired_before(append_time_ms);
+        let mut next = state.sequenced.next_offset;
+        let mut result: Option<Admission> = None;
+        for (n, b) in batches.iter().enumerate() {
+            let sequenced = Sequenced::of(&b.header);
+            let verdict = match &sequenced {
+                Some(s) if !state.producers.has_room_for(s.id) => {
+                    return Err(ProduceError::Overloaded { retry_after: Duration::from_mins(1) });
+                }
+                Some(s) => state.producers.judge(s, hwm, expired),
+                None => Verdict::Append,
+            };
+            let duplicate = |offset, append_time_ms, wait, rebuilt| Admission::Duplicate {
+                outcome: ProduceOutcome { base_offset: offset, append_time_ms, duplicate: true },
+                wait,
+                rebuilt,
+            };
+            let one = match (verdict, sequenced) {
+                (Verdict::Append, s) => {
+                    if let Some(s) = s {
+                        // A retry could not be recognised if the request had more batches than are remembered.
+                        let mine = batches[..n].iter().filter(|b| b.header.producer_id == s.id).count();
+                        if mine >= tidemill_runtime::defaults::PRODUCER_BATCHES {
+                            return Err(ProduceError::Rebatched);
+                        }
+                        state.producers.push(&s, next, append_time_ms, hwm);
+                    }
+                    next = Offset(next.0 + i64::from(records(b)));
+                    Admission::New
+                }
+                (Verdict::Duplicate { offset, append_time_ms, rebuilt }, _) => {
+                    duplicate(offset, append_time_ms, None, rebuilt)
+                }
+                (Verdict::WaitFor { pushed, offset, append_time_ms }, _) => {
+                    duplicate(offset, append_time_ms, Some(pushed), false)
+                }
+                (Verdict::OldDuplicate, _) => return Err(ProduceError::DuplicateSequence),
+                (Verdict::OutOfOrder { expected }, s) => {
+                    return Err(ProduceError::OutOfOrder { expected, found: s.map_or(-1, |s| s.first) });
+                }
+                (Verdict::Fenced { current }, s) => {
+                    return Err(ProduceError::ProducerFenced { current, found: s.map_or(-1, |s| s.epoch) });
+                }
+                (Verdict::UnknownProducer, s) => {
+                    return Err(ProduceError::UnknownProducer { id: s.map_or(-1, |s| s.id) });
+                }
+                (Verdict::Closed, s) => {
+                    return Err(ProduceError::ProducerClosed { id: s.map_or(-1, |s| s.id) });
+                }
+            };
+            result = Some(match (result, one) {
+                (None, one) => one,
+                (Some(Admission::New), Admission::New) => Admission::New,
+                (
+                    Some(Admission::Duplicate { outcome, wait: a, rebuilt }),
+                    Admission::Duplicate { wait: b, rebuilt: r, .. },
+                ) => Admission::Duplicate { outcome, wait: a.max(b), rebuilt: rebuilt | r },
+                _ => return Err(ProduceError::Rebatched),
+            });
+        }
+        result.ok_or(ProduceError::Empty)
+    }
+}
+
+/// Whether full disks leave no ack quorum. Unreachable bookies count as writable, because they return or are replaced.
+fn disks_are_full(table: &BookieTable, ack_quorum: u8) -> bool {
+    let count = |state| table.iter().filter(|b| b.state == state).count();
+    count(BookieState::Rw) < usize::from(ack_quorum) && count(BookieState::Ro) > 0
+}
+
+/// The record count of a validated batch.
+fn records(b: &Batch) -> u32 {
+    u32::try_from(i64::from(b.header.last_offset_delta) + 1).unwrap_or(0)
+}

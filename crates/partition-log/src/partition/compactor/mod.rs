@@ -1,0 +1,261 @@
+//! The compactor: decides when key compaction is due, and runs it (broker rules 2.7).
+//!
+//! ```text
+//! read the chain -> index the keys of the dirty ledgers -> write and close new ledgers -> swap -> old ledgers are collected (R20)
+//! ```
+//!
+//! Nothing is visible before the swap. A crash leaves ledgers of this epoch in no chain, and the auditor removes them once the
+//! partition has another owner. Readers use the old ledgers until the swap is known to have committed.
+
+mod input;
+mod lag;
+mod pass;
+mod settle;
+mod sparse;
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_types::{
+    Cleanup, LedgerId, LedgerRecord, Offset,
+    meta::{MAX_BATCH, PartitionView},
+};
+
+use self::pass::Job;
+use super::{
+    appender::Appender,
+    chain::{Chain, closed_ledgers, newest_with_records},
+    entries::read_envelope,
+    owner::Owner,
+    reader::Reader,
+    swap::{RewriteError, Swapper},
+};
+use crate::{
+    CompactionCounters, CompactionStatus,
+    compaction::{Decision, Piece, Rule, decide, plan},
+    envelope::Compaction,
+};
+
+/// Minimum time between two checks of a partition.
+const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(10);
+
+/// What a check depends on: the first and last ledger, the number of ledgers, and the topic's cleanup settings.
+type Fingerprint = (LedgerId, LedgerId, usize, Cleanup);
+
+/// What the compactor remembers between passes. It is allocated only for compacted topics.
+#[derive(Default)]
+pub(super) struct CompactorState(Mutex<Option<Box<Progress>>>);
+
+#[derive(Default)]
+struct Progress {
+    status: CompactionStatus,
+    /// The chain as of the last check that found nothing to do.
+    checked: Option<Fingerprint>,
+    not_before: Duration,
+    running: bool,
+    /// Ledgers at the front of the chain that are known to be clean.
+    clean: Vec<LedgerId>,
+    /// The earliest time at which a tombstone in the clean ledgers may be removed, in ms. Before this owner's first pass, it is the
+    /// latest time that a previous owner can have set.
+    horizon_ms: Option<i64>,
+    /// Output of failed passes that has yet to be discarded.
+    orphans: Vec<LedgerId>,
+}
+
+impl CompactorState {
+    pub(super) fn status(&self) -> Option<CompactionStatus> {
+        self.0.lock().as_ref().map(|progress| progress.status)
+    }
+}
+
+enum Outcome {
+    Compacted,
+    NotDue,
+    /// Nothing to do, for a reason that ends soon.
+    NotYet,
+}
+
+pub(super) struct Compactor<'a> {
+    progress: &'a Mutex<Option<Box<Progress>>>,
+    owner: &'a Owner,
+    chain: &'a Chain,
+    appender: &'a Appender,
+    reader: Reader<'a>,
+}
+
+impl<'a> Compactor<'a> {
+    pub(super) fn new(
+        state: &'a CompactorState,
+        owner: &'a Owner,
+        chain: &'a Chain,
+        appender: &'a Appender,
+        reader: Reader<'a>,
+    ) -> Self {
+        Self { progress: &state.0, owner, chain, appender, reader }
+    }
+
+    fn with_progress<T>(&self, f: impl FnOnce(&mut Progress) -> T) -> T {
+        f(self.progress.lock().get_or_insert_default())
+    }
+
+    fn swapper(&self) -> Swapper<'a> {
+        Swapper::new(self.owner, self.chain, self.appender)
+    }
+
+    fn fingerprint(&self) -> Option<Fingerprint> {
+        let cleanup = self.appender.config().cleanup;
+        self.chain.with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup)))
+    }
+
+    fn tombstones_due(&self, progress: &Progress) -> bool {
+        progress.horizon_ms.zip(self.owner.ctx.meta.confirmed_time_ms()).is_some_and(|(at, now)| at <= now)
+    }
+
+    /// Returns true if a check is due. The caller must then call [`Self::run`].
+    pub(super) fn claim_run(&self, now: Duration) -> bool {
+        if !self.appender.config().cleanup.policy.compacts() {
+            self.progress.lock().take_if(|progress| !progress.running);
+            return false;
+        }
+        let Some(fingerprint) = self.fingerprint() else { return false };
+        self.with_progress(|p| {
+            let changed = p.checked != Some(fingerprint) || self.tombstones_due(p) || !p.orphans.is_empty();
+            let due = changed && !p.running && now >= p.not_before;
+            p.running |= due;
+            due
+        })
+    }
+
+    pub(super) async fn run(&self) {
+        let fingerprint = self.fingerprint();
+        let result = tokio::select! {
+            result = self.run_once() => result,
+            () = self.appender.stopped() => Err(RewriteError::Stopped),
+        };
+        let now = self.owner.ctx.clock.boottime();
+        self.with_progress(|p| {
+            p.running = false;
+            p.status.progress_percent = None;
+            p.not_before = now + INTERVAL;
+            match result {
+                Ok(Outcome::Compacted) => p.status.passes += 1,
+                Ok(Outcome::NotDue) => p.checked = fingerprint,
+                Ok(Outcome::NotYet) | Err(RewriteError::Stopped) => {}
+                Err(RewriteError::Retry(why)) => {
+                    p.status.failed += 1;
+                    p.not_before = now + INTERVAL_AFTER_FAILURE;
+                    self.owner.ctx.compaction.failed.fetch_add(1, Ordering::Relaxed);
+                    tracing::warn!(partition = %self.owner.id, why, "compaction failed; will retry");
+                }
+            }
+        });
+    }
+
+    async fn run_once(&self) -> Result<Outcome, RewriteError> {
+        let ctx = &self.owner.ctx;
+        let Ok(_permit) = ctx.compactions.acquire().await else { return Ok(Outcome::NotYet) };
+        self.discard_orphans().await?;
+        let view = self.appender.refresh().await?;
+        let cleanup = self.appender.config().cleanup;
+        if !cleanup.policy.compacts() {
+            return Ok(Outcome::NotDue);
+        }
+        // A topic has manifests if it was not always compacted. A swap replaces each of them whole.
+        let unfolded = ctx.tier.unfold(&view, usize::MAX).await.map_err(crate::FetchError::from)?;
+        let (mut input, waits_for_snapshot) = self.compactable(&unfolded.view);
+        let (closed, stable) = (input.len(), self.appender.last_stable_offset());
+        input
+            .retain(|(ledger, base)| base.0.saturating_add_unsigned(ledger.records.unwrap_or(0)) <= stable.0);
+        let waits_for_transaction = input.len() < closed;
+        let waits_for_lag = self.hold_back_recent(&mut input).await?;
+        let manifests = unfolded.manifests;
+        if let Some(next) = unfolded.view.partition.chain.get(input.len())
+            && let Some(cut) = pass::manifest_around(&manifests, next.base_offset)
+        {
+            input.retain(|(_, base)| *base < cut.base_offset);
+        }
+        let pieces = self.pieces(&input).await?;
+        let (log_start, latest_horizon) = (self.chain.log_start(), self.horizon_ms(&cleanup));
+        let rule = self.with_progress(|p| {
+            let tombstones_due = self.tombstones_due(p);
+            p.status.dirty_permille = Some(plan::dirty_permille(&pieces));
+            let clean = plan::clean_prefix(&pieces);
+            p.clean = input.iter().take(clean).map(|(l, _)| l.id).collect();
+            if clean > 0 && p.status.passes == 0 {
+                // Previous owners compacted these. Finding the horizons that they set would mean reading everything.
+                p.horizon_ms.get_or_insert(latest_horizon);
+            }
+            p.status.clean_to = pieces.get(clean).map(|p| p.base).or(end_of(&pieces)).unwrap_or(log_start);
+            let min_dirty_permille = cleanup.min_dirty_permille.unwrap_or(ctx.config.min_dirty_permille);
+            Rule { min_dirty_permille, tombstones_due }
+        });
+        let (clean, end) = match (decide(&pieces, rule), end_of(&pieces)) {
+            (Decision::Run { clean }, Some(end)) => (clean, end),
+            _ if waits_for_snapshot || waits_for_transaction || waits_for_lag => return Ok(Outcome::NotYet),
+            _ => return Ok(Outcome::NotDue),
+        };
+        ctx.compaction.running.fetch_add(1, Ordering::Relaxed);
+        let _running = RunningGuard(&ctx.compaction);
+        self.pass(Job { input, manifests, clean, end, log_start }).await.map(|()| Outcome::Compacted)
+    }
+
+    /// The closed ledgers that a pass may rewrite: neither the last of the chain nor the newest with the producer state. Also returns
+    /// whether one is held back only until the open ledger has its snapshot.
+    fn compactable(&self, view: &PartitionView) -> (Vec<(LedgerRecord, Offset)>, bool) {
+        let open = self.appender.open_ledger();
+        let has_snapshot = open.is_some_and(|open| open.has_snapshot);
+        let limit = if has_snapshot { usize::MAX } else { newest_with_records(view).unwrap_or(0) };
+        let input = closed_ledgers(view).take(limit.min(view.ledgers.len().saturating_sub(1)));
+        (input.map(|(l, base)| (l.clone(), base)).collect(), open.is_some() && !has_snapshot)
+    }
+
+    /// Describes the input to the planner. Ledgers after the first dirty one count as dirty without being read.
+    async fn pieces(&self, input: &[(LedgerRecord, Offset)]) -> Result<Vec<Piece>, RewriteError> {
+        let known = self.with_progress(|p| p.clean.clone());
+        let mut pieces = Vec::with_capacity(input.len());
+        let mut clean = true;
+        for (l, base) in input {
+            if clean && !known.contains(&l.id) {
+                clean = self.is_clean(l).await?;
+            }
+            pieces.push(Piece {
+                base: *base,
+                span: l.records.unwrap_or(0),
+                bytes: l.length.unwrap_or(0),
+                clean,
+            });
+        }
+        Ok(pieces)
+    }
+
+    async fn is_clean(&self, ledger: &LedgerRecord) -> Result<bool, RewriteError> {
+        let handle = self.owner.ctx.source.open(ledger.clone());
+        if handle.is_empty() {
+            return Ok(false);
+        }
+        Ok(read_envelope(&*handle, handle.last_entry(), Offset(0)).await?.compaction == Compaction::Clean)
+    }
+
+    async fn discard_orphans(&self) -> Result<(), RewriteError> {
+        let ledgers: Vec<_> = self.with_progress(|p| p.orphans.iter().copied().take(MAX_BATCH).collect());
+        if !ledgers.is_empty() {
+            self.swapper().discard(ledgers.clone()).await?;
+            self.with_progress(|p| p.orphans.retain(|l| !ledgers.contains(l)));
+        }
+        Ok(())
+    }
+}
+
+/// Decrements the gauge of running passes, however the pass ends.
+struct RunningGuard<'a>(&'a CompactionCounters);
+
+impl Drop for RunningGuard<'_> {
+    fn drop(&mut self) {
+        self.0.running.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn end_of(pieces: &[Piece]) -> Option<Offset> {
+    pieces.last().map(|p| Offset(p.base.0.saturating_add_unsigned(p.span)))
+}

@@ -1,0 +1,263 @@
+//! The offloader: seals ledgers, and applies [`crate::tier::plan::decide`] until nothing is left to do.
+//!
+//! A command whose outcome is unknown is not repeated. The next run reads the metadata and decides again.
+
+mod steps;
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemill_types::{BookieId, LedgerId, Offset, meta::PartitionView, tier::TierRecord};
+
+use self::steps::StepError;
+use super::{
+    appender::Appender,
+    chain::Chain,
+    owner::{Owner, Stop},
+    swap::check_serving,
+    tail::Tail,
+};
+use crate::{
+    FetchError,
+    tier::{
+        Bucket, OffloadError, Policy, TierStatus,
+        plan::{Action, Facts, Wait, decide},
+    },
+};
+
+/// The wait after a first failure. It doubles up to the maximum.
+const FIRST_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// How often a partition checks whether the cluster has finished its upgrade.
+const LEVEL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What the offloader remembers between runs. It is allocated only on a broker with a bucket.
+#[derive(Default)]
+pub(super) struct OffloaderState(Mutex<Option<Box<Progress>>>);
+
+#[derive(Default)]
+struct Progress {
+    running: bool,
+    not_before: Duration,
+    backoff: Duration,
+    /// What the last run saw when it found nothing more to do, and when to look again.
+    idle: Option<(Fingerprint, Wait)>,
+    /// The open ledger, and when it was first seen with records.
+    waiting: Option<(LedgerId, Duration)>,
+    status: TierStatus,
+}
+
+/// What a decision depends on, as far as it is known without reading the metadata.
+#[derive(PartialEq, Eq)]
+struct Fingerprint {
+    ends: Option<(LedgerId, LedgerId)>,
+    log_start: Offset,
+    /// The open ledger, and whether it has its snapshot.
+    open: Option<(LedgerId, bool)>,
+    policy: Policy,
+    full: Arc<[BookieId]>,
+}
+
+impl OffloaderState {
+    pub(super) fn status(&self) -> Option<TierStatus> {
+        self.0.lock().as_ref().map(|progress| progress.status.clone())
+    }
+}
+
+pub(super) struct Offloader<'a> {
+    progress: &'a Mutex<Option<Box<Progress>>>,
+    owner: &'a Owner,
+    chain: &'a Chain,
+    tail: &'a Tail,
+    appender: &'a Arc<Appender>,
+}
+
+impl<'a> Offloader<'a> {
+    pub(super) fn new(
+        state: &'a OffloaderState,
+        owner: &'a Owner,
+        chain: &'a Chain,
+        tail: &'a Tail,
+        appender: &'a Arc<Appender>,
+    ) -> Self {
+        Self { progress: &state.0, owner, chain, tail, appender }
+    }
+
+    fn with_progress<T>(&self, f: impl FnOnce(&mut Progress) -> T) -> T {
+        f(self.progress.lock().get_or_insert_default())
+    }
+
+    fn policy(&self, bucket: &Bucket) -> Policy {
+        Policy::of(&self.appender.config(), &bucket.config, self.owner.ctx.config.roll_bytes)
+    }
+
+    fn fingerprint(&self, bucket: &Bucket) -> Fingerprint {
+        Fingerprint {
+            ends: self.chain.ends(),
+            log_start: self.chain.log_start(),
+            open: self.appender.open_ledger().map(|open| (open.ledger, open.has_snapshot)),
+            policy: self.policy(bucket),
+            full: self.owner.ctx.tier.full_bookies(&bucket.config),
+        }
+    }
+
+    fn open_bytes(&self) -> u64 {
+        self.appender.open_ledger().map_or(0, |open| open.bytes)
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.owner.ctx.meta.quorum_time_ms().unwrap_or(i64::MIN)
+    }
+
+    /// Seals the open ledger if it is due. Returns true if a run is due. The caller must then call [`Self::run`].
+    pub(super) fn claim_run(&self, now: Duration) -> bool {
+        let Some(bucket) = self.owner.ctx.tier.writable().filter(|_| self.chain.ends().is_some()) else {
+            return false;
+        };
+        let seen = self.fingerprint(bucket);
+        self.seal_if_due(&seen, now);
+        let (now_ms, open_bytes) = (self.now_ms(), self.open_bytes());
+        self.with_progress(|p| {
+            let waits = p.idle.as_ref().is_some_and(|(before, wait)| {
+                *before == seen
+                    && wait.until_ms.is_none_or(|at| now_ms < at)
+                    && wait.open_bytes.is_none_or(|at| open_bytes < at)
+            });
+            let due = !waits && !p.running && now >= p.not_before;
+            p.running |= due;
+            due
+        })
+    }
+
+    fn seal_if_due(&self, seen: &Fingerprint, now: Duration) {
+        let end = self.tail.high_watermark();
+        let Some(open) = self.appender.open_ledger().filter(|open| open.base < end) else { return };
+        let due = self.with_progress(|p| {
+            p.waiting.take_if(|(ledger, _)| *ledger != open.ledger);
+            let waited = now.saturating_sub(p.waiting.get_or_insert((open.ledger, now)).1);
+            seen.policy.seals(open.bytes, waited, !seen.full.is_empty(), p.status.pending_ledgers)
+        });
+        if due && self.owner.ctx.tier.known_supported() {
+            self.appender.request_ledger(end);
+        }
+    }
+
+    /// Seals the open ledger and ends any backoff. Returns the offset up to which the log will be uploaded.
+    pub(super) async fn offload_now(&self) -> Result<Offset, OffloadError> {
+        let tier = &self.owner.ctx.tier;
+        if !self.policy(tier.writable().ok_or(OffloadError::NoBucket)?).enabled {
+            return Err(OffloadError::Disabled);
+        }
+        if !tier.is_supported().await.map_err(|e| FetchError::Unavailable(e.to_string()))? {
+            return Err(OffloadError::FeatureLevel);
+        }
+        self.appender.check_readable()?;
+        self.appender.prove_ownership().await?;
+        let end = self.tail.high_watermark();
+        if self.appender.open_ledger().is_some_and(|open| open.base < end) {
+            self.appender.request_ledger(end);
+        }
+        self.with_progress(|p| (p.not_before, p.idle, p.status.error) = (Duration::ZERO, None, None));
+        Ok(end)
+    }
+
+    /// The status as of a linearizable read.
+    pub(super) async fn status(&self) -> Result<TierStatus, FetchError> {
+        let (view, tier) = self.read().await?;
+        let error = self.progress.lock().as_ref().and_then(|p| p.status.error.clone());
+        Ok(TierStatus { error, ..TierStatus::of(&view, &tier, self.open_bytes()) })
+    }
+
+    /// Reads the partition and its objects, and updates the chain. Drops the log if it has another owner or is gone.
+    async fn read(&self) -> Result<(PartitionView, TierRecord), FetchError> {
+        let found = self.owner.ctx.tier.read(self.owner.id).await;
+        let found = found.map_err(|e| FetchError::Unavailable(e.to_string()))?.ok_or_else(Stop::deleted);
+        let checked = found.and_then(|(view, tier)| self.owner.check(&view).map(|()| (view, tier)));
+        let (view, tier) = checked.map_err(|stop| self.appender.fetch_error(stop))?;
+        self.chain.update(&view.partition);
+        Ok((view, tier))
+    }
+
+    pub(super) async fn run(&self) {
+        let result = self.run_once().await;
+        let now = self.owner.ctx.clock.boottime();
+        self.with_progress(|p| {
+            (p.running, p.idle) = (false, None);
+            match result {
+                Ok(Some(idle)) => (p.idle, p.backoff, p.status.error) = (Some(idle), Duration::ZERO, None),
+                Ok(None) => p.not_before = now + LEVEL_INTERVAL,
+                // The next tick continues, but a conflict that persists must not upload an object every second.
+                Err(StepError::Changed | StepError::Stopped) => {
+                    p.not_before = now + p.backoff;
+                    p.backoff = (p.backoff * 2).clamp(FIRST_BACKOFF, MAX_BACKOFF);
+                }
+                Err(StepError::Failed(error) | StepError::Unreadable(error)) => {
+                    tracing::warn!(partition = %self.owner.id, error, "offloading failed; will retry");
+                    self.owner.ctx.tier.counters().failures.fetch_add(1, Ordering::Relaxed);
+                    p.backoff = (p.backoff * 2).clamp(FIRST_BACKOFF, MAX_BACKOFF);
+                    (p.not_before, p.status.error) = (now + p.backoff, Some(error));
+                }
+            }
+        });
+    }
+
+    /// Returns `None` if the cluster's feature level is too low.
+    async fn run_once(&self) -> Result<Option<(Fingerprint, Wait)>, StepError> {
+        let tier = &self.owner.ctx.tier;
+        let Some(bucket) = tier.writable() else { return Ok(None) };
+        // One unreadable ledger must not keep the others on the bookies.
+        let (mut skip, mut skipped_because) = (Vec::new(), None);
+        loop {
+            let permit = tier.checks.acquire().await;
+            check_serving(self.appender)?;
+            // Before the read, so that a change during it causes another run.
+            let seen = self.fingerprint(bucket);
+            let (view, record) = self.read().await?;
+            drop(permit);
+            if !tier.known_supported() {
+                return Ok(None);
+            }
+            let open_bytes = self.open_bytes();
+            let mut status = TierStatus::of(&view, &record, open_bytes);
+            if !seen.policy.enabled {
+                (status.pending_bytes, status.pending_ledgers, status.pending_since_ms) = (0, 0, None);
+            }
+            self.with_progress(|p| p.status = TierStatus { error: p.status.error.take(), ..status });
+            // The ledger that was open may have been rolled since.
+            let last = view.ledgers.last().filter(|l| l.records.is_none()).map(|l| (l.id, true));
+            let facts = Facts {
+                view: &view,
+                tier: &record,
+                policy: seen.policy,
+                open_bytes,
+                open_has_snapshot: last.is_some() && seen.open == last,
+                now_ms: self.now_ms(),
+                full: &seen.full,
+                skip: &skip,
+            };
+            let (ledger, result) = match decide(&facts) {
+                Action::Upload(ledger) => (ledger, self.upload(bucket, &view, ledger).await),
+                Action::DropLocal(segment) => (segment.ledger, self.drop_local(bucket, &view, segment).await),
+                Action::RemoveEmpty(ledger) => (ledger, self.remove_empty(ledger).await),
+                Action::Collapse(old) => (old[0].ledger, self.collapse(bucket, &view, &old).await),
+                Action::Wait(wait) => {
+                    if wait.needs_ledger {
+                        self.appender.request_ledger(Offset(0));
+                    }
+                    return skipped_because.map_or(Ok(Some((seen, wait))), |why| Err(StepError::Failed(why)));
+                }
+            };
+            match result {
+                Ok(()) => self.with_progress(|p| p.status.error.clone_from(&skipped_because)),
+                Err(StepError::Unreadable(why)) => {
+                    skip.push(ledger);
+                    skipped_because = Some(why);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The identity under which this broker owns a partition, and the metadata operations that need nothing else.
+
+use std::sync::Arc;
+
+use tidemill_ledger::{BookieTable, LedgerWriter, MetaError};
+use tidemill_placement::choose_ensemble;
+use tidemill_runtime::retry::{Backoff, Retry};
+use tidemill_types::{
+    BookieId, Epoch, LedgerRecord, Member, MemberRole, PartitionId, Replication, SessionId,
+    meta::{Command, CreateLedger, PartitionView, Rejection, Reply},
+};
+
+use crate::LogContext;
+
+/// Why an operation on the chain did not finish.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// This broker may still be the owner. Retry later.
+    Retry(String),
+    /// This broker is no longer the owner.
+    Drop(String),
+}
+
+impl Stop {
+    pub(super) fn deleted() -> Self {
+        Self::Drop("the partition was deleted".to_owned())
+    }
+
+    pub(super) fn released() -> Self {
+        Self::Drop("the partition was released".to_owned())
+    }
+}
+
+/// One partition in one epoch. Immutable.
+#[derive(Clone)]
+pub(super) struct Owner {
+    pub(super) ctx: Arc<LogContext>,
+    pub(super) id: PartitionId,
+    pub(super) epoch: Epoch,
+    /// The session that acquired this epoch. No other session proves ownership.
+    pub(super) session: SessionId,
+}
+
+impl Owner {
+    pub(super) fn retry(&self) -> Retry {
+        Backoff::new(self.ctx.config.retry.0, self.ctx.config.retry.1).start()
+    }
+
+    /// A linearizable read of the partition and its ledgers.
+    pub(super) async fn read_view(&self) -> Result<PartitionView, Stop> {
+        self.ctx.meta.partition(self.id).await?.ok_or_else(Stop::deleted)
+    }
+
+    /// Succeeds if the view names this epoch and this session.
+    pub(super) fn check(&self, view: &PartitionView) -> Result<(), Stop> {
+        let p = &view.partition;
+        if p.epoch == self.epoch && p.owner.is_some_and(|o| o.session == self.session) {
+            Ok(())
+        } else {
+            Err(Stop::Drop(format!("ownership has changed; the current epoch is {}", p.epoch)))
+        }
+    }
+
+    /// Creates a ledger of this epoch that is in no chain yet. If the response is lost, the auditor removes the ledger.
+    pub(super) async fn create_ledger(&self, replication: Replication) -> Result<LedgerRecord, Stop> {
+        let table = self.ctx.meta.bookies().borrow().clone();
+        let hint = (self.id.topic.0 << 20) ^ u64::from(self.id.index) ^ (self.epoch.0 << 44);
+        let ensemble =
+            choose_ensemble(&members(&table), replication, &[], hint, true, table.preferred(self.id.topic))
+                .map_err(|e| Stop::Retry(format!("cannot choose bookies for a new ledger: {e}")))?;
+        let command = Command::CreateLedger(CreateLedger {
+            partition: self.id,
+            epoch: self.epoch,
+            ensemble,
+            ack_quorum: replication.ack_quorum,
+        });
+        match self.ctx.meta.propose(command).await {
+            Ok(Ok(Reply::Ledger(record))) => Ok(record),
+            Ok(Ok(other)) => Err(Stop::Retry(format!("unexpected reply {other:?}"))),
+            Ok(Err(r)) => Err(Stop::from(r)),
+            Err(e) => Err(Stop::from(e)),
+        }
+    }
+
+    /// How many replicas a new ledger would get now. 0 if too few bookies are writable, for example because their disks are full.
+    pub(super) fn available_replicas(&self, wanted: Replication) -> usize {
+        let members = members(&self.ctx.meta.bookies().borrow());
+        choose_ensemble(&members, wanted, &[], 0, true, &[]).map_or(0, |ensemble| ensemble.len())
+    }
+
+    /// Whether a new ledger would have more replicas in the topic's pools than this writer's has.
+    pub(super) fn could_improve_placement(&self, writer: &LedgerWriter, wanted: Replication) -> bool {
+        let table = self.ctx.meta.bookies().borrow().clone();
+        let preferred = table.preferred(self.id.topic);
+        if preferred.is_empty() {
+            return false;
+        }
+        let inside = |ensemble: &[BookieId]| ensemble.iter().filter(|b| preferred.contains(b)).count();
+        let current = writer.record().last_fragment().map_or(0, |f| inside(&f.ensemble));
+        choose_ensemble(&members(&table), wanted, &[], 0, true, preferred)
+            .is_ok_and(|new| inside(&new) > current)
+    }
+}
+
+/// Converts the bookie table to the input of the placement planner.
+fn members(table: &BookieTable) -> Vec<Member> {
+    table
+        .iter()
+        .map(|b| Member {
+            id: b.id as BookieId,
+            role: MemberRole::Bookie,
+            name: String::new(),
+            incarnation: b.incarnation,
+            pending_incarnation: None,
+            endpoint: b.endpoint.clone(),
+            zone: b.zone.clone(),
+            state: b.state,
+            limbo_count: b.limbo_count,
+            session: b.live.then_some(SessionId(1)),
+            lanes: Vec::new(),
+            free_bytes: b.free_bytes,
+            restarting: b.restarting,
+        })
+        .collect()
+}
+
+impl From<Rejection> for Stop {
+    fn from(r: Rejection) -> Self {
+        match r {
+            // Only these mean "not owner" (1.8).
+            Rejection::EpochMismatch { .. } | Rejection::SessionExpired => Self::Drop(r.to_string()),
+            r => Self::Retry(r.to_string()),
+        }
+    }
+}
+
+impl From<MetaError> for Stop {
+    fn from(e: MetaError) -> Self {
+        match e {
+            MetaError::SessionExpired => Self::Drop(e.to_string()),
+            e => Self::Retry(e.to_string()),
+        }
+    }
+}

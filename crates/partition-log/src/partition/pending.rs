@@ -1,0 +1,135 @@
+//! Data entries that are not acknowledged yet, and the requests that wait for them.
+
+use std::{
+    future::Future,
+    pin::Pin,
+    task::{Context, Poll},
+};
+
+use bytes::Bytes;
+use tidemill_types::{EntryId, Offset};
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use crate::{ProduceError, ProduceOutcome};
+
+/// A share of the in-flight budget. It is returned when the batches are acknowledged or rejected.
+#[derive(Debug)]
+pub struct Reservation {
+    pub(super) _permit: OwnedSemaphorePermit,
+}
+
+/// Resolves to the outcome of a produce request. Dropping it does not cancel the request.
+#[derive(Debug)]
+#[must_use]
+pub struct ProduceHandle {
+    pub(super) receiver: oneshot::Receiver<Result<ProduceOutcome, ProduceError>>,
+}
+
+impl Future for ProduceHandle {
+    type Output = Result<ProduceOutcome, ProduceError>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.receiver).poll(cx).map(|r| r.unwrap_or(Err(ProduceError::Unknown)))
+    }
+}
+
+/// A waiting request, and the response that it gets once the entry is written.
+pub(super) struct Waiter {
+    pub(super) tx: oneshot::Sender<Result<ProduceOutcome, ProduceError>>,
+    pub(super) outcome: ProduceOutcome,
+    pub(super) reservation: Option<Reservation>,
+}
+
+impl Waiter {
+    pub(super) fn written(self) {
+        let _ = self.tx.send(Ok(self.outcome));
+        drop(self.reservation);
+    }
+
+    pub(super) fn failed(self, e: ProduceError) {
+        let _ = self.tx.send(Err(e));
+        drop(self.reservation);
+    }
+}
+
+/// A data entry that is not acknowledged yet. Its offsets never change, whichever ledger stores it.
+pub(super) struct PendingEntry {
+    /// Its id in the open ledger. Meaningless until it is submitted.
+    pub(super) id: EntryId,
+    pub(super) base: Offset,
+    pub(super) count: u32,
+    pub(super) append_time_ms: i64,
+    pub(super) max_timestamp_ms: i64,
+    pub(super) max_timestamp_so_far_ms: i64,
+    /// Record count and bytes of each batch.
+    pub(super) batches: Vec<(u32, Bytes)>,
+    pub(super) bytes: usize,
+    pub(super) waiters: Vec<Waiter>,
+}
+
+impl PendingEntry {
+    /// Points the batches at the encoded entry. This frees the request buffers, which are up to twice as large and
+    /// would otherwise stay in the tail cache.
+    pub(super) fn share_body(&mut self, body: &Bytes) {
+        let mut at = 0;
+        for (_, bytes) in &mut self.batches {
+            let end = at + bytes.len();
+            if end <= body.len() {
+                *bytes = body.slice(at..end);
+            }
+            at = end;
+        }
+    }
+
+    /// The offset after its last record.
+    pub(super) fn end(&self) -> Offset {
+        Offset(self.base.0 + i64::from(self.count))
+    }
+
+    /// The log position after this entry.
+    pub(super) fn end_position(&self) -> LogPosition {
+        LogPosition {
+            next_offset: self.end(),
+            append_time_ms: self.append_time_ms,
+            max_timestamp_ms: self.max_timestamp_so_far_ms,
+        }
+    }
+
+    /// Fails every request that waits for this entry.
+    pub(super) fn fail(self, error: &ProduceError) {
+        self.waiters.into_iter().for_each(|waiter| waiter.failed(error.clone()));
+    }
+
+    /// Whether the following entry can be merged into this one.
+    pub(super) fn can_merge(&self, next: &Self, max_bytes: usize) -> bool {
+        self.bytes + next.bytes <= max_bytes
+            && self.append_time_ms == next.append_time_ms
+            && self.count.checked_add(next.count).is_some_and(|c| c <= crate::envelope::MAX_RECORDS)
+    }
+
+    pub(super) fn merge(&mut self, next: Self) {
+        self.count += next.count;
+        self.bytes += next.bytes;
+        self.max_timestamp_ms = self.max_timestamp_ms.max(next.max_timestamp_ms);
+        self.max_timestamp_so_far_ms = next.max_timestamp_so_far_ms;
+        self.batches.extend(next.batches);
+        self.waiters.extend(next.waiters);
+    }
+}
+
+/// A position between two entries of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LogPosition {
+    /// Offset of the next record.
+    pub(super) next_offset: Offset,
+    /// Append time of the last record.
+    pub(super) append_time_ms: i64,
+    /// Largest timestamp of all records.
+    pub(super) max_timestamp_ms: i64,
+}
+
+impl LogPosition {
+    pub(super) fn start(offset: Offset) -> Self {
+        Self { next_offset: offset, append_time_ms: 0, max_timestamp_ms: -1 }
+    }
+}

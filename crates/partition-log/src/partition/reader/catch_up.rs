@@ -1,0 +1,149 @@
+//! Catch-up reads: finds the entry of an offset and reads on from there. They neither fill nor evict the tail cache.
+
+use tidemill_types::{ChainElement, EntryId, LedgerId, Offset};
+
+use super::{Reader, runs::Run, search::search};
+use crate::{
+    FetchError, StoredBatch,
+    envelope::{Compaction, Kind},
+    partition::entries::{batches_of, corrupt, read_envelope},
+};
+
+/// Where a read continues.
+enum Cursor {
+    At(Run),
+    /// No record is left before this offset.
+    EmptyUntil(Offset),
+}
+
+/// The result of a read.
+pub(super) struct Found {
+    /// In order.
+    pub(super) batches: Vec<StoredBatch>,
+    /// If there are no batches: no record exists before this offset.
+    pub(super) empty_until: Option<Offset>,
+    /// The records before these were lost, not compacted.
+    pub(super) lost: bool,
+}
+
+impl Found {
+    pub(super) fn batches(batches: Vec<StoredBatch>, lost: bool) -> Self {
+        Self { batches, empty_until: None, lost }
+    }
+
+    fn gap(to: Offset, lost: bool) -> Self {
+        Self { batches: Vec::new(), empty_until: Some(to), lost }
+    }
+}
+
+impl Reader<'_> {
+    /// Reads at least one batch from `offset` on, about `max_bytes`, or finds a gap. `offset` must be between the log
+    /// start and the high watermark.
+    pub(super) async fn catch_up(&self, offset: Offset, max_bytes: usize) -> Result<Found, FetchError> {
+        let mut out = Vec::new();
+        let mut bytes = 0;
+        // A loss is reported together with the records after it, so it is never skipped silently.
+        let mut lost = false;
+        let mut run = match self.take_run(offset) {
+            Some(run) => run,
+            None => match self.locate(offset, max_bytes).await? {
+                Cursor::At(run) => run,
+                Cursor::EmptyUntil(to) => return Ok(Found::gap(to, lost)),
+            },
+        };
+        loop {
+            while let Some((envelope, entry)) = run.peek() {
+                let ends = bytes + entry.bytes().len() > max_bytes || envelope.kind == Kind::Lost;
+                if !out.is_empty() && ends {
+                    self.keep_run(run);
+                    return Ok(Found::batches(out, lost));
+                }
+                if envelope.kind == Kind::Data {
+                    bytes += entry.bytes().len();
+                    batches_of(envelope, entry, offset, &mut out)?;
+                }
+                lost |= envelope.kind == Kind::Lost;
+                run.advance();
+            }
+            if !out.is_empty() {
+                self.keep_run(run);
+                return Ok(Found::batches(out, lost));
+            }
+            if run.next > run.last && (lost || self.is_compacted(run.ledger).await?) {
+                match self.after(run.ledger).await? {
+                    Cursor::At(next) => run = next,
+                    Cursor::EmptyUntil(to) => return Ok(Found::gap(to, lost)),
+                }
+                continue;
+            }
+            run = self.read_run(run, offset, max_bytes).await?;
+        }
+    }
+
+    /// Whether compaction wrote this ledger, so that offsets may be missing. Its last entry says so.
+    async fn is_compacted(&self, ledger: LedgerId) -> Result<bool, FetchError> {
+        if self.appender.open_ledger().is_some_and(|open| open.ledger == ledger) {
+            return Ok(false);
+        }
+        let handle = self.open(ledger).await?;
+        if handle.is_empty() {
+            return Ok(false);
+        }
+        Ok(read_envelope(&*handle, handle.last_entry(), Offset(0)).await?.compaction != Compaction::None)
+    }
+
+    /// Where to continue after a ledger that has no more records.
+    async fn after(&self, ledger: LedgerId) -> Result<Cursor, FetchError> {
+        let next = self
+            .chain
+            .with(|chain| Some(chain.get(chain.iter().position(|e| e.ledger == ledger)? + 1).cloned()));
+        let next = next.or_else(|| self.after_member(ledger));
+        // If the ledger has left the chain, the caller starts over with the new chain.
+        let next = next.ok_or_else(|| FetchError::Trimmed { log_start: self.chain.log_start() })?;
+        let end = self.tail.high_watermark();
+        Ok(match next {
+            Some(e) if e.base_offset < end => {
+                let base = e.base_offset;
+                Cursor::At(Run::at(base, self.ledger_in(e, base).await?.ledger, EntryId::FIRST))
+            }
+            Some(e) => Cursor::EmptyUntil(e.base_offset.min(end)),
+            None => Cursor::EmptyUntil(end),
+        })
+    }
+
+    fn take_run(&self, offset: Offset) -> Option<Run> {
+        let ledger = self.known_ledger_of(offset)?.ledger;
+        let mut c = self.cache.lock();
+        c.as_mut()?.runs.take(ledger, offset)
+    }
+
+    fn keep_run(&self, run: Run) {
+        self.cache.lock().get_or_insert_default().runs.keep(run, self.ctx.clock.boottime());
+    }
+
+    /// Finds the entry that contains `offset`, or the next one in a compacted ledger: by the chain's base offsets,
+    /// then the index, then entry headers.
+    async fn locate(&self, offset: Offset, max_bytes: usize) -> Result<Cursor, FetchError> {
+        let element = self.chain.ledger_of(offset).ok_or_else(|| match self.chain.log_start() {
+            log_start if log_start > offset => FetchError::Trimmed { log_start },
+            _ => corrupt(format!("no ledger holds offset {offset}")),
+        })?;
+        let ChainElement { ledger, base_offset: base } = self.ledger_in(element, offset).await?;
+        // A producer snapshot precedes the first record. If it is long or unreadable, the search below skips it and
+        // reports any other error.
+        if offset == base
+            && let Ok(run) = self.read_run(Run::at(offset, ledger, EntryId::FIRST), offset, max_bytes).await
+            && run.has_records()
+        {
+            return Ok(Cursor::At(run));
+        }
+        let (handle, index) = self.open_indexed(ledger).await?;
+        let bounds = index.map_or((EntryId::FIRST, None), |i| i.around_offset(offset));
+        let found = search(&*handle, bounds, offset, |e| e.next_offset() > offset).await?;
+        match found {
+            Some(at) => Ok(Cursor::At(Run::at(offset, ledger, at))),
+            None if self.is_compacted(ledger).await? => self.after(ledger).await,
+            None => Err(corrupt(format!("offset {offset} is not in ledger {ledger}"))),
+        }
+    }
+}

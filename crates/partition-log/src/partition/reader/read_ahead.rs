@@ -1,0 +1,93 @@
+//! Reads more than a fetch asks for, and prefetches the next entries while the consumer processes these.
+
+use std::sync::Arc;
+
+use tidemill_ledger::ReadError;
+use tidemill_types::{Entry, EntryId, Offset};
+use tokio::{sync::OwnedSemaphorePermit, task::JoinHandle};
+
+use super::{Reader, runs::Run};
+use crate::{
+    FetchError,
+    partition::entries::{corrupt, envelope_of, fetch_error},
+    source::ReadHandle,
+};
+
+/// One read-ahead takes at most this fraction of the free budget, so that many partitions can read ahead at once.
+const FREE_SHARE: usize = 16;
+
+/// A background read of the entries after a run.
+pub(super) struct Prefetch {
+    task: JoinHandle<Result<Vec<Entry>, ReadError>>,
+    _memory: OwnedSemaphorePermit,
+}
+
+impl Drop for Prefetch {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Reader<'_> {
+    /// Reads the entries after a run, more than `max_bytes` if the budget allows.
+    pub(super) async fn read_run(
+        &self,
+        mut previous: Run,
+        offset: Offset,
+        max_bytes: usize,
+    ) -> Result<Run, FetchError> {
+        let (ledger, from) = (previous.ledger, previous.next);
+        let handle = self.open(ledger).await?;
+        let last = handle.last_entry();
+        if from > last {
+            return Err(corrupt(format!("offset {offset} is not in ledger {ledger}, which should hold it")));
+        }
+        // A failed prefetch is stale, so read again and report that result.
+        let read = if let Some(mut prefetch) = previous.prefetch.take()
+            && let Ok(Ok(read)) = (&mut prefetch.task).await
+        {
+            read
+        } else {
+            let ahead = self.ctx.config.read_ahead_bytes.min(self.free_share());
+            let reading = self.try_reserve(ahead);
+            let want = if reading.is_some() { max_bytes.max(ahead) } else { max_bytes };
+            handle.read_range(from, last, want).await.map_err(|e| fetch_error(&e, offset))?
+        };
+        // The result can exceed the requested size by up to one entry.
+        let bytes = read.iter().map(|e| e.bytes().len()).sum();
+        let entries = read.into_iter().map(|e| envelope_of(&e.envelope()).map(|envelope| (envelope, e)));
+        let mut run = previous.followed_by(entries.collect::<Result<_, _>>()?, last, self.try_reserve(bytes));
+        // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
+        if previous.was_read() && run.next <= last {
+            run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
+        }
+        Ok(run)
+    }
+
+    /// Starts a prefetch if there is plenty of memory. `last_bytes` is the size of the previous read, which large
+    /// entries can inflate.
+    fn prefetch(
+        &self,
+        handle: Arc<dyn ReadHandle>,
+        from: EntryId,
+        max_bytes: usize,
+        last_bytes: usize,
+    ) -> Option<Prefetch> {
+        let want = self.ctx.config.read_ahead_bytes.max(max_bytes);
+        let expected = want.max(last_bytes);
+        if expected > self.free_share() {
+            return None;
+        }
+        let memory = self.try_reserve(expected)?;
+        let task = tokio::spawn(async move { handle.read_range(from, handle.last_entry(), want).await });
+        Some(Prefetch { task, _memory: memory })
+    }
+
+    fn free_share(&self) -> usize {
+        self.ctx.catch_up.available_permits() / FREE_SHARE
+    }
+
+    fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        u32::try_from(bytes).ok().and_then(|n| self.ctx.catch_up.clone().try_acquire_many_owned(n).ok())
+    }
+}

@@ -1,0 +1,170 @@
+//! Rebuilds the end position and the producer state from stored entries (2.1 rules 3 and 6).
+
+use tidemill_record::batches;
+use tidemill_types::{Entry, EntryId, LedgerRecord, Offset};
+
+use super::{owner::Stop, pending::LogPosition};
+use crate::{
+    envelope::{Compaction, Envelope, Kind},
+    producers::{Producers, Sequenced, SnapshotReader},
+    source::{LedgerSource, ReadHandle},
+};
+
+/// Bytes of one read during a rebuild.
+const READ_BYTES: usize = 4 << 20;
+
+fn unreadable(what: &str, e: impl std::fmt::Display) -> Stop {
+    Stop::Retry(format!("cannot read {what}: {e}"))
+}
+
+pub(super) fn decode(entry: &Entry) -> Result<Envelope, Stop> {
+    Envelope::decode(&entry.envelope()).map_err(|e| unreadable("an entry envelope", e))
+}
+
+/// The last entry of a closed chain. `known` is an entry that recovery has just read, which may save the read.
+pub(super) async fn last_entry(
+    source: &dyn LedgerSource,
+    ledgers: &[LedgerRecord],
+    known: Option<Entry>,
+) -> Result<Option<Entry>, Stop> {
+    let newest = ledgers.iter().rev().map(|l| source.open(l.clone())).find(|reader| !reader.is_empty());
+    let Some(reader) = newest else { return Ok(None) };
+    let at = (reader.ledger(), reader.last_entry());
+    match known.filter(|e| (e.header().ledger, e.header().entry) == at) {
+        Some(entry) => Ok(Some(entry)),
+        None => last_of(&*reader).await.map(Some),
+    }
+}
+
+pub(super) fn position_after(entry: &Entry) -> Result<LogPosition, Stop> {
+    let e = decode(entry)?;
+    Ok(LogPosition {
+        next_offset: e.next_offset(),
+        append_time_ms: e.append_time_ms,
+        max_timestamp_ms: e.max_timestamp_so_far_ms,
+    })
+}
+
+/// Rebuilds the producer state from the newest complete snapshot and the batches after it. `last` is the chain's last entry.
+pub(super) async fn producers(
+    source: &dyn LedgerSource,
+    ledgers: &[LedgerRecord],
+    mut last: Option<Entry>,
+) -> Result<Producers, Stop> {
+    for ledger in ledgers.iter().rev() {
+        let reader = source.open(ledger.clone());
+        if reader.is_empty() {
+            continue;
+        }
+        let last = match last.take() {
+            Some(entry) => entry,
+            None => last_of(&*reader).await?,
+        };
+        // A ledger without a complete snapshot ended before its first data entry, so the previous one has the state.
+        if let Some(first) = newest_snapshot(&last)? {
+            return replay(&*reader, first).await;
+        }
+    }
+    Ok(Producers::default())
+}
+
+/// The producer state at the end of these closed ledgers. `None` if it is unknown: of the ledgers that one compaction wrote, only
+/// the last has a snapshot.
+pub(super) async fn producers_at_end(
+    source: &dyn LedgerSource,
+    ledgers: &[LedgerRecord],
+) -> Result<Option<Producers>, Stop> {
+    for ledger in ledgers.iter().rev() {
+        let reader = source.open(ledger.clone());
+        if let Some(first) = find_snapshot(&*reader).await? {
+            return replay(&*reader, first).await.map(Some);
+        }
+        if !reader.is_empty() && ledger.records.is_some_and(|n| n > 0) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(Producers::default()))
+}
+
+/// The first entry of the newest complete snapshot in a ledger.
+pub(super) async fn find_snapshot(reader: &dyn ReadHandle) -> Result<Option<EntryId>, Stop> {
+    if reader.is_empty() { Ok(None) } else { newest_snapshot(&last_of(reader).await?) }
+}
+
+async fn last_of(reader: &dyn ReadHandle) -> Result<Entry, Stop> {
+    reader.read(reader.last_entry()).await.map_err(|e| unreadable("the last entry", e))
+}
+
+/// The first entry of the newest complete snapshot in the ledger that ends with `last`.
+pub(super) fn newest_snapshot(last: &Entry) -> Result<Option<EntryId>, Stop> {
+    let envelope = decode(last)?;
+    if envelope.kind == Kind::State {
+        let (index, of) =
+            SnapshotReader::place(&last.body()).map_err(|e| unreadable("a producer snapshot", e))?;
+        if index + 1 == of {
+            return Ok(Some(EntryId(last.header().entry.0 - i64::from(index))));
+        }
+    }
+    Ok((envelope.state_entry != EntryId::NONE).then_some(envelope.state_entry))
+}
+
+async fn replay(reader: &dyn ReadHandle, first: EntryId) -> Result<Producers, Stop> {
+    let mut snapshot = Some(SnapshotReader::default());
+    let mut producers = Producers::default();
+    let mut next = first;
+    while next <= reader.last_entry() {
+        let run = reader
+            .read_range(next, reader.last_entry(), READ_BYTES)
+            .await
+            .map_err(|e| unreadable("the entries after the producer snapshot", e))?;
+        for entry in run {
+            next = entry.header().entry.next();
+            let envelope = decode(&entry)?;
+            match (envelope.kind, snapshot.take()) {
+                // Part of the snapshot is lost, so all producers start over.
+                (Kind::Lost, Some(_)) => {}
+                (Kind::State, Some(mut pieces)) => {
+                    if pieces.add(&entry.body()).map_err(|e| unreadable("a producer snapshot", e))? {
+                        producers = pieces.finish();
+                    } else {
+                        snapshot = Some(pieces);
+                    }
+                }
+                (_, Some(_)) => return Err(Stop::Retry("a producer snapshot is incomplete".to_owned())),
+                (Kind::Data, None) => replay_entry(&mut producers, &envelope, &entry)?,
+                // Pieces of a later, incomplete snapshot, and entries without producer state.
+                (Kind::State | Kind::Barrier | Kind::Index | Kind::Lost, None) => {}
+            }
+        }
+    }
+    Ok(producers)
+}
+
+fn replay_entry(producers: &mut Producers, envelope: &Envelope, entry: &Entry) -> Result<(), Stop> {
+    if envelope.compaction != Compaction::None {
+        // The snapshot already covers compacted batches.
+        return Ok(());
+    }
+    let mut offset = envelope.base_offset.0;
+    for batch in batches(entry.body()) {
+        let batch = batch.map_err(|e| unreadable("a stored batch", e))?;
+        let header = batch.header;
+        if header.attributes.is_transactional() {
+            let pushed = producers.push_transactional(&batch, Offset(offset), envelope.append_time_ms);
+            pushed.map_err(|e| unreadable("a transaction marker", e))?;
+            producers.transactions_from(Offset(offset)).advance(Offset(offset + 1));
+        }
+        if let Some(s) = Sequenced::of(&header) {
+            producers.replay(&s, Offset(offset), envelope.append_time_ms);
+        }
+        offset += i64::from(header.last_offset_delta) + 1;
+    }
+    if offset == envelope.next_offset().0 {
+        Ok(())
+    } else {
+        Err(Stop::Retry(format!(
+            "entry {} has a different record count than its envelope",
+            entry.header().entry
+        )))
+    }
+}

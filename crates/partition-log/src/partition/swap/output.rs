@@ -1,0 +1,114 @@
+//! Writes the ledgers for a swap with the normal ledger writer. They are closed, and in no chain yet.
+
+use std::{collections::VecDeque, time::Duration};
+
+use tidemill_ledger::{AppendHandle, CommitError, LedgerWriter};
+use tidemill_types::{LedgerId, meta::Command};
+use tokio::time::timeout;
+
+use super::{RewriteError, check_serving};
+use crate::{
+    compaction::Packed,
+    partition::{appender::Appender, owner::Owner},
+};
+
+/// Bytes of output that may wait for acknowledgement.
+const IN_FLIGHT: usize = 4 << 20;
+/// If bookies are down or full for this long, the output is abandoned so that it takes no space.
+const ACK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Writes what a [`crate::compaction::Packer`] produces.
+pub(in crate::partition) struct Output<'a> {
+    owner: &'a Owner,
+    appender: &'a Appender,
+    created: Vec<LedgerId>,
+    writer: Option<LedgerWriter>,
+    waiting: VecDeque<(AppendHandle, usize)>,
+    in_flight: usize,
+}
+
+impl<'a> Output<'a> {
+    pub(in crate::partition) fn new(owner: &'a Owner, appender: &'a Appender) -> Self {
+        Self { owner, appender, created: Vec::new(), writer: None, waiting: VecDeque::new(), in_flight: 0 }
+    }
+
+    /// Drains `packed`, and returns the bytes of the entry bodies that it wrote.
+    pub(in crate::partition) async fn write(
+        &mut self,
+        packed: &mut Vec<Packed>,
+    ) -> Result<u64, RewriteError> {
+        let mut written = 0;
+        for p in packed.drain(..) {
+            match p {
+                Packed::Entry { envelope, body } => {
+                    let bytes = body.iter().map(bytes::Bytes::len).sum::<usize>();
+                    self.owner.ctx.compaction_pace.wait(bytes).await;
+                    let writer = self.writer().await?;
+                    let handle = writer
+                        .append(&envelope.encode(), &body)
+                        .map_err(|e| RewriteError::cannot("write a new ledger", e))?;
+                    written += bytes as u64;
+                    self.waiting.push_back((handle, bytes));
+                    self.in_flight += bytes;
+                    self.wait_for_acks(IN_FLIGHT).await?;
+                }
+                Packed::Close { span } => self.close(span).await?,
+            }
+        }
+        Ok(written)
+    }
+
+    async fn writer(&mut self) -> Result<LedgerWriter, RewriteError> {
+        if let Some(writer) = &self.writer {
+            return Ok(writer.clone());
+        }
+        check_serving(self.appender)?;
+        let record = self.owner.create_ledger(self.appender.config().replication).await?;
+        self.created.push(record.id);
+        let writer = self.owner.ctx.ledgers.open_writer(record);
+        self.writer = Some(writer.clone());
+        Ok(writer)
+    }
+
+    /// Waits until at most this many bytes are unacknowledged.
+    async fn wait_for_acks(&mut self, at_most: usize) -> Result<(), RewriteError> {
+        while self.in_flight > at_most || (at_most == 0 && !self.waiting.is_empty()) {
+            let Some((handle, bytes)) = self.waiting.pop_front() else { return Ok(()) };
+            let done = timeout(ACK_TIMEOUT, handle)
+                .await
+                .map_err(|_| RewriteError::cannot("write a new ledger", "not acknowledged in time"))?;
+            done.map_err(|e| RewriteError::cannot("write a new ledger", e))?;
+            self.in_flight -= bytes;
+        }
+        Ok(())
+    }
+
+    async fn close(&mut self, span: u64) -> Result<(), RewriteError> {
+        self.wait_for_acks(0).await?;
+        check_serving(self.appender)?;
+        let Some(writer) = &self.writer else { return Ok(()) };
+        let ticket = writer.begin_close().await.map_err(|e| RewriteError::cannot("close a new ledger", e))?;
+        let epoch = Some(self.owner.epoch);
+        match ticket.commit(span, move |close| Command::Close { close, epoch }).await {
+            Ok(_) => {}
+            Err(CommitError::SessionExpired) => return Err(RewriteError::Stopped),
+            Err(e) => return Err(RewriteError::cannot("close a new ledger", e)),
+        }
+        self.writer = None;
+        Ok(())
+    }
+
+    /// All ledgers created so far, in order.
+    pub(in crate::partition) fn ledgers(&self) -> Vec<LedgerId> {
+        self.created.clone()
+    }
+}
+
+impl Drop for Output<'_> {
+    fn drop(&mut self) {
+        // The work failed or was cancelled, and none of its ledgers is linked.
+        if let Some(writer) = self.writer.take() {
+            writer.abandon();
+        }
+    }
+}

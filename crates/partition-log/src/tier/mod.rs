@@ -1,0 +1,188 @@
+//! Tiered storage: what all partitions of a broker share. The protocol is in `docs/protocol/offload.md`, whose rules are named
+//! O1 to O6 here. The part that runs for each partition is `partition::offloader`.
+
+mod cleaner;
+mod config;
+mod lookup;
+pub mod manifest;
+pub mod plan;
+mod source;
+mod space;
+mod status;
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use parking_lot::Mutex;
+use tidemill_ledger::MetaError;
+use tidemill_offload::{BlockCache, ObjectKey, ObjectReader, ObjectRef, Store, StoreError};
+use tidemill_types::{
+    BookieId, PartitionId,
+    meta::{Answer, PartitionView, Query, TierAnswer, TierQuery},
+    tier::{TIER_LEVEL, TierKey, TierRecord, TierSegment},
+};
+use tokio::sync::Semaphore;
+
+pub(crate) use self::source::TieredSource;
+pub use self::{
+    cleaner::Leftover,
+    config::{LocalTime, Policy, TierConfig},
+    status::{OffloadError, TierCounters, TierStatus},
+};
+use self::{lookup::Manifests, space::Space};
+use crate::{FetchError, PartitionMeta};
+
+/// Partitions whose offloader reads the metadata at the same time.
+const CHECKS: usize = 16;
+
+/// The object storage of a broker.
+#[derive(Clone)]
+pub struct Bucket {
+    /// The store.
+    pub store: Store,
+    /// The cache through which all reads go.
+    pub cache: BlockCache,
+    /// Limits and times.
+    pub config: TierConfig,
+}
+
+impl Bucket {
+    pub(crate) fn reader(&self, partition: PartitionId, segment: &TierSegment) -> ObjectReader {
+        let o = segment.object;
+        let object = ObjectRef { size: o.size, footer_len: o.footer_len, footer_crc: o.checksum };
+        self.cache.open(&self.store, object_key(segment.key(partition)), object)
+    }
+}
+
+/// Why an operation on the tier failed.
+#[derive(Debug, thiserror::Error)]
+pub enum TierError {
+    /// The object store failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The metadata quorum failed.
+    #[error(transparent)]
+    Meta(#[from] MetaError),
+    /// A manifest is not what the metadata describes.
+    #[error("manifest {0} is damaged: {1}")]
+    Manifest(uuid::Uuid, String),
+    /// The ledger or the partition has left the metadata since it was looked up.
+    #[error("the partition's ledgers have changed")]
+    Changed,
+    /// The broker was started without a bucket.
+    #[error(
+        "the records are in object storage, but this broker has none configured; start it with --offload"
+    )]
+    NoBucket,
+}
+
+impl From<TierError> for FetchError {
+    fn from(error: TierError) -> Self {
+        match error {
+            // Readers start over with the current chain, which also gives the real log start.
+            TierError::Changed => Self::Trimmed { log_start: tidemill_types::Offset(0) },
+            error => Self::Unavailable(error.to_string()),
+        }
+    }
+}
+
+/// The tier as one broker sees it. It exists without a bucket too, because the metadata may still name objects.
+pub struct Tier {
+    meta: Arc<dyn PartitionMeta>,
+    bucket: Option<Bucket>,
+    /// The cluster is known to have the feature level, which is never lowered.
+    supported: AtomicBool,
+    manifests: Manifests,
+    space: Mutex<Space>,
+    counters: TierCounters,
+    pub(crate) checks: Semaphore,
+    pub(crate) uploads: Semaphore,
+}
+
+impl Tier {
+    pub(crate) fn new(meta: Arc<dyn PartitionMeta>, bucket: Option<Bucket>) -> Arc<Self> {
+        Arc::new(Self {
+            meta,
+            uploads: Semaphore::new(bucket.as_ref().map_or(1, |b| b.config.uploads.max(1))),
+            bucket,
+            supported: AtomicBool::new(false),
+            manifests: Manifests::default(),
+            space: Mutex::default(),
+            counters: TierCounters::default(),
+            checks: Semaphore::new(CHECKS),
+        })
+    }
+
+    /// What offloading has done since the start, over all partitions.
+    #[must_use]
+    pub fn counters(&self) -> &TierCounters {
+        &self.counters
+    }
+
+    pub(crate) fn bucket(&self) -> Result<&Bucket, TierError> {
+        self.bucket.as_ref().ok_or(TierError::NoBucket)
+    }
+
+    /// The bucket, unless the cluster only reads the objects that it was restored from.
+    #[must_use]
+    pub fn writable(&self) -> Option<&Bucket> {
+        self.bucket.as_ref().filter(|bucket| bucket.store.is_writable())
+    }
+
+    /// Whether the cluster's feature level allows offloading. An older quorum cannot even decode the queries.
+    pub(crate) async fn is_supported(&self) -> Result<bool, MetaError> {
+        if !self.known_supported() {
+            let Answer::Cluster(info) = self.meta.query(Query::Cluster).await? else {
+                return Err(unexpected());
+            };
+            self.supported.fetch_or(info.feature_level >= TIER_LEVEL, Ordering::Relaxed);
+        }
+        Ok(self.known_supported())
+    }
+
+    pub(crate) fn known_supported(&self) -> bool {
+        self.supported.load(Ordering::Relaxed)
+    }
+
+    /// A linearizable read of a partition and its objects. `None` if it does not exist.
+    pub(crate) async fn read(
+        &self,
+        id: PartitionId,
+    ) -> Result<Option<(PartitionView, TierRecord)>, MetaError> {
+        if !self.is_supported().await? {
+            return Ok(self.meta.partition(id).await?.map(|view| (view, TierRecord::empty(id))));
+        }
+        match self.meta.query(Query::Tier(TierQuery::Partition(id))).await? {
+            Answer::Tier(TierAnswer::Partition(found)) => Ok(found),
+            _ => Err(unexpected()),
+        }
+    }
+
+    /// The bookies that are short of space.
+    pub(crate) fn full_bookies(&self, config: &TierConfig) -> Arc<[BookieId]> {
+        let table = self.meta.bookies().borrow().clone();
+        self.space.lock().full(table, config.min_free_bytes)
+    }
+}
+
+fn unexpected() -> MetaError {
+    MetaError::Unavailable("unexpected response".to_owned())
+}
+
+fn object_key(TierKey { partition, ledger, id }: TierKey) -> ObjectKey {
+    match ledger {
+        Some(ledger) => ObjectKey::Ledger { partition, ledger, attempt: id },
+        None => ObjectKey::Manifest { partition, id },
+    }
+}
+
+fn tier_key(key: ObjectKey) -> TierKey {
+    match key {
+        ObjectKey::Ledger { partition, ledger, attempt } => {
+            TierKey { partition, ledger: Some(ledger), id: attempt }
+        }
+        ObjectKey::Manifest { partition, id } => TierKey { partition, ledger: None, id },
+    }
+}

@@ -1,0 +1,39 @@
+//! An open ledger follows a change of its topic's pools.
+
+use std::time::Duration;
+
+use tidemill_types::{
+    SETTINGS_LEVEL, TopicConfig,
+    meta::{Command, ControlAction, ControlCommand},
+};
+
+use crate::cluster::{Cluster, produce, rolled};
+
+#[tokio::test(start_paused = true)]
+async fn a_ledger_outside_the_pool_is_rolled_once() {
+    let c = Cluster::new();
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    produce(&log, "first").await;
+    let old = log.describe().open_ledger;
+    let ensemble = || c.quorum.view(c.partition).ledgers.last().unwrap().fragments[0].ensemble.clone();
+    let unused = c.network.bookies.iter().map(|b| b.id).find(|id| !ensemble().contains(id)).unwrap();
+    c.rename_bookie(unused, "ssd-0");
+    let action = ControlAction::RaiseFeatureLevel { level: SETTINGS_LEVEL };
+    c.quorum.own(Command::Control(ControlCommand { epoch: None, action }));
+    let settings = [("placement.bookie.pools", "ssd")].into_iter().collect();
+    let config = Some(TopicConfig { settings, ..TopicConfig::default() });
+    b.meta
+        .send(Command::AlterTopic { topic: c.partition.topic, version: None, partitions: None, config })
+        .unwrap();
+
+    b.tick(&log, Duration::from_mins(2));
+    let new = rolled(&log, old).await;
+    assert!(ensemble().len() == 3 && ensemble().contains(&unused));
+    // The pool has no further bookie, so another roll would gain nothing.
+    produce(&log, "second").await;
+    b.tick(&log, Duration::from_mins(2));
+    crate::cluster::settle().await;
+    produce(&log, "third").await;
+    assert_eq!(log.describe().open_ledger, Some(new));
+}
