@@ -45,6 +45,11 @@ pub struct Coordinator {
     pub(crate) groups: BTreeMap<GroupName, Group>,
     pub(crate) topics: Arc<Topics>,
     configs: BTreeMap<GroupName, Arc<GroupConfig>>,
+    /// Ids that were given to classic members that have not joined with them yet, and when they may be forgotten.
+    pub(crate) issued_ids: BTreeMap<(GroupName, MemberId), std::time::Duration>,
+    /// Number of streams opened so far.
+    pub(crate) streams: u64,
+    pub(crate) guards: crate::ops::Guards,
 }
 
 impl Coordinator {
@@ -62,7 +67,8 @@ impl Coordinator {
         }
         let group = &mut self.groups.entry(name.clone()).or_default().state;
         match (&record.key, &record.value) {
-            (Key::Group(_), Some(Value::Group(v))) => {
+            (Key::Group(_), Some(value @ (Value::Group(v) | Value::ClassicGroup(v, _)))) => {
+                group.classic = if let Value::ClassicGroup(_, c) = value { Some(c.clone()) } else { None };
                 group.epoch = v.epoch;
                 group.empty_since_ms = v.empty_since_ms;
                 group.topics.clone_from(&v.topics);
@@ -73,6 +79,12 @@ impl Coordinator {
             }
             (Key::Member(_, id), Some(Value::Member(m))) => {
                 group.members.insert(id.as_str().into(), Member::clone(m));
+            }
+            (Key::Member(_, id), Some(Value::ClassicMember(m, classic))) => {
+                group.members.insert(
+                    id.as_str().into(),
+                    Member { classic: Some(classic.clone()), ..Member::clone(m) },
+                );
             }
             (Key::Member(_, id), _) => {
                 group.members.remove(id.as_str());
@@ -86,6 +98,12 @@ impl Coordinator {
             (Key::Offset(_, p), _) => {
                 group.offsets.remove(p);
             }
+            (Key::Staged(_, producer), Some(Value::Staged(staged))) => {
+                group.staged.insert(*producer, staged.clone());
+            }
+            (Key::Staged(_, producer), _) => {
+                group.staged.remove(producer);
+            }
             (Key::Declared(_), Some(Value::Declared(d))) => group.declared.clone_from(d),
             (Key::Declared(_), _) => group.declared = Declaration::default(),
         }
@@ -96,13 +114,15 @@ impl Coordinator {
         for (name, group) in &mut self.groups {
             group.config = self.configs.get(name).cloned();
             group.owners = BTreeMap::new();
-            group.alive = BTreeMap::new();
+            let before = std::mem::take(&mut group.alive);
             for (id, m) in &group.state.members {
-                for p in m.assigned.keys().chain(m.revoking.keys()) {
+                for p in m.assigned.keys().chain(m.revoking.keys()).filter(|_| m.classic.is_none()) {
                     group.owners.insert(*p, id.clone());
                 }
-                group.alive.insert(id.clone(), Alive::new(m, now));
+                let stream = before.get(id).and_then(|a| a.stream);
+                group.alive.insert(id.clone(), Alive { stream, ..Alive::new(m, now) });
             }
+            crate::classic::rebalance::set_timeouts(group, now);
         }
     }
 
@@ -198,7 +218,7 @@ impl Coordinator {
         self.configs.keys()
     }
 
-    /// Groups of modes that this version does not serve.
+    /// A queue has no members and no offsets.
     pub(crate) fn check_mode(&self, name: &GroupName) -> Result<(), GroupError> {
         match self.configs.get(name).map(|c| c.mode) {
             None | Some(GroupMode::Stream) => Ok(()),
@@ -232,6 +252,8 @@ impl Coordinator {
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
     pub(crate) group: bool,
+    /// The group's record changed, but not its set of members.
+    pub(crate) group_record: bool,
     pub(crate) members: BTreeSet<MemberId>,
     pub(crate) told: BTreeSet<MemberId>,
     pub(crate) offsets: BTreeSet<PartitionId>,
@@ -253,7 +275,7 @@ impl Dirty {
         // First: the group's record says that they were made, and they may need entries of their own.
         let offsets = self.offsets.iter().map(|p| Record::offset(name, *p, group.state.offsets.get(p)));
         let mut records: Vec<Record> = offsets.collect();
-        if self.group {
+        if self.group || self.group_record {
             records.push(Record::group(name, &group.state));
         }
         for id in &self.members {

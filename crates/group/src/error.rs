@@ -29,7 +29,7 @@ pub enum GroupError {
         member: String,
     },
     /// The operation needs a group without members.
-    #[error("the group has {members} members, and this needs an empty one")]
+    #[error("the group has {members} members, but this operation requires an empty group")]
     NotEmpty {
         /// How many.
         members: usize,
@@ -40,6 +40,9 @@ pub enum GroupError {
         /// Who.
         owner: String,
     },
+    /// An unfinished transaction has staged offsets.
+    #[error("an unfinished transaction has offsets for it; retry when the transaction has ended")]
+    Unstable,
     /// A ceiling was reached.
     #[error("at most {max} {what}")]
     TooMany {
@@ -48,12 +51,15 @@ pub enum GroupError {
         /// The ceiling.
         max: usize,
     },
-    /// The mode of the group is not offered yet.
-    #[error("groups of mode {mode:?} are not offered in this version")]
+    /// The group is a queue.
+    #[error("it has mode {mode:?}: receive from it as a queue")]
     Mode {
         /// The configured mode.
         mode: GroupMode,
     },
+    /// A request of a classic member does not fit the group.
+    #[error(transparent)]
+    Classic(crate::classic::ClassicError),
     /// A field outside what is allowed.
     #[error("{field}: {why}")]
     Invalid {
@@ -71,11 +77,12 @@ impl GroupError {
         match self {
             Self::UnknownGroup => ErrorCode::UnknownGroup,
             Self::UnknownMember => ErrorCode::UnknownMember,
-            Self::Fenced { .. } => ErrorCode::FencedMember,
+            Self::Fenced { .. } | Self::Classic(_) => ErrorCode::FencedMember,
             Self::MemberInUse => ErrorCode::MemberInUse,
             Self::InstanceInUse { .. } => ErrorCode::InstanceInUse,
             Self::NotEmpty { .. } => ErrorCode::GroupNotEmpty,
             Self::Claimed { .. } => ErrorCode::GroupClaimed,
+            Self::Unstable => ErrorCode::UnstableOffsets,
             Self::TooMany { .. } => ErrorCode::Overloaded,
             Self::Mode { .. } => ErrorCode::Unsupported,
             Self::Invalid { .. } => ErrorCode::InvalidArgument,

@@ -18,6 +18,7 @@
 //! assignment that it is about, so that one which was delayed on the network confirms nothing.
 
 pub mod assignor;
+pub mod classic;
 mod coordinator;
 mod error;
 pub mod log;
@@ -31,8 +32,9 @@ pub use coordinator::{Coordinator, Effects, Outcome};
 pub use error::GroupError;
 pub use model::{
     Assignment, CommitOrder, Committed, Declaration, Group, GroupState, MAX_RESETS, Member, MemberId, Now,
-    ResetDone, Rules, Settings, Subscription, Summary,
+    ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
+pub use ops::{Enrolment, NO_TOPICS, Poll, PollAction, StreamId};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };

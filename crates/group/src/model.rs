@@ -21,34 +21,24 @@ pub struct Now {
     pub wall_ms: i64,
 }
 
-/// Rules that the model in `sim/` switches off one by one, to see that it finds what each protects from. Everything else has
-/// all of them on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Rules {
-    /// A partition is granted only while nobody has it assigned or is revoking it.
-    pub grants_wait: bool,
-    /// A heartbeat confirms revocations only of the newest revision.
-    pub confirmations_name_their_revision: bool,
-    /// A join that is repeated is the same join.
-    pub repeated_joins_are_known: bool,
-    /// Nothing of an epoch before the member's join counts.
-    pub earlier_lives_are_void: bool,
-    /// A commit counts only for the grant under which it was made (KIP-1251).
-    pub commits_belong_to_a_grant: bool,
-    /// A commit that comes late takes back no newer one.
-    pub commits_keep_their_order: bool,
-}
-
-impl Default for Rules {
-    fn default() -> Self {
-        Self {
-            grants_wait: true,
-            confirmations_name_their_revision: true,
-            repeated_joins_are_known: true,
-            earlier_lives_are_void: true,
-            commits_belong_to_a_grant: true,
-            commits_keep_their_order: true,
-        }
+tidemill_types::safety_rules! {
+    /// Rules that the model in `sim/` switches off one by one, to see that it finds what each protects from. Everything else has
+    /// all of them on.
+    pub struct Rules {
+        /// A partition is granted only while nobody has it assigned or is revoking it.
+        pub grants_wait: bool = true,
+        /// A heartbeat confirms revocations only of the newest revision.
+        pub confirmations_name_their_revision: bool = true,
+        /// A join that is repeated is the same join.
+        pub repeated_joins_are_known: bool = true,
+        /// Nothing of an epoch before the member's join counts.
+        pub earlier_lives_are_void: bool = true,
+        /// A commit counts only for the grant under which it was made (KIP-1251).
+        pub commits_belong_to_a_grant: bool = true,
+        /// A commit that comes late takes back no newer one.
+        pub commits_keep_their_order: bool = true,
+        /// Only the loss of a member's latest stream shortens its session.
+        pub only_the_current_stream_counts: bool = true,
     }
 }
 
@@ -59,6 +49,8 @@ pub struct Settings {
     pub session: Duration,
     /// Rebalance time-out unless the group or the member says otherwise.
     pub rebalance: Duration,
+    /// How long a member whose stream broke has to reconnect. Short enough for its partitions to move within 3 seconds.
+    pub disconnect_grace: Duration,
     /// Offsets of an empty group are forgotten after, unless the group says otherwise.
     pub offsets_retention: Duration,
     /// Members of one group.
@@ -78,6 +70,7 @@ impl Default for Settings {
         Self {
             session: Duration::from_secs(45),
             rebalance: Duration::from_secs(60),
+            disconnect_grace: Duration::from_secs(2),
             offsets_retention: Duration::from_secs(7 * 24 * 3600),
             max_members: 1_000,
             max_groups: 1_000_000,
@@ -88,23 +81,23 @@ impl Default for Settings {
     }
 }
 
-/// What a member wants to read.
+/// The topics that a member subscribes to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subscription {
     /// Topics by name; they need not exist yet.
     pub topics: BTreeSet<TopicName>,
-    /// Topics whose whole name matches.
+    /// Subscribes to topics whose whole name matches this pattern.
     pub pattern: Option<String>,
 }
 
 /// A committed offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Committed {
-    /// The next record to be read.
+    /// The offset of the next record to read.
     pub offset: i64,
-    /// Ownership epoch of the partition that the reader knew; 0 = not told.
+    /// The partition's ownership epoch as known to the consumer; 0 = not provided.
     pub epoch: u64,
-    /// For the reader alone.
+    /// Opaque metadata for the consumer's own use.
     pub metadata: String,
     /// When it was committed, ms since the Unix epoch.
     pub commit_ms: i64,
@@ -113,46 +106,49 @@ pub struct Committed {
     pub order: CommitOrder,
 }
 
-/// Which commit of its owner an offset comes from. Numbers of different grants have nothing to do with each other.
+/// Identifies which of its owner's commits an offset comes from. Numbers from different grants are not comparable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitOrder {
-    /// The epoch at which the member got the partition; each grant of a partition has its own.
+    /// The epoch at which the member was granted the partition. Each grant of a partition has its own epoch.
     pub granted: u64,
-    /// The highest number that a commit of this grant had; 0 = none had one.
+    /// The highest commit number in this grant; 0 = no commit had a number.
     pub number: u64,
 }
 
-/// A member, as it stands in the log.
+/// A member, as stored in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Static membership: who it is across restarts.
+    /// The instance ID of a static member, which identifies it across restarts.
     pub instance: Option<String>,
-    /// Name and address for people.
+    /// Human-readable name and address.
     pub client: String,
-    /// Drawn by the process; 0 = not told.
+    /// Generated by the member's process; 0 = not provided.
     pub incarnation: u64,
-    /// Number of the process's join, ascending; tells a repeated join from a new one.
+    /// The process's join counter, ascending. It distinguishes a retried join from a new one.
     pub attempt: u64,
-    /// What it wants.
+    /// The member's subscription.
     pub subscription: Subscription,
-    /// Its session time-out, ms.
+    /// Session timeout in ms.
     pub session_ms: u32,
-    /// Its rebalance time-out, ms.
+    /// Rebalance timeout in ms.
     pub rebalance_ms: u32,
-    /// The group's epoch when it joined: nothing of an earlier life counts.
+    /// The group epoch when the member joined. Anything from an earlier membership is invalid.
     pub joined_epoch: u64,
-    /// The epoch that it takes part in.
+    /// The member's current epoch.
     pub epoch: u64,
-    /// Goes up with every change of `assigned` or `revoking`.
+    /// Incremented on every change to `assigned` or `revoking`.
     pub revision: u64,
-    /// What it shall have.
+    /// The target assignment.
     pub target: BTreeSet<PartitionId>,
-    /// What it has, with the epoch at which it got it.
+    /// The assigned partitions, each with the epoch at which it was granted.
     pub assigned: BTreeMap<PartitionId, u64>,
-    /// What it had and has not given up yet, with the epoch at which it got it.
+    /// Revoked partitions that the member has not released yet, each with the epoch at which it was granted.
     pub revoking: BTreeMap<PartitionId, u64>,
-    /// A static member that left to come back: its partitions wait for it until its session is over.
+    /// Set for a static member that left temporarily. Its partitions are reserved until its session expires.
     pub away: bool,
+    /// Set for a member that uses Kafka's classic protocol. Not a part of these bytes: its record is of another kind.
+    #[serde(skip)]
+    pub classic: Option<Box<crate::classic::ClassicMember>>,
 }
 
 /// The durable part of a group: exactly what a replay of the log gives.
@@ -164,36 +160,53 @@ pub struct GroupState {
     pub empty_since_ms: Option<i64>,
     /// Topics with the partition counts that the targets were made from.
     pub topics: BTreeMap<TopicId, u32>,
+    /// Set if its members, or its last ones, use Kafka's classic protocol.
+    pub classic: Option<crate::classic::ClassicGroup>,
     /// Its members.
     pub members: BTreeMap<MemberId, Member>,
     /// Committed offsets.
     pub offsets: BTreeMap<PartitionId, Committed>,
     /// What was declared of it.
     pub declared: Declaration,
+    /// The offsets of unfinished transactions, by producer id.
+    pub staged: BTreeMap<i64, Staged>,
 }
 
-/// What an object, such as a ConsumerGroup, declared of a group. A group that nobody declared has an empty one.
+/// The offsets that an unfinished transaction has staged for a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staged {
+    /// The epoch of the transaction's producer.
+    pub producer_epoch: i16,
+    /// The transaction's number.
+    pub number: u64,
+    /// When it last staged offsets, in ms since the Unix epoch.
+    pub staged_ms: i64,
+    /// What a commit makes the committed offsets.
+    pub offsets: BTreeMap<PartitionId, Committed>,
+}
+
+/// The group settings declared by an object such as a ConsumerGroup. An undeclared group has an empty declaration.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Declaration {
-    /// Whose group it is; `None`: nobody's, or nobody's any more.
+    /// The owner's claim, or `None` if the group was never claimed or the claim was released.
     pub claim: Option<Claim>,
-    /// Topics that it reads.
+    /// The topics that the group reads.
     pub topics: BTreeSet<TopicName>,
-    /// Declared resets that were carried out, the newest last; the oldest of more than 32 ([`MAX_RESETS`]) are forgotten.
+    /// Declared resets that were executed, oldest first. Only the latest 32 ([`MAX_RESETS`]) are kept.
     pub resets: Vec<ResetDone>,
 }
 
 /// Declared resets that a group remembers.
 pub const MAX_RESETS: usize = 32;
 
-/// A declared reset that was carried out.
+/// A declared reset that was executed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResetDone {
-    /// Its id: each is carried out once.
+    /// The reset ID. Each ID is executed once.
     pub id: String,
-    /// Where the offsets went, as it was asked for; for people.
+    /// The requested reset target, in human-readable form.
     pub to: String,
-    /// When, ms since the Unix epoch.
+    /// When the reset was executed, in ms since the Unix epoch.
     pub at_ms: i64,
 }
 
@@ -204,6 +217,8 @@ pub struct Group {
     pub state: GroupState,
     /// Who has a partition assigned or is revoking it.
     pub(crate) owners: BTreeMap<PartitionId, MemberId>,
+    /// The partitions that members which use Kafka's consumer protocol may still be reading.
+    pub(crate) may_hold: BTreeMap<MemberId, BTreeSet<PartitionId>>,
     /// Liveness of members.
     pub(crate) alive: BTreeMap<MemberId, Alive>,
     pub(crate) config: Option<Arc<GroupConfig>>,
@@ -216,6 +231,8 @@ pub(crate) struct Alive {
     pub(crate) expires: Duration,
     /// Revocations not confirmed until then: removed.
     pub(crate) confirm_until: Option<Duration>,
+    /// The stream that the member opened last.
+    pub(crate) stream: Option<crate::StreamId>,
 }
 
 /// What a member is told.
@@ -270,6 +287,9 @@ impl Group {
     /// Whether every member has what it shall have, and nothing else.
     #[must_use]
     pub fn is_settled(&self) -> bool {
+        if let Some(classic) = &self.state.classic {
+            return matches!(classic.phase, crate::classic::Phase::Empty | crate::classic::Phase::Stable);
+        }
         self.state.members.values().all(|m| {
             m.epoch == self.state.epoch && m.revoking.is_empty() && m.assigned.keys().eq(m.target.iter())
         })

@@ -14,6 +14,9 @@ use crate::{
 
 /// After any change of a group. `dirty.group` says that members or subscriptions changed: that is a new epoch in any case.
 pub(crate) fn settle(g: &mut Group, topics: &Topics, rules: Rules, now: Now, dirty: &mut Dirty) {
+    if g.state.classic.is_some() {
+        return crate::classic::rebalance::settle(g, now, dirty);
+    }
     retarget(g, topics, now, dirty);
     let ids: Vec<MemberId> = g.state.members.keys().cloned().collect();
     // Revocations of all first: then it does not matter in which order members come.
@@ -100,6 +103,16 @@ fn begin_added(g: &mut Group, counts: &BTreeMap<TopicId, u32>, now: Now, dirty: 
     }
 }
 
+/// Notes the partition counts of topics whose offsets are set while the group has no members, so that [`begin_added`] can tell later
+/// which partitions are new. Returns whether the group's record changed.
+pub(crate) fn note_topics(g: &mut Group, topics: &Topics, offsets: &[(PartitionId, Committed)]) -> bool {
+    let known = g.state.topics.len();
+    for topic in offsets.iter().filter_map(|(p, _)| topics.get(topics.name(p.topic)?)) {
+        g.state.topics.entry(topic.id).or_insert(topic.partitions);
+    }
+    g.state.topics.len() > known
+}
+
 /// What a member has and shall not have is to be given up.
 fn revoke(g: &mut Group, id: &MemberId, dirty: &mut Dirty) {
     let Some(m) = g.state.members.get_mut(id) else { return };
@@ -158,6 +171,7 @@ pub(crate) fn remove(g: &mut Group, id: &MemberId, dirty: &mut Dirty) -> Option<
     let m = g.state.members.remove(id)?;
     free(g, &m, id);
     g.alive.remove(id);
+    g.may_hold.remove(id);
     dirty.group = true;
     dirty.assignment(id);
     Some(m)
@@ -199,6 +213,7 @@ impl Alive {
         Self {
             expires: now.mono + ms(m.session_ms),
             confirm_until: (!m.revoking.is_empty()).then(|| now.mono + ms(m.rebalance_ms)),
+            stream: None,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use regex::{Regex, RegexBuilder};
+use regex::bytes::{Regex, RegexBuilder};
 use tidemill_types::{TopicId, TopicName};
 
 use crate::{GroupError, Subscription};
@@ -79,7 +79,7 @@ impl Topics {
         }
         if let Some(pattern) = s.pattern.as_deref().and_then(|p| patterns.get(p)) {
             for (name, t) in self.by_name.iter().filter(|(n, _)| !n.is_internal()) {
-                if pattern.is_match(name.as_str()) {
+                if pattern.is_match(name.as_str().as_bytes()) {
                     out.insert(t.id, t.partitions);
                 }
             }
@@ -107,10 +107,11 @@ pub(crate) fn compile(pattern: &str) -> Result<Regex, GroupError> {
             format!("a regular expression of 1 to {MAX_PATTERN} bytes"),
         ));
     }
-    RegexBuilder::new(&format!("^(?:{pattern})$"))
-        .size_limit(MAX_COMPILED)
-        .build()
-        .map_err(|e| GroupError::invalid("pattern", e.to_string()))
+    let build = |unicode| {
+        RegexBuilder::new(&format!("^(?:{pattern})$")).unicode(unicode).size_limit(MAX_COMPILED).build()
+    };
+    // Topic names are ASCII, where `\w` and the like compile to a fraction of their Unicode size. Classes such as `\pL` need Unicode.
+    build(false).or_else(|_| build(true)).map_err(|e| GroupError::invalid("pattern", e.to_string()))
 }
 
 #[cfg(test)]
@@ -130,6 +131,10 @@ mod tests {
         assert_eq!(ids("orders"), [1]);
         assert_eq!(ids("orders.*"), [1, 2]);
         assert_eq!(ids(".*"), [1, 2]);
+        for counted in [r"\w{6}", r"\w{1,249}", r"\pL{6}"] {
+            assert_eq!(ids(counted), [1], "{counted}");
+        }
+        assert_eq!(ids(r"orders[\w-]{1,64}"), [2]);
         for bad in ["", "(", &"x".repeat(1_025), "(a{1000}){1000}"] {
             assert!(compile(bad).is_err(), "{bad}");
         }

@@ -60,7 +60,7 @@ pub enum Fault {
     },
     /// Never sent; with its id when its bytes name one.
     Phantom(Option<Id>),
-    /// The bytes are not those that were sent.
+    /// The bytes differ from those that were sent.
     Damaged(Id),
     /// The two reads give other bytes.
     Differs,
@@ -88,6 +88,17 @@ pub enum Fault {
         /// Whether the live read.
         live: bool,
     },
+    /// A `read_committed` reader received a record of an aborted transaction.
+    AbortedRead(Id),
+    /// Only part of a transaction is visible.
+    Torn {
+        /// Its first record that is not visible.
+        missing: Id,
+        /// Its first record that is.
+        present: Id,
+    },
+    /// No record of a committed transaction is visible. This is its first.
+    LostCommit(Id),
 }
 
 impl Fault {
@@ -108,6 +119,9 @@ impl Fault {
             Self::Unordered { .. } => "unordered",
             Self::Gap { .. } => "gap",
             Self::Stuck { .. } => "stuck",
+            Self::AbortedRead(_) => "aborted-read",
+            Self::Torn { .. } => "torn",
+            Self::LostCommit(_) => "lost-commit",
         }
     }
 }
@@ -120,15 +134,15 @@ impl fmt::Display for Id {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let reader = |live: bool| if live { "the read while writing" } else { "the last read" };
+        let reader = |live: bool| if live { "the live read" } else { "the final read" };
         match self {
-            Self::Lost(id) => write!(f, "{id} was acknowledged and is not there"),
+            Self::Lost(id) => write!(f, "{id} was acknowledged but is missing"),
             Self::Duplicate { id, first_partition, first_offset } => {
-                write!(f, "{id} is there twice, first at {first_partition}@{first_offset}")
+                write!(f, "{id} is stored twice, first at {first_partition}@{first_offset}")
             }
-            Self::Unwritten(id) => write!(f, "{id} is there although it was reported as not written"),
+            Self::Unwritten(id) => write!(f, "{id} is stored although it was reported as not written"),
             Self::Reordered { id, behind, behind_offset } => {
-                write!(f, "{id} lies behind the later {behind} at offset {behind_offset}")
+                write!(f, "{id} is stored after the later {behind} at offset {behind_offset}")
             }
             Self::Inverted { id, behind, behind_offset } => {
                 write!(f, "{id} was acknowledged before {behind} at offset {behind_offset} was sent")
@@ -141,22 +155,27 @@ impl fmt::Display for Fault {
             }
             Self::Phantom(Some(id)) => write!(f, "{id} was never sent"),
             Self::Phantom(None) => write!(f, "no producer sent this record"),
-            Self::Damaged(id) => write!(f, "the bytes of {id} are not those that were sent"),
-            Self::Differs => write!(f, "the two reads gave different bytes"),
+            Self::Damaged(id) => write!(f, "the bytes of {id} differ from those that were sent"),
+            Self::Differs => write!(f, "the two reads returned different bytes"),
             Self::Skipped { by_live } => {
-                write!(f, "{} passed over it, {} has it", reader(*by_live), reader(!by_live))
+                write!(f, "{} skipped it, but {} returned it", reader(*by_live), reader(!by_live))
             }
             Self::Unordered { behind, live } => {
-                write!(f, "{} gave it after offset {behind}", reader(*live))
+                write!(f, "{} returned it after offset {behind}", reader(*live))
             }
             Self::Stuck { to, live } => {
                 write!(
                     f,
-                    "{} came no further; the partition goes on to {}",
+                    "{} stalled; the partition continues to offset {}",
                     reader(*live),
                     to.saturating_sub(1)
                 )
             }
+            Self::AbortedRead(id) => write!(f, "{id} was read although its transaction was aborted"),
+            Self::Torn { missing, present } => {
+                write!(f, "{missing} is missing, but {present} of the same transaction was read")
+            }
+            Self::LostCommit(id) => write!(f, "the transaction of {id} was committed but is missing"),
             Self::Gap { to } => {
                 write!(f, "offsets up to {} are lost or cannot be read", to.saturating_sub(1))
             }

@@ -66,14 +66,14 @@ pub enum GroupFault {
         /// The member.
         member: u32,
     },
-    /// A member that had the partition rightly began here although more was committed: more than at-least-once allows.
+    /// A member that had the partition rightly started here although more was committed: more than at-least-once allows.
     Again {
         /// The member.
         member: u32,
         /// What was committed.
         committed: i64,
     },
-    /// The committed offset went back from here.
+    /// The committed offset moved back from here.
     WentBack {
         /// To this.
         to: i64,
@@ -88,14 +88,14 @@ pub enum GroupFault {
 impl fmt::Display for GroupFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Missed => write!(f, "no member of the group has dealt with it"),
-            Self::Skipped { member } => write!(f, "member {member} went past it"),
-            Self::Repeated { member } => write!(f, "member {member} got it again"),
+            Self::Missed => write!(f, "no member of the group processed it"),
+            Self::Skipped { member } => write!(f, "member {member} skipped it"),
+            Self::Repeated { member } => write!(f, "member {member} received it again"),
             Self::Again { member, committed } => {
-                write!(f, "member {member} began here although {committed} was committed")
+                write!(f, "member {member} started here although {committed} was committed")
             }
-            Self::WentBack { to } => write!(f, "the committed offset went back from here to {to}"),
-            Self::Ahead { committed } => write!(f, "not dealt with when {committed} was committed"),
+            Self::WentBack { to } => write!(f, "the committed offset moved back from here to {to}"),
+            Self::Ahead { committed } => write!(f, "not yet processed when {committed} was committed"),
         }
     }
 }

@@ -19,15 +19,19 @@
 //! | a read comes to the end | [`Fault::Stuck`] |
 //!
 //! Of a topic that is compacted [`check_changelog()`] asks for the last record of each key instead of all records. What the members of a
-//! group did with a partition, and which offsets they committed, [`check_group()`] judges.
+//! group did with a partition, and which offsets they committed, [`check_group()`] judges. [`check_transactions()`] adds
+//! [`Fault::AbortedRead`], [`Fault::Torn`] and [`Fault::LostCommit`]. [`check_queue()`] checks leases, delivery counts, order and
+//! dead letters.
 
 mod changelog;
 mod check;
 mod fault;
 mod group;
 mod pauses;
+mod queue;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use std::collections::BTreeMap;
 
@@ -36,6 +40,8 @@ pub use check::{Report, check};
 pub use fault::{Fault, Violation};
 pub use group::{GroupFault, GroupReport, GroupStep, GroupViolation, check_group};
 pub use pauses::Pause;
+pub use queue::{QueueDelivery, QueueFault, QueueHistory, check_queue};
+pub use transaction::{Transaction, TransactionOutcome, check_transactions};
 
 /// A record by its producer and its number there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

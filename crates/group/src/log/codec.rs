@@ -76,14 +76,15 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, RecordError> {
     let fits = matches!(
         (&key, &value),
         (_, None)
-            | (Key::Group(_), Some(Value::Group(_)))
-            | (Key::Member(..), Some(Value::Member(_)))
+            | (Key::Group(_), Some(Value::Group(_) | Value::ClassicGroup(..)))
+            | (Key::Member(..), Some(Value::Member(_) | Value::ClassicMember(..)))
             | (Key::Offset(..), Some(Value::Offset(_) | Value::Numbered(..)))
             | (Key::Declared(_), Some(Value::Declared(_)))
+            | (Key::Staged(..), Some(Value::Staged(_)))
     );
     if fits {
         Ok(Record { key, value })
     } else {
-        Err(RecordError::Malformed { what: "value", why: "it is of another kind than the key".into() })
+        Err(RecordError::Malformed { what: "value", why: "its type does not match the key".into() })
     }
 }

@@ -11,46 +11,57 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
-use crate::{CommitOrder, Committed, Declaration, GroupState, Member, MemberId};
+use crate::{
+    CommitOrder, Committed, Declaration, GroupState, Member, MemberId, Staged,
+    classic::{ClassicGroup, ClassicMember},
+};
 
 pub use codec::{MAX_KEY_LEN, MAX_VALUE_LEN, RECORD_VERSION, RecordError, decode, encode};
 
-/// What a record is about.
+/// The key of a record in the offsets topic.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Key {
-    /// The group itself. Without a value: the group and all of it is gone.
+    /// The group itself. A record without a value deletes the group and all its state.
     Group(GroupName),
     /// A member.
     Member(GroupName, String),
     /// A committed offset.
     Offset(GroupName, PartitionId),
-    /// What was declared of the group.
+    /// The group's declaration.
     Declared(GroupName),
+    /// The offsets of an unfinished transaction, by its producer id.
+    Staged(GroupName, i64),
 }
 
-/// What is known of it. The first ones in the order of [`Key`].
+/// The value of a record. The first variants are in the same order as those of [`Key`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Value {
-    /// Of a group.
+    /// The state of a group.
     Group(GroupValue),
-    /// Of a member.
+    /// The state of a member.
     Member(Box<Member>),
-    /// Of a committed offset.
+    /// A committed offset.
     Offset(Committed),
     /// A declaration.
     Declared(Declaration),
-    /// Of a committed offset whose commit had a number.
+    /// A committed offset whose commit had a sequence number.
     Numbered(Committed, CommitOrder),
+    /// The offsets of an unfinished transaction.
+    Staged(Staged),
+    /// The state of a group that uses Kafka's classic protocol. Requires feature level 9.
+    ClassicGroup(GroupValue, ClassicGroup),
+    /// The state of a member of such a group. Requires feature level 9.
+    ClassicMember(Box<Member>, Box<ClassicMember>),
 }
 
 /// A group without its members and offsets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupValue {
-    /// Its epoch.
+    /// The group epoch.
     pub epoch: u64,
-    /// Since when it has no members, ms since the Unix epoch.
+    /// When the group became empty, in ms since the Unix epoch.
     pub empty_since_ms: Option<i64>,
-    /// Topics with the partition counts that the targets were made from.
+    /// The topics and partition counts from which the target assignments were computed.
     pub topics: BTreeMap<TopicId, u32>,
 }
 
@@ -68,7 +79,11 @@ impl Key {
     #[must_use]
     pub fn group(&self) -> &GroupName {
         match self {
-            Self::Group(g) | Self::Member(g, _) | Self::Offset(g, _) | Self::Declared(g) => g,
+            Self::Group(g)
+            | Self::Member(g, _)
+            | Self::Offset(g, _)
+            | Self::Declared(g)
+            | Self::Staged(g, _) => g,
         }
     }
 }
@@ -76,7 +91,11 @@ impl Key {
 impl Record {
     pub(crate) fn group(name: &GroupName, g: &GroupState) -> Self {
         let value = GroupValue { epoch: g.epoch, empty_since_ms: g.empty_since_ms, topics: g.topics.clone() };
-        Self { key: Key::Group(name.clone()), value: Some(Value::Group(value)) }
+        let value = match &g.classic {
+            Some(classic) => Value::ClassicGroup(value, classic.clone()),
+            None => Value::Group(value),
+        };
+        Self { key: Key::Group(name.clone()), value: Some(value) }
     }
 
     pub(crate) fn gone(name: &GroupName) -> Self {
@@ -84,7 +103,10 @@ impl Record {
     }
 
     pub(crate) fn member(name: &GroupName, id: &MemberId, m: Option<&Member>) -> Self {
-        let value = m.map(|m| Value::Member(Box::new(m.clone())));
+        let value = m.map(|m| Box::new(m.clone())).map(|mut m| match m.classic.take() {
+            Some(classic) => Value::ClassicMember(m, classic),
+            None => Value::Member(m),
+        });
         Self { key: Key::Member(name.clone(), id.to_string()), value }
     }
 
@@ -109,15 +131,21 @@ impl Record {
         let value = match &self.value {
             None => 0,
             Some(Value::Group(g)) => 32 + g.topics.len() * 8,
-            Some(Value::Member(m)) => {
+            Some(Value::ClassicGroup(g, c)) => {
+                40 + g.topics.len() * 8 + c.protocol_type.len() + c.protocol.len() + c.leader.len()
+            }
+            Some(value @ (Value::Member(m) | Value::ClassicMember(m, _))) => {
+                let classic = if let Value::ClassicMember(_, c) = value { c.size() } else { 0 };
                 let names: usize = m.subscription.topics.iter().map(|t| t.as_str().len() + 2).sum();
                 let parts = m.target.len() + m.assigned.len() + m.revoking.len();
-                128 + names
+                128 + classic
+                    + names
                     + m.client.len()
                     + m.subscription.pattern.as_ref().map_or(0, String::len)
                     + parts * 12
             }
             Some(Value::Offset(c) | Value::Numbered(c, _)) => 48 + c.metadata.len(),
+            Some(Value::Staged(staged)) => staged.size(),
             Some(Value::Declared(d)) => {
                 let names: usize = d.topics.iter().map(|t| t.as_str().len() + 2).sum();
                 let resets: usize = d.resets.iter().map(|r| r.id.len() + r.to.len() + 12).sum();

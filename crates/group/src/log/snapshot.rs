@@ -25,7 +25,8 @@ pub(crate) fn part(
         let members = g.state.members.iter().map(|(id, m)| Record::member(name, id, Some(m)));
         let offsets = g.state.offsets.iter().map(|(p, c)| Record::offset(name, *p, Some(c)));
         let declared = std::iter::once(Record::declared(name, &g.state.declared));
-        for r in group.chain(members).chain(offsets).chain(declared) {
+        let staged = g.state.staged.iter().map(|(producer, s)| Record::staged(name, *producer, Some(s)));
+        for r in group.chain(members).chain(offsets).chain(declared).chain(staged) {
             // An empty declaration is no record: what made it empty was written when it was.
             if !behind(&r.key) || r.value.is_none() {
                 continue;
@@ -42,11 +43,12 @@ pub(crate) fn part(
 }
 
 /// The order of the parts within a group.
-fn rank(k: &Key) -> (u8, &str, Option<tidemill_types::PartitionId>) {
+fn rank(k: &Key) -> (u8, &str, Option<tidemill_types::PartitionId>, i64) {
     match k {
-        Key::Group(_) => (0, "", None),
-        Key::Member(_, id) => (1, id, None),
-        Key::Offset(_, p) => (2, "", Some(*p)),
-        Key::Declared(_) => (3, "", None),
+        Key::Group(_) => (0, "", None, 0),
+        Key::Member(_, id) => (1, id, None, 0),
+        Key::Offset(_, p) => (2, "", Some(*p), 0),
+        Key::Declared(_) => (3, "", None, 0),
+        Key::Staged(_, producer) => (4, "", None, *producer),
     }
 }

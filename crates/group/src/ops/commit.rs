@@ -4,7 +4,7 @@ use tidemill_types::PartitionId;
 
 use crate::{
     Commit, CommitDone, CommitOrder, Committed, Coordinator, Effects, Group, GroupError, Member, Now,
-    Outcome, Rules, log::Record,
+    Outcome, Rules, log::Record, settle,
 };
 
 use super::heartbeat::check_epoch;
@@ -28,6 +28,8 @@ impl Coordinator {
         let mut records = Vec::with_capacity(commit.offsets.len() + 1);
         if first {
             g.state.empty_since_ms = Some(now.wall_ms);
+        }
+        if (commit.member.is_none() && settle::note_topics(g, &self.topics, &commit.offsets)) || first {
             records.push(Record::group(&name, &g.state));
         }
         let mut answer = Vec::with_capacity(commit.offsets.len());
@@ -59,7 +61,7 @@ impl Coordinator {
         Outcome { effects: Effects { records, ..Effects::default() }, answer: Ok(answer) }
     }
 
-    fn check_commit(&self, commit: &Commit) -> Result<(), GroupError> {
+    pub(super) fn check_commit(&self, commit: &Commit) -> Result<(), GroupError> {
         self.check_mode(&commit.group)?;
         let known = self.groups.get(&commit.group);
         match (&commit.member, known) {
@@ -82,7 +84,11 @@ impl Coordinator {
 }
 
 /// The epoch at which a member got the partition, if it may commit it.
-fn grant(m: &Member, p: PartitionId, epoch: u64, rules: Rules) -> Result<u64, GroupError> {
+pub(super) fn grant(m: &Member, p: PartitionId, epoch: u64, rules: Rules) -> Result<u64, GroupError> {
+    // A classic member's assignment is opaque, so its generation alone decides.
+    if m.classic.is_some() {
+        return Ok(0);
+    }
     // By the epoch at which this partition was assigned, not by the newest one: a commit while a rebalance is under way is good
     // (KIP-1251). What is being revoked may still be committed.
     let why = match m.assigned.get(&p).or_else(|| m.revoking.get(&p)) {

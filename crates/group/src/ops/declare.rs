@@ -41,7 +41,6 @@ impl Coordinator {
     }
 
     fn check_declare(&self, d: &Declare) -> Result<(), GroupError> {
-        self.check_mode(&d.group)?;
         for (field, text) in [("claim.uid", &d.claim.uid), ("claim.owner", &d.claim.owner)] {
             if !(1..=MAX_CLAIM).contains(&text.len()) {
                 return Err(GroupError::invalid(field, format!("1 to {MAX_CLAIM} bytes")));

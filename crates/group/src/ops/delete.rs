@@ -21,6 +21,9 @@ impl Coordinator {
         if !g.state.members.is_empty() {
             return Outcome::refused(GroupError::NotEmpty { members: g.state.members.len() });
         }
+        if !g.state.staged.is_empty() {
+            return Outcome::refused(GroupError::Unstable);
+        }
         let mut records: Vec<Record> =
             g.state.offsets.keys().map(|p| Record::offset(name, *p, None)).collect();
         records.extend(last_records(name, &g.state));

@@ -28,7 +28,7 @@ impl Coordinator {
         if m.away {
             return Outcome::refused(GroupError::Fenced {
                 epoch: m.epoch,
-                why: "it left to come back by a join",
+                why: "it left the group and must rejoin",
             });
         }
         let session = Duration::from_millis(m.session_ms.into());
@@ -78,10 +78,10 @@ impl Coordinator {
 /// A member may be behind by any number of answers that were lost (2.2), never by a life.
 pub(super) fn check_epoch(m: &Member, epoch: u64, rules: Rules) -> Result<(), GroupError> {
     if epoch < m.joined_epoch && rules.earlier_lives_are_void {
-        return Err(GroupError::Fenced { epoch: m.epoch, why: "a later join made this epoch void" });
+        return Err(GroupError::Fenced { epoch: m.epoch, why: "a later join superseded this epoch" });
     }
     if epoch > m.epoch {
-        return Err(GroupError::Fenced { epoch: m.epoch, why: "the epoch was never given" });
+        return Err(GroupError::Fenced { epoch: m.epoch, why: "the epoch was never issued" });
     }
     Ok(())
 }

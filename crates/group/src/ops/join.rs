@@ -15,7 +15,7 @@ const MAX_ID: usize = 249;
 /// Longest name of a client, bytes.
 const MAX_CLIENT: usize = 512;
 /// Least and longest time-outs, ms.
-const TIMEOUTS: std::ops::RangeInclusive<u32> = 100..=3_600_000;
+pub(super) const TIMEOUTS: std::ops::RangeInclusive<u32> = 100..=3_600_000;
 
 impl Coordinator {
     /// Adds a member, or begins a new life of one that is there: whatever it had before is given up by that.
@@ -36,6 +36,7 @@ impl Coordinator {
             if same && join.incarnation != 0 && join.attempt <= m.attempt && rules.repeated_joins_are_known {
                 let alive = Alive {
                     confirm_until: g.alive.get(&id).and_then(|a| a.confirm_until),
+                    stream: g.alive.get(&id).and_then(|a| a.stream),
                     ..Alive::new(m, now)
                 };
                 g.alive.insert(id.clone(), alive);
@@ -73,6 +74,9 @@ impl Coordinator {
 
     fn check_join(&self, join: &Join) -> Result<(), GroupError> {
         self.check_mode(&join.group)?;
+        if self.group(&join.group).is_some_and(|g| g.classic.is_some() && !g.members.is_empty()) {
+            return Err(GroupError::invalid("group", "a group without members that use the Kafka protocol"));
+        }
         let id = |field, text: &str| match text.len() {
             1..=MAX_ID if text.bytes().all(|b| b.is_ascii_graphic()) => Ok(()),
             _ => Err(GroupError::invalid(
@@ -144,6 +148,7 @@ fn enter(
     dirty: &mut Dirty,
 ) {
     let id = join.member;
+    g.state.classic = None;
     let ms = |d: std::time::Duration| u32::try_from(d.as_millis()).unwrap_or(u32::MAX);
     let config = g.config.clone();
     let session_ms = join.session_ms.or(config.as_ref().and_then(|c| c.session_ms)).unwrap_or(ms(session));

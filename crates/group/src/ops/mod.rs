@@ -7,5 +7,13 @@ mod fetch;
 mod heartbeat;
 mod join;
 mod leave;
+mod poll;
 mod reset;
+mod stream;
 mod tick;
+mod transaction;
+
+pub use poll::{NO_TOPICS, Poll, PollAction};
+pub use stream::StreamId;
+pub use transaction::Enrolment;
+pub(crate) use transaction::Guards;

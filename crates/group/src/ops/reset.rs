@@ -37,6 +37,8 @@ impl Coordinator {
         let g = self.groups.entry(name.clone()).or_insert_with(|| Group { config, ..Group::default() });
         if first {
             g.state.empty_since_ms = Some(now.wall_ms);
+        }
+        if settle::note_topics(g, &self.topics, &r.set) || first {
             effects.records.push(Record::group(&name, &g.state));
         }
         for (p, mut c) in r.set {
@@ -63,6 +65,9 @@ impl Coordinator {
 
     fn check_reset(&self, r: &Reset) -> Result<(), GroupError> {
         self.check_mode(&r.group)?;
+        if self.is_unstable(&r.group, None) {
+            return Err(GroupError::Unstable);
+        }
         if let Some((id, to)) = &r.once {
             for (field, text) in [("id", id), ("to", to)] {
                 if !(1..=MAX_TEXT).contains(&text.len()) {

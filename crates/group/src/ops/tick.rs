@@ -44,7 +44,8 @@ impl Coordinator {
         let names: Vec<GroupName> = self.groups.keys().cloned().collect();
         for name in names {
             let configured = self.config_of(&name).is_some();
-            let Some(g) = self.groups.get_mut(&name) else { continue };
+            // A group with an unfinished transaction is in use.
+            let Some(g) = self.groups.get_mut(&name).filter(|g| g.state.staged.is_empty()) else { continue };
             let keep = g.config.as_ref().and_then(|c| c.offsets_retention_ms);
             let keep = keep.map_or(self.settings.offsets_retention, Duration::from_millis);
             let keep = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);

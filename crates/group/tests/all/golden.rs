@@ -26,6 +26,7 @@ pub(crate) fn samples() -> Vec<(&'static str, Record, &'static str, Option<&'sta
         assigned: [(p(0), 4)].into(),
         revoking: [(p(1), 3)].into(),
         away: true,
+        classic: None,
     };
     let committed = Committed {
         offset: 1_000,

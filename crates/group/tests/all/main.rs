@@ -4,10 +4,14 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests, outside of test functions")]
 
 mod bugs;
+mod classic;
 mod corpus;
 mod declared;
 mod golden;
 mod harness;
 mod membership;
 mod offsets;
+mod polls;
 mod random;
+mod streams;
+mod transactions;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tidemill_group::{CommitDone, GroupError, Reset};
+use tidemill_group::{CommitDone, Committed, GroupError, Reset};
 
 use crate::harness::*;
 
@@ -121,6 +121,22 @@ fn partitions_that_were_added_are_begun_though_a_coordinator_ends_over_it() {
         next.set_topics(orders(4), w.now);
         let begun = next.group(&group()).unwrap().offsets.keys().map(|p| p.index).collect::<Vec<_>>();
         assert_eq!(begun, [0, 1, 2, 3], "{} records were written", written - before);
+    }
+}
+
+#[test]
+fn a_partition_added_after_a_reset_or_an_import_begins_at_zero() {
+    for by_reset in [true, false] {
+        let mut w = World::new(1);
+        if by_reset {
+            w.reset(Reset { set: vec![(p(0), Committed { offset: 5, ..Committed::default() })], ..reset() })
+                .unwrap();
+        } else {
+            w.commit(None, p(0), 5).unwrap();
+        }
+        w.fail_over(orders(2));
+        w.join("a");
+        assert_eq!([w.offset(p(0)), w.offset(p(1))], [Some(5), Some(0)], "by reset: {by_reset}");
     }
 }
 

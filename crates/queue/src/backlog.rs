@@ -1,0 +1,206 @@
+//! The messages of one partition that are still in the queue, and which of them can be delivered.
+
+use std::collections::BTreeMap;
+
+use roaring::RoaringTreemap;
+
+use crate::{Rules, event::Indexed, groups::Groups, timers::Timers};
+
+/// Messages that are appended within this time share one entry of [`Backlog::ages`].
+const AGE_STEP_MS: i64 = 1_000;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Backlog {
+    pub(crate) rules: Rules,
+    pub(crate) live: RoaringTreemap,
+    /// Leased, or waiting to be moved.
+    pub(crate) held: RoaringTreemap,
+    /// The messages of each priority above 0.
+    pub(crate) priorities: BTreeMap<u8, RoaringTreemap>,
+    pub(crate) delayed: Timers,
+    pub(crate) expiring: Timers,
+    /// The first and last append time of the messages from an offset up to the next entry.
+    pub(crate) ages: BTreeMap<u64, (i64, i64)>,
+    /// Only in a FIFO queue.
+    pub(crate) groups: Option<Groups>,
+    /// What can be delivered, by priority. A FIFO queue lists only the heads of unlocked groups, so that no group hides
+    /// another.
+    ready: BTreeMap<u8, RoaringTreemap>,
+}
+
+impl Backlog {
+    pub(crate) fn new(fifo: bool, rules: Rules) -> Self {
+        Self { rules, groups: fifo.then(Groups::default), ..Self::default() }
+    }
+
+    pub(crate) fn add(&mut self, run: &Indexed, time_ms: i64) {
+        let range = run.offset..run.offset.saturating_add(run.len);
+        self.live.insert_range(range.clone());
+        if run.priority > 0 {
+            self.priorities.entry(run.priority).or_default().insert_range(range.clone());
+        }
+        match self.ages.last_entry().filter(|last| time_ms.saturating_sub(last.get().0) < AGE_STEP_MS) {
+            Some(mut last) => last.get_mut().1 = time_ms.max(last.get().1),
+            None => drop(self.ages.insert(run.offset, (time_ms, time_ms))),
+        }
+        if let Some(at_ms) = run.due_ms {
+            range.clone().for_each(|offset| self.delayed.set(offset, at_ms));
+        }
+        if let Some(at_ms) = run.expires_ms {
+            range.clone().for_each(|offset| self.expiring.set(offset, at_ms));
+        }
+        if let Some(groups) = &mut self.groups {
+            let is_head = range.fold(false, |is_head, offset| groups.push(run.group, offset) | is_head);
+            if is_head {
+                self.refresh(run.offset);
+            }
+        } else if run.due_ms.is_none() {
+            self.ready.entry(run.priority).or_default().insert_range(range);
+        }
+    }
+
+    /// Updates whether a message can be delivered.
+    fn refresh(&mut self, offset: u64) {
+        let unlocked = |leases| leases == 0 || !self.rules.lock_groups;
+        let ready = self.live.contains(offset)
+            && !self.held.contains(offset)
+            && !self.delayed.contains(offset)
+            && self.groups.as_ref().is_none_or(|groups| groups.leases_of_head(offset).is_some_and(unlocked));
+        let priority = self.priorities.iter().find(|(_, set)| set.contains(offset)).map_or(0, |(p, _)| *p);
+        let set = self.ready.entry(priority).or_default();
+        if ready {
+            set.insert(offset);
+        } else {
+            set.remove(offset);
+        }
+    }
+
+    /// Rebuilds what can be delivered after a snapshot was read.
+    pub(crate) fn refresh_all(&mut self) {
+        self.ready.clear();
+        if let Some(heads) = self.groups.as_ref().map(|groups| groups.heads_before(u64::MAX)) {
+            return heads.into_iter().for_each(|head| self.refresh(head));
+        }
+        let mut rest = &self.live - &self.held;
+        rest -= self.delayed.by_offset.keys().collect::<RoaringTreemap>();
+        for (priority, set) in &self.priorities {
+            self.ready.insert(*priority, &rest & set);
+            rest -= set;
+        }
+        self.ready.insert(0, rest);
+    }
+
+    /// Withholds a message from delivery.
+    pub(crate) fn hold(&mut self, offset: u64) {
+        self.held.insert(offset);
+        self.delayed.remove(offset);
+        self.refresh(offset);
+    }
+
+    /// Withholds messages, which are all before `before`.
+    pub(crate) fn hold_all(&mut self, set: &RoaringTreemap, before: u64) {
+        self.held |= set;
+        self.delayed.remove_before(before, |offset| set.contains(offset));
+        self.ready.values_mut().for_each(|ready| *ready -= set);
+    }
+
+    /// Makes a message deliverable again, now or at `due_ms`.
+    pub(crate) fn unhold(&mut self, offset: u64, due_ms: Option<i64>) {
+        self.held.remove(offset);
+        if let Some(at_ms) = due_ms {
+            self.delayed.set(offset, at_ms);
+        }
+        self.refresh(offset);
+    }
+
+    /// Counts a lease of a FIFO group that begins or ends.
+    pub(crate) fn count_lease(&mut self, group: u64, begins: bool) {
+        if let Some(head) = self.groups.as_mut().and_then(|groups| groups.count_lease(group, begins)) {
+            self.refresh(head);
+        }
+    }
+
+    /// Returns whether the message was there.
+    pub(crate) fn remove(&mut self, offset: u64) -> bool {
+        if !self.live.remove(offset) {
+            return false;
+        }
+        self.held.remove(offset);
+        self.delayed.remove(offset);
+        self.expiring.remove(offset);
+        for set in self.ready.values_mut().chain(self.priorities.values_mut()) {
+            set.remove(offset);
+        }
+        self.promote(offset);
+        self.prune_ages();
+        true
+    }
+
+    /// Removes messages, which are all before `before`.
+    pub(crate) fn remove_all(&mut self, set: &RoaringTreemap, before: u64) {
+        let sets = [&mut self.live, &mut self.held].into_iter();
+        sets.chain(self.ready.values_mut()).chain(self.priorities.values_mut()).for_each(|s| *s -= set);
+        self.delayed.remove_before(before, |offset| set.contains(offset));
+        self.expiring.remove_before(before, |offset| set.contains(offset));
+        let heads = self.groups.as_ref().map(|groups| groups.heads_before(before)).unwrap_or_default();
+        heads.into_iter().filter(|head| set.contains(*head)).for_each(|head| self.promote(head));
+        self.prune_ages();
+    }
+
+    /// Lets the next message of its group follow a head that was removed.
+    fn promote(&mut self, removed: u64) {
+        if let Some(head) = self.groups.as_mut().and_then(|groups| groups.removed(removed, &self.live)) {
+            self.refresh(head);
+        }
+    }
+
+    fn prune_ages(&mut self) {
+        let Some(first) = self.live.min() else { return self.ages.clear() };
+        while self.ages.keys().nth(1).is_some_and(|second| *second <= first) {
+            self.ages.pop_first();
+        }
+        // Entries collect after a message that is stuck.
+        if self.ages.len() > 64 && self.ages.len() as u64 > 2 * self.live.len() {
+            let ends: Vec<u64> = self.ages.keys().skip(1).copied().collect();
+            let mut ends = ends.into_iter();
+            self.ages
+                .retain(|from, _| self.live.range_cardinality(*from..ends.next().unwrap_or(u64::MAX)) > 0);
+        }
+    }
+
+    /// Ends the delays that are over.
+    pub(crate) fn wake(&mut self, now_ms: i64) {
+        for offset in self.delayed.due(now_ms).collect::<Vec<_>>() {
+            self.delayed.remove(offset);
+            self.refresh(offset);
+        }
+    }
+
+    /// The messages before `before`.
+    pub(crate) fn live_before(&self, before: u64) -> RoaringTreemap {
+        let mut set = self.live.clone();
+        set.remove_range(before..);
+        set
+    }
+
+    /// All messages before the returned offset were appended at or before `time_ms`.
+    pub(crate) fn appended_by(&self, time_ms: i64) -> u64 {
+        self.ages.iter().find(|(_, (_, last_ms))| *last_ms > time_ms).map_or(u64::MAX, |(offset, _)| *offset)
+    }
+
+    pub(crate) fn top_priority(&self) -> Option<u8> {
+        self.ready.iter().rev().find(|(_, set)| !set.is_empty()).map(|(priority, _)| *priority)
+    }
+
+    /// The next `max` messages of the top priority, each with its group. A group is taken up to its first message that
+    /// cannot be delivered.
+    pub(crate) fn next(&self, max: usize) -> Vec<(u64, u64)> {
+        let Some(ready) = self.top_priority().and_then(|p| self.ready.get(&p)) else { return Vec::new() };
+        let Some(groups) = &self.groups else { return ready.iter().take(max).map(|o| (o, 0)).collect() };
+        let of_group = ready.iter().filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
+            let live = offsets.iter().copied().filter(|offset| self.live.contains(*offset));
+            live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o)).map(move |o| (o, id))
+        });
+        of_group.take(max).collect()
+    }
+}

@@ -1,0 +1,31 @@
+//! Queue groups as a pure state machine: no I/O, no clock and no randomness.
+//!
+//! A [`PartitionQueue`] tracks the messages of one partition for one queue. It holds offsets and never bodies. Every change
+//! is an [`Event`], which is applied at once and kept in a journal. The caller stores the journal before it responds, and
+//! replaying it rebuilds the state. A [`Store`] holds all queues of one coordinator.
+//!
+//! `docs/protocol/queues.md` describes the rules, and `docs/formats/queue-state.md` the stored bytes.
+
+mod backlog;
+mod event;
+mod filter;
+mod groups;
+mod model;
+mod options;
+mod partition;
+mod runs;
+mod store;
+mod timers;
+
+pub use event::{Event, FormatError, Move, Reason, Record};
+pub use filter::Filter;
+pub use model::{
+    Action, Counts, Grant, GrantRequest, Message, Now, Pending, Rules, SettleError, Totals, stable_hash,
+};
+pub use options::{
+    DEFAULT_LEASE_MS, MAX_DEDUP_WINDOW_MS, MAX_DELAY_MS, MAX_LEASE_MS, MAX_PRIORITY, OptionError, Options,
+    keys,
+};
+pub use partition::PartitionQueue;
+pub use runs::Runs;
+pub use store::{Queue, Store};

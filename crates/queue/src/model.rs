@@ -1,0 +1,158 @@
+//! The arguments and results of operations. Offsets are unsigned here, because they are stored in bitmaps.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Reason;
+
+/// The time of an operation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Now {
+    /// Monotonic, for leases.
+    pub mono: Duration,
+    /// Milliseconds since the Unix epoch, for delays and expiry.
+    pub wall_ms: i64,
+}
+
+tidemill_types::safety_rules! {
+    /// Rules that the model in `sim/` turns off one at a time, to show that it finds what each prevents.
+    pub struct Rules {
+        /// Only the token of the latest delivery settles a message.
+        pub check_tokens: bool = true,
+        /// A new coordinator gives every lease its full duration.
+        pub rearm_leases: bool = true,
+        /// A FIFO group is not delivered while any of its messages is leased.
+        pub lock_groups: bool = true,
+        /// A move that has begun is finished with the same producer and sequence number.
+        pub resume_moves: bool = true,
+    }
+}
+
+/// What the queue needs to know about a record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Message {
+    /// Its offset.
+    pub offset: u64,
+    /// 0 to [`MAX_PRIORITY`](crate::MAX_PRIORITY).
+    pub priority: u8,
+    /// Its own delay, from the append time.
+    pub delay_ms: Option<u64>,
+    /// Its own time to live, from the append time.
+    pub ttl_ms: Option<u64>,
+    /// The [`stable_hash`] of its key. Two groups with the same hash are ordered as one.
+    pub group: u64,
+}
+
+/// Asks for leases.
+#[derive(Clone, Copy, Debug)]
+pub struct GrantRequest {
+    /// The most messages to lease.
+    pub max: usize,
+    /// How long each lease lasts.
+    pub lease_ms: u64,
+    /// Identifies the request, so that a retry finds its leases.
+    pub attempt: u64,
+}
+
+/// A leased message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Grant {
+    /// Its offset.
+    pub offset: u64,
+    /// Identifies this delivery.
+    pub token: u64,
+    /// Its deliveries, including this one.
+    pub deliveries: u32,
+    /// The time of the first.
+    pub first_ms: i64,
+    /// How often a retry has been given this lease.
+    pub repeats: u32,
+}
+
+/// What a worker does with a message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Remove it.
+    Acknowledge,
+    /// End the lease.
+    Release {
+        /// Replaces the backoff.
+        delay_ms: Option<u64>,
+        /// Kept for the dead letter.
+        error: Option<String>,
+        /// The delivery does not count.
+        not_started: bool,
+    },
+    /// Give it up.
+    Reject {
+        /// Kept for the dead letter.
+        error: Option<String>,
+    },
+    /// Let the lease end this long from now.
+    Extend {
+        /// `None` is the queue's lease duration.
+        lease_ms: Option<u64>,
+    },
+}
+
+/// Why an [`Action`] had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum SettleError {
+    /// The lease ran out or was released.
+    #[error("its lease has ended")]
+    Expired,
+    /// The message is no longer in the queue.
+    #[error("the message is no longer in the queue")]
+    Gone,
+    /// Under the rules of SQS, the lease would last too long.
+    #[error("the lease would end more than 12 hours after the delivery")]
+    TooLong,
+}
+
+/// A message that waits to be moved to another topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pending {
+    /// Its offset.
+    pub offset: u64,
+    /// Why it moves.
+    pub reason: Reason,
+    /// Its deliveries.
+    pub deliveries: u32,
+    /// What a worker reported last.
+    pub error: Option<String>,
+}
+
+/// How messages have left a partition's queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Totals {
+    /// By an acknowledgement.
+    pub acknowledged: u64,
+    /// To the dead-letter topic.
+    pub dead_lettered: u64,
+    /// Expired, given up without a dead-letter topic, or deleted from the topic.
+    pub dropped: u64,
+}
+
+/// The messages of a partition's queue by state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// In none of the other states.
+    pub available: u64,
+    /// Leased.
+    pub in_flight: u64,
+    /// Waiting for a delay.
+    pub delayed: u64,
+    /// Waiting to be moved.
+    pub moving: u64,
+    /// The append time of the oldest, which may be up to a second early.
+    pub oldest_ms: Option<i64>,
+    /// Those that have left.
+    pub totals: Totals,
+}
+
+/// 64-bit FNV-1a. Its values are stored, so it must never change.
+#[must_use]
+pub fn stable_hash(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, b| (hash ^ u64::from(*b)).wrapping_mul(0x100_0000_01b3))
+}

@@ -1,0 +1,302 @@
+//! The options of a queue, which are stored as the settings of its group.
+
+use std::ops::RangeInclusive;
+
+use tidemill_types::{Settings, TopicName};
+
+use crate::filter::Filter;
+
+/// The keys of a queue's settings. Times are in milliseconds.
+pub mod keys {
+    /// Comma-separated topics that the queue reads; `send` writes to the first. Default: the topic with the queue's name.
+    pub const TOPICS: &str = "queue.topics";
+    /// How long a worker holds a message: 0 to 12 hours. Default: 30 seconds.
+    pub const LEASE: &str = "queue.lease.ms";
+    /// Deliveries before a message is given up: 1 to 1000. Default: 5 with a dead-letter topic, otherwise no limit.
+    pub const MAX_DELIVERIES: &str = "queue.max.deliveries";
+    /// Delay after the first release. Default: none.
+    pub const BACKOFF: &str = "queue.backoff.ms";
+    /// The backoff doubles with each delivery up to this. Default: it does not grow.
+    pub const MAX_BACKOFF: &str = "queue.max.backoff.ms";
+    /// Where messages go that are given up. Default: they are dropped.
+    pub const DEAD_LETTER_TOPIC: &str = "queue.dead.letter.topic";
+    /// `true` moves expired messages to the dead-letter topic. Default: they are dropped.
+    pub const DEAD_LETTER_EXPIRED: &str = "queue.dead.letter.expired";
+    /// Delay of messages that have none of their own. Default: none.
+    pub const DELAY: &str = "queue.delay.ms";
+    /// Age at which every message expires. Default: never.
+    pub const TTL: &str = "queue.ttl.ms";
+    /// Leases for each partition. Default: 120 000.
+    pub const MAX_IN_FLIGHT: &str = "queue.max.in.flight";
+    /// How long a deduplication ID is remembered: 1 second to 24 hours. Default: the topic's `dedup.window.ms`, or else
+    /// 5 minutes for a FIFO queue.
+    pub const DEDUP_WINDOW: &str = "queue.dedup.window.ms";
+    /// `true` uses the SHA-256 of the body for messages without a deduplication ID.
+    pub const DEDUP_CONTENT: &str = "queue.dedup.content";
+    /// `queue` (default) or `group`, which compares deduplication IDs only within a message group.
+    pub const DEDUP_SCOPE: &str = "queue.dedup.scope";
+    /// Comma-separated key patterns. Words are separated by dots; `*` matches one word and `#` any number.
+    pub const FILTER_KEY: &str = "queue.filter.key";
+    /// Followed by a header's name: the value that this header must have.
+    pub const FILTER_HEADER: &str = "queue.filter.header.";
+    /// `all` (default) or `any` of the header conditions must hold.
+    pub const FILTER_MATCH: &str = "queue.filter.match";
+    /// Keys with this prefix belong to the SQS listener and are stored unchecked.
+    pub const SQS: &str = "sqs.";
+}
+
+/// The lease duration unless one is configured: that of SQS.
+pub const DEFAULT_LEASE_MS: u64 = 30_000;
+/// The longest lease: 12 hours.
+pub const MAX_LEASE_MS: u64 = 12 * 3_600_000;
+/// The longest delay, backoff and time to live: 366 days.
+pub const MAX_DELAY_MS: u64 = 366 * 24 * 3_600_000;
+/// The longest deduplication window: 24 hours.
+pub const MAX_DEDUP_WINDOW_MS: u64 = 24 * 3_600_000;
+/// Priorities range from 0, the default, to this, the most urgent.
+pub const MAX_PRIORITY: u8 = 9;
+/// Deliveries before a message moves to a dead-letter topic, unless configured.
+const DEFAULT_MAX_DELIVERIES: u32 = 5;
+/// Leases for each partition, unless configured: the limit of SQS.
+const DEFAULT_MAX_IN_FLIGHT: u32 = 120_000;
+const MAX_TOPICS: usize = 256;
+
+/// A queue's settings, parsed and with defaults. [`keys`] describes each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// Empty means the topic with the queue's name.
+    pub topics: Vec<TopicName>,
+    /// The lease duration.
+    pub lease_ms: u64,
+    /// `None` is no limit.
+    pub max_deliveries: Option<u32>,
+    /// The delay after the first release.
+    pub backoff_ms: u64,
+    /// The longest delay after a release.
+    pub max_backoff_ms: u64,
+    /// Where messages go that are given up.
+    pub dead_letter_topic: Option<TopicName>,
+    /// Whether expired messages go there too.
+    pub dead_letter_expired: bool,
+    /// The delay of messages without their own.
+    pub delay_ms: u64,
+    /// The age at which messages expire.
+    pub ttl_ms: Option<u64>,
+    /// Leases for each partition.
+    pub max_in_flight: u32,
+    /// The queue's own deduplication window.
+    pub dedup_window_ms: Option<u64>,
+    /// Whether the body stands in for a missing deduplication ID.
+    pub dedup_content: bool,
+    /// Whether IDs are compared only within a message group.
+    pub dedup_per_group: bool,
+    /// Which records of the topics the queue takes.
+    pub filter: Filter,
+}
+
+/// A setting that is not allowed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OptionError {
+    /// No such key.
+    #[error("unknown queue setting {0:?}")]
+    UnknownKey(String),
+    /// The key does not allow this value.
+    #[error("invalid {key} {value:?}: expected {allowed}")]
+    Invalid {
+        /// The key.
+        key: String,
+        /// The value, cut at 64 characters.
+        value: String,
+        /// What the key allows.
+        allowed: String,
+    },
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            topics: Vec::new(),
+            lease_ms: DEFAULT_LEASE_MS,
+            max_deliveries: None,
+            backoff_ms: 0,
+            max_backoff_ms: 0,
+            dead_letter_topic: None,
+            dead_letter_expired: false,
+            delay_ms: 0,
+            ttl_ms: None,
+            max_in_flight: DEFAULT_MAX_IN_FLIGHT,
+            dedup_window_ms: None,
+            dedup_content: false,
+            dedup_per_group: false,
+            filter: Filter::default(),
+        }
+    }
+}
+
+impl Options {
+    /// The keys that [`Self::parse`] accepts, for error messages.
+    pub const KEYS: [&str; 16] = [
+        keys::TOPICS,
+        keys::LEASE,
+        keys::MAX_DELIVERIES,
+        keys::BACKOFF,
+        keys::MAX_BACKOFF,
+        keys::DEAD_LETTER_TOPIC,
+        keys::DEAD_LETTER_EXPIRED,
+        keys::DELAY,
+        keys::TTL,
+        keys::MAX_IN_FLIGHT,
+        keys::DEDUP_WINDOW,
+        keys::DEDUP_CONTENT,
+        keys::DEDUP_SCOPE,
+        keys::FILTER_KEY,
+        "queue.filter.header.NAME",
+        keys::FILTER_MATCH,
+    ];
+
+    /// Validates settings before they are stored.
+    ///
+    /// # Errors
+    /// The first key or value that is not allowed.
+    pub fn parse(settings: &Settings) -> Result<Self, OptionError> {
+        let mut options = Self::default();
+        settings.iter().try_for_each(|(key, value)| options.set(key, value))?;
+        Ok(options.complete())
+    }
+
+    /// Reads stored settings. What only a newer version understands keeps its default.
+    #[must_use]
+    pub fn stored(settings: &Settings) -> Self {
+        let mut options = Self::default();
+        for (key, value) in settings.iter() {
+            let _understood = options.set(key, value);
+        }
+        options.complete()
+    }
+
+    /// The delay after a release of a message that has had `deliveries` deliveries.
+    #[must_use]
+    pub fn backoff(&self, deliveries: u32) -> u64 {
+        let factor = 2u64.saturating_pow(deliveries.saturating_sub(1));
+        self.backoff_ms.saturating_mul(factor).min(self.max_backoff_ms.max(self.backoff_ms))
+    }
+
+    fn complete(mut self) -> Self {
+        if self.dead_letter_topic.is_some() {
+            self.max_deliveries.get_or_insert(DEFAULT_MAX_DELIVERIES);
+        }
+        self
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), OptionError> {
+        let setting = Setting { key, value };
+        match key {
+            keys::TOPICS => self.topics = setting.topics()?,
+            keys::LEASE => self.lease_ms = setting.number(0..=MAX_LEASE_MS)?,
+            keys::MAX_DELIVERIES => self.max_deliveries = Some(setting.number(1..=1_000)?),
+            keys::BACKOFF => self.backoff_ms = setting.number(0..=MAX_DELAY_MS)?,
+            keys::MAX_BACKOFF => self.max_backoff_ms = setting.number(0..=MAX_DELAY_MS)?,
+            keys::DEAD_LETTER_TOPIC => self.dead_letter_topic = Some(setting.topic(value)?),
+            keys::DEAD_LETTER_EXPIRED => self.dead_letter_expired = setting.either("false", "true")?,
+            keys::DELAY => self.delay_ms = setting.number(0..=MAX_DELAY_MS)?,
+            keys::TTL => self.ttl_ms = Some(setting.number(1..=MAX_DELAY_MS)?),
+            keys::MAX_IN_FLIGHT => self.max_in_flight = setting.number(1..=1_000_000)?,
+            keys::DEDUP_WINDOW => self.dedup_window_ms = Some(setting.number(1_000..=MAX_DEDUP_WINDOW_MS)?),
+            keys::DEDUP_CONTENT => self.dedup_content = setting.either("false", "true")?,
+            keys::DEDUP_SCOPE => self.dedup_per_group = setting.either("queue", "group")?,
+            keys::FILTER_KEY => {
+                self.filter.set_patterns(value).map_err(|allowed| setting.invalid(allowed))?;
+            }
+            keys::FILTER_MATCH => self.filter.any_header = setting.either("all", "any")?,
+            _ if key.starts_with(keys::SQS) => {}
+            _ => match key.strip_prefix(keys::FILTER_HEADER).filter(|name| !name.is_empty()) {
+                Some(name) => self.filter.headers.push((name.to_owned(), value.to_owned())),
+                None => return Err(OptionError::UnknownKey(key.chars().take(64).collect())),
+            },
+        }
+        Ok(())
+    }
+}
+
+struct Setting<'a> {
+    key: &'a str,
+    value: &'a str,
+}
+
+impl Setting<'_> {
+    fn invalid(&self, allowed: impl Into<String>) -> OptionError {
+        let (key, value) = (self.key.to_owned(), self.value.chars().take(64).collect());
+        OptionError::Invalid { key, value, allowed: allowed.into() }
+    }
+
+    fn number<T>(&self, range: RangeInclusive<T>) -> Result<T, OptionError>
+    where
+        T: std::str::FromStr + PartialOrd + std::fmt::Display,
+    {
+        let number = self.value.parse().ok().filter(|n| range.contains(n));
+        number.ok_or_else(|| self.invalid(format!("a number from {} to {}", range.start(), range.end())))
+    }
+
+    /// Whether the value is the second of two words.
+    fn either(&self, first: &str, second: &str) -> Result<bool, OptionError> {
+        if self.value == first || self.value == second {
+            return Ok(self.value == second);
+        }
+        Err(self.invalid(format!("{first} or {second}")))
+    }
+
+    fn topic(&self, name: &str) -> Result<TopicName, OptionError> {
+        let name = TopicName::new(name).ok().filter(|name| !name.is_internal());
+        name.ok_or_else(|| self.invalid("a topic name that does not begin with two underscores"))
+    }
+
+    fn topics(&self) -> Result<Vec<TopicName>, OptionError> {
+        let topics = self.value.split(',').map(|name| self.topic(name)).collect::<Result<Vec<_>, _>>()?;
+        if topics.len() > MAX_TOPICS || (1..topics.len()).any(|i| topics[..i].contains(&topics[i])) {
+            return Err(self.invalid(format!("1 to {MAX_TOPICS} different topic names, separated by commas")));
+        }
+        Ok(topics)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(pairs: &[(&str, &str)]) -> Result<Options, OptionError> {
+        Options::parse(&pairs.iter().copied().collect())
+    }
+
+    #[test]
+    fn a_dead_letter_topic_brings_a_delivery_limit() {
+        assert_eq!(parse(&[("sqs.tag.a", "b")]), Ok(Options::default()));
+        assert_eq!(parse(&[(keys::DEAD_LETTER_TOPIC, "dead")]).unwrap().max_deliveries, Some(5));
+        let both = [(keys::DEAD_LETTER_TOPIC, "dead"), (keys::MAX_DELIVERIES, "2")];
+        assert_eq!(parse(&both).unwrap().max_deliveries, Some(2));
+    }
+
+    #[test]
+    fn errors_name_the_key_and_what_it_allows() {
+        let error = parse(&[(keys::MAX_DELIVERIES, "0")]).unwrap_err().to_string();
+        assert_eq!(error, "invalid queue.max.deliveries \"0\": expected a number from 1 to 1000");
+        for bad in [
+            (keys::TOPICS, "a,a"),
+            (keys::TOPICS, ""),
+            (keys::DEAD_LETTER_TOPIC, "__x"),
+            (keys::LEASE, "-1"),
+            (keys::DEDUP_SCOPE, "topic"),
+            (keys::FILTER_HEADER, "x"),
+            ("lease", "1"),
+        ] {
+            assert!(parse(&[bad]).is_err(), "{bad:?}");
+            assert_eq!(Options::stored(&[bad].into_iter().collect()), Options::default());
+        }
+    }
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_limit() {
+        let growing = parse(&[(keys::BACKOFF, "100"), (keys::MAX_BACKOFF, "500")]).unwrap();
+        assert_eq!([1, 2, 3, 4, 900].map(|n| growing.backoff(n)), [100, 200, 400, 500, 500]);
+        assert_eq!(parse(&[(keys::BACKOFF, "100")]).unwrap().backoff(7), 100);
+    }
+}

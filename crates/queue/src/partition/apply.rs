@@ -1,0 +1,170 @@
+//! Applies a change, whether it is new or replayed.
+
+use std::time::Duration;
+
+use super::{PartitionQueue, Running};
+use crate::{
+    Reason,
+    event::{Cause, Change, Delivery, Lease},
+};
+
+impl PartitionQueue {
+    pub(crate) fn apply(&mut self, change: &Change, mono: Duration) {
+        match change {
+            // The store handles these.
+            Change::Opened(_) | Change::Closed | Change::Snapshot(_) => {}
+            Change::Indexed { to, time_ms, runs } => {
+                for run in runs {
+                    self.backlog.add(run, *time_ms);
+                }
+                self.header.cursor = *to;
+            }
+            Change::Leased { token, attempt, time_ms, duration_ms, messages } => {
+                self.header.next_token = token.saturating_add(1);
+                for &(offset, group) in messages {
+                    self.deliver(offset, *token, *time_ms);
+                    self.begin_lease(
+                        offset,
+                        Lease { duration_ms: *duration_ms, attempt: *attempt, group },
+                        mono,
+                    );
+                }
+            }
+            Change::Extended { offset, duration_ms } => self.extend(*offset, *duration_ms, mono),
+            Change::Released { offset, due_ms, refund, error } => {
+                self.end_lease(*offset, error.as_ref());
+                if let Some(delivery) = self.deliveries.get_mut(offset).filter(|_| *refund) {
+                    delivery.count = delivery.count.saturating_sub(1);
+                }
+                self.unmark(*offset);
+                self.backlog.unhold(*offset, *due_ms);
+            }
+            Change::Marked { reason, error, offsets } => {
+                for &offset in offsets {
+                    self.end_lease(offset, error.as_ref());
+                    self.backlog.hold(offset);
+                    self.marked.entry(*reason).or_default().insert(offset);
+                }
+            }
+            Change::Removed { cause, offsets } => {
+                let removed = offsets.iter().filter(|offset| self.remove(**offset)).count() as u64;
+                match cause {
+                    Cause::Acknowledged => self.header.totals.acknowledged += removed,
+                    Cause::Dropped => self.header.totals.dropped += removed,
+                }
+            }
+            Change::Expired { before, dead_letter } => self.expire_before(*before, *dead_letter),
+            Change::Truncated { before, purged } => self.remove_before(*before, *purged),
+            Change::MoveBegun(begun) => self.header.current_move = Some(begun.clone()),
+            Change::MoveEnded { written } => {
+                let ended = self.header.current_move.take().filter(|_| *written);
+                for offset in ended.into_iter().flat_map(|m| m.offsets) {
+                    let is_dead_letter = !matches!(self.reason(offset), Some(Reason::Redrive { .. }));
+                    self.header.totals.dead_lettered += u64::from(self.remove(offset) && is_dead_letter);
+                }
+            }
+        }
+    }
+
+    fn deliver(&mut self, offset: u64, token: u64, time_ms: i64) {
+        let delivery = self.deliveries.entry(offset).or_insert(Delivery {
+            count: 0,
+            first_token: token,
+            token,
+            first_ms: time_ms,
+            latest_ms: time_ms,
+            error: None,
+            lease: None,
+        });
+        if delivery.count == 0 {
+            delivery.first_ms = time_ms;
+        }
+        (delivery.count, delivery.token, delivery.latest_ms) =
+            (delivery.count.saturating_add(1), token, time_ms);
+    }
+
+    pub(super) fn begin_lease(&mut self, offset: u64, lease: Lease, mono: Duration) {
+        let Some(delivery) = self.deliveries.get_mut(&offset) else { return };
+        delivery.lease = Some(lease);
+        self.attempts.insert((lease.attempt, offset));
+        self.arm(offset, mono, lease.duration_ms);
+        self.backlog.hold(offset);
+        self.backlog.count_lease(lease.group, true);
+    }
+
+    fn extend(&mut self, offset: u64, duration_ms: u64, mono: Duration) {
+        match self.deliveries.get_mut(&offset).and_then(|d| d.lease.as_mut()) {
+            Some(lease) => {
+                lease.duration_ms = duration_ms;
+                self.arm(offset, mono, duration_ms);
+            }
+            None => self.begin_lease(offset, Lease { duration_ms, ..Lease::default() }, mono),
+        }
+    }
+
+    pub(super) fn arm(&mut self, offset: u64, mono: Duration, duration_ms: u64) {
+        let deadline = mono.saturating_add(Duration::from_millis(duration_ms));
+        let running = self.leases.entry(offset).or_insert(Running { deadline, repeats: 0 });
+        self.deadlines.remove(&(running.deadline, offset));
+        running.deadline = deadline;
+        self.deadlines.insert((deadline, offset));
+    }
+
+    /// Ends the lease if there is one. The message stays held.
+    fn end_lease(&mut self, offset: u64, error: Option<&String>) {
+        let Some(delivery) = self.deliveries.get_mut(&offset) else { return };
+        if error.is_some() {
+            delivery.error = error.cloned();
+        }
+        let Some(lease) = delivery.lease.take() else { return };
+        self.attempts.remove(&(lease.attempt, offset));
+        if let Some(running) = self.leases.remove(&offset) {
+            self.deadlines.remove(&(running.deadline, offset));
+        }
+        self.backlog.count_lease(lease.group, false);
+    }
+
+    fn unmark(&mut self, offset: u64) {
+        self.marked.retain(|_, set| !(set.remove(offset) && set.is_empty()));
+    }
+
+    fn remove(&mut self, offset: u64) -> bool {
+        self.end_lease(offset, None);
+        self.deliveries.remove(&offset);
+        self.unmark(offset);
+        self.backlog.remove(offset)
+    }
+
+    fn expire_before(&mut self, before: u64, dead_letter: bool) {
+        let expired = self.backlog.live_before(before) - &self.backlog.held;
+        if dead_letter {
+            self.backlog.hold_all(&expired, before);
+            *self.marked.entry(Reason::Expired).or_default() |= expired;
+        } else {
+            self.header.totals.dropped += expired.len();
+            self.deliveries.retain(|offset, _| !expired.contains(*offset));
+            self.backlog.remove_all(&expired, before);
+        }
+    }
+
+    fn remove_before(&mut self, before: u64, purged: bool) {
+        let mut gone = self.backlog.live_before(before);
+        for offset in self.header.current_move.iter().flat_map(|m| &m.offsets) {
+            gone.remove(*offset);
+        }
+        let delivered = self.deliveries.range(..before).map(|(offset, _)| *offset);
+        for offset in delivered.filter(|offset| gone.contains(*offset)).collect::<Vec<_>>() {
+            self.end_lease(offset, None);
+            self.deliveries.remove(&offset);
+        }
+        self.marked.retain(|_, set| {
+            *set -= &gone;
+            !set.is_empty()
+        });
+        self.backlog.remove_all(&gone, before);
+        self.header.cursor = self.header.cursor.max(before);
+        if !purged {
+            self.header.totals.dropped += gone.len();
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Leases messages. A grant is a delivery, and it counts whether or not it reaches the worker.
+
+use super::PartitionQueue;
+use crate::{
+    Grant, GrantRequest, Now, Options, Reason,
+    event::{Change, MAX_ITEMS},
+};
+
+impl PartitionQueue {
+    /// The priority of the next message, unless there is none or too many are in flight.
+    #[must_use]
+    pub fn next_priority(&self, options: &Options) -> Option<u8> {
+        self.backlog.top_priority().filter(|_| self.room(options) > 0)
+    }
+
+    /// Whether the limit on leases is reached.
+    #[must_use]
+    pub fn is_full(&self, options: &Options) -> bool {
+        self.room(options) == 0
+    }
+
+    fn room(&self, options: &Options) -> usize {
+        (options.max_in_flight as usize).saturating_sub(self.leases.len())
+    }
+
+    /// Leases messages of the top priority. It may return none although there are more, after giving some up.
+    pub(crate) fn grant(&mut self, request: GrantRequest, options: &Options, now: Now) -> Vec<Grant> {
+        let messages = self.backlog.next(request.max.min(self.room(options)).min(MAX_ITEMS));
+        // The limit on deliveries may have been lowered since they were released.
+        let spent: Vec<u64> = messages.iter().map(|m| m.0).filter(|o| self.is_spent(*o, options)).collect();
+        if messages.is_empty() || !spent.is_empty() {
+            spent
+                .into_iter()
+                .for_each(|offset| self.give_up(offset, Reason::MaxDeliveries, None, options, now));
+            return Vec::new();
+        }
+        let offsets: Vec<u64> = messages.iter().map(|(offset, _)| *offset).collect();
+        let (token, attempt, duration_ms) = (self.header.next_token, request.attempt, request.lease_ms);
+        self.record(Change::Leased { token, attempt, time_ms: now.wall_ms, duration_ms, messages }, now);
+        offsets.into_iter().filter_map(|offset| self.granted(offset)).collect()
+    }
+
+    /// Renews and returns the leases that an earlier request with the same attempt got.
+    pub(crate) fn repeat(&mut self, request: GrantRequest, now: Now) -> Vec<Grant> {
+        let same = self.attempts.range((request.attempt, 0)..=(request.attempt, u64::MAX));
+        let offsets: Vec<u64> = same.map(|(_, offset)| *offset).collect();
+        for &offset in &offsets {
+            // This may be a late copy of the request, which must not cut an extension short.
+            let deadline = now.mono.saturating_add(std::time::Duration::from_millis(request.lease_ms));
+            if self.leases.get(&offset).is_some_and(|running| running.deadline < deadline) {
+                self.record(Change::Extended { offset, duration_ms: request.lease_ms }, now);
+            }
+            self.leases
+                .entry(offset)
+                .and_modify(|running| running.repeats = running.repeats.saturating_add(1));
+        }
+        offsets.into_iter().filter_map(|offset| self.granted(offset)).collect()
+    }
+
+    /// Undoes a grant that never left the broker, unless two requests have got the same lease: the other may have
+    /// delivered it.
+    pub fn give_back(&mut self, grant: &Grant, now: Now) {
+        if grant.repeats == 0 && self.granted(grant.offset) == Some(*grant) {
+            self.record(
+                Change::Released { offset: grant.offset, due_ms: None, refund: true, error: None },
+                now,
+            );
+        }
+    }
+
+    /// The first `max` messages in any state, without leasing them. Their tokens are 0.
+    #[must_use]
+    pub fn peek(&self, max: usize) -> Vec<Grant> {
+        let describe = |offset| {
+            let (deliveries, first_ms) =
+                self.deliveries.get(&offset).map_or((0, 0), |d| (d.count, d.first_ms));
+            Grant { offset, token: 0, deliveries, first_ms, repeats: 0 }
+        };
+        self.backlog.live.iter().take(max).map(describe).collect()
+    }
+
+    fn granted(&self, offset: u64) -> Option<Grant> {
+        let (delivery, repeats) = (self.deliveries.get(&offset)?, self.leases.get(&offset)?.repeats);
+        let (token, deliveries, first_ms) = (delivery.token, delivery.count, delivery.first_ms);
+        Some(Grant { offset, token, deliveries, first_ms, repeats })
+    }
+}

@@ -1,0 +1,102 @@
+//! Follows the partition: takes in new messages, and lets go of those that expire or are deleted.
+
+use super::PartitionQueue;
+use crate::{
+    MAX_PRIORITY, Message, Now, Options, Reason,
+    event::{Cause, Change, Indexed, MAX_ITEMS},
+};
+
+impl PartitionQueue {
+    /// Takes in the messages of one batch, in ascending order, and continues at `to`. Those before the cursor are ignored.
+    pub fn index(&mut self, messages: &[Message], time_ms: i64, to: u64, options: &Options, now: Now) {
+        if to <= self.header.cursor {
+            return;
+        }
+        let mut runs: Vec<Indexed> = Vec::new();
+        for m in &messages[messages.partition_point(|m| m.offset < self.header.cursor)..] {
+            let delay_ms = m.delay_ms.unwrap_or(options.delay_ms);
+            let due_ms = time_ms.saturating_add_unsigned(delay_ms);
+            let run = Indexed {
+                offset: m.offset,
+                len: 1,
+                priority: m.priority.min(MAX_PRIORITY),
+                due_ms: (delay_ms > 0 && due_ms > now.wall_ms).then_some(due_ms),
+                expires_ms: m.ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
+                group: if self.header.fifo { m.group } else { 0 },
+            };
+            match runs.last_mut() {
+                Some(last) if run == (Indexed { offset: last.offset + last.len, len: 1, ..*last }) => {
+                    last.len += 1;
+                }
+                _ => {
+                    if runs.len() == MAX_ITEMS {
+                        self.record(
+                            Change::Indexed { to: m.offset, time_ms, runs: std::mem::take(&mut runs) },
+                            now,
+                        );
+                    }
+                    runs.push(run);
+                }
+            }
+        }
+        self.record(Change::Indexed { to, time_ms, runs }, now);
+    }
+
+    /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
+    /// as messages.
+    pub fn purge(&mut self, before: u64, now: Now) -> u64 {
+        let (had, unread) = (self.backlog.live.len(), before.saturating_sub(self.header.cursor));
+        self.truncate(before, true, now);
+        had - self.backlog.live.len() + unread
+    }
+
+    /// The partition now starts at `log_start`.
+    pub fn trim(&mut self, log_start: u64, now: Now) {
+        self.truncate(log_start, false, now);
+    }
+
+    fn truncate(&mut self, before: u64, purged: bool, now: Now) {
+        let mut earlier = self.backlog.live.iter().take_while(|offset| *offset < before);
+        if before > self.header.cursor || earlier.any(|offset| !self.is_in_move(offset)) {
+            self.record(Change::Truncated { before, purged }, now);
+        }
+    }
+
+    /// Drops messages, such as those whose records no longer exist.
+    pub fn discard(&mut self, offsets: &[u64], now: Now) {
+        let there = offsets.iter().copied().filter(|o| self.contains(*o) && !self.is_in_move(*o));
+        for offsets in there.collect::<Vec<_>>().chunks(MAX_ITEMS) {
+            self.record(Change::Removed { cause: Cause::Dropped, offsets: offsets.to_vec() }, now);
+        }
+    }
+
+    /// Ends the leases and delays that are over, and expires messages. A message does not expire while it is leased.
+    pub fn advance(&mut self, options: &Options, now: Now) {
+        if self.is_empty() {
+            return;
+        }
+        let over = self.deadlines.iter().take_while(|(deadline, _)| *deadline <= now.mono);
+        for offset in over.map(|(_, offset)| *offset).collect::<Vec<_>>() {
+            self.release(offset, 0, None, options, now);
+        }
+        self.backlog.wake(now.wall_ms);
+
+        let dead_letter = options.dead_letter_expired && options.dead_letter_topic.is_some();
+        let due =
+            self.backlog.expiring.due(now.wall_ms).filter(|offset| !self.backlog.held.contains(*offset));
+        for offsets in due.collect::<Vec<_>>().chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
+            let change = match dead_letter {
+                true => Change::Marked { reason: Reason::Expired, error: None, offsets },
+                false => Change::Removed { cause: Cause::Dropped, offsets },
+            };
+            self.record(change, now);
+        }
+        if let Some(ttl_ms) = options.ttl_ms {
+            let before =
+                self.backlog.appended_by(now.wall_ms.saturating_sub_unsigned(ttl_ms)).min(self.cursor());
+            if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {
+                self.record(Change::Expired { before, dead_letter }, now);
+            }
+        }
+    }
+}

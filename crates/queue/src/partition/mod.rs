@@ -1,0 +1,155 @@
+//! One queue on one partition.
+//!
+//! Operations decide and then call `record`. Only `apply` changes what is stored, so a replay cannot differ from the original.
+
+mod apply;
+mod grant;
+mod index;
+mod moves;
+mod settle;
+mod snapshot;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use roaring::RoaringTreemap;
+
+use crate::{
+    Counts, Now, Reason, Rules, Runs,
+    backlog::Backlog,
+    event::{Change, Delivery, Event, Header, MAX_ITEMS},
+};
+
+/// The messages of one partition that a queue has read and not yet settled.
+#[derive(Clone, Debug)]
+pub struct PartitionQueue {
+    header: Header,
+    backlog: Backlog,
+    deliveries: BTreeMap<u64, Delivery>,
+    /// The messages that wait to be moved.
+    marked: BTreeMap<Reason, RoaringTreemap>,
+    /// The running leases by offset, by deadline, and by the request that got them.
+    leases: BTreeMap<u64, Running>,
+    deadlines: BTreeSet<(Duration, u64)>,
+    attempts: BTreeSet<(u64, u64)>,
+    /// Events that are applied and not yet handed to the caller.
+    journal: Vec<Event>,
+}
+
+/// The part of a lease that is not stored.
+#[derive(Clone, Copy, Debug, Hash)]
+struct Running {
+    deadline: Duration,
+    repeats: u32,
+}
+
+impl PartitionQueue {
+    pub(crate) fn new(header: Header, rules: Rules) -> Self {
+        Self {
+            backlog: Backlog::new(header.fifo, rules),
+            header,
+            deliveries: BTreeMap::new(),
+            marked: BTreeMap::new(),
+            leases: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            attempts: BTreeSet::new(),
+            journal: Vec::new(),
+        }
+    }
+
+    /// An empty queue whose journal starts with its creation.
+    pub(crate) fn open(header: Header, rules: Rules) -> Self {
+        Self { journal: vec![Event(Change::Opened(header.clone()))], ..Self::new(header, rules) }
+    }
+
+    fn record(&mut self, change: Change, now: Now) {
+        self.apply(&change, now.mono);
+        if let (
+            Some(Event(Change::Removed { cause, offsets })),
+            Change::Removed { cause: next, offsets: more },
+        ) = (self.journal.last_mut(), &change)
+            && cause == next
+            && offsets.len() + more.len() <= MAX_ITEMS
+        {
+            return offsets.extend(more);
+        }
+        self.journal.push(Event(change));
+    }
+
+    pub(crate) fn take_journal(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.journal)
+    }
+
+    /// Starts the leases after a replay. Nobody knows how much of each has passed, so each gets its full duration.
+    pub(crate) fn start(&mut self, now: Now) {
+        for offset in self.leases.keys().copied().collect::<Vec<_>>() {
+            let lease = self.deliveries.get(&offset).and_then(|d| d.lease).unwrap_or_default();
+            self.arm(offset, now.mono, if self.backlog.rules.rearm_leases { lease.duration_ms } else { 0 });
+        }
+        if !self.backlog.rules.resume_moves {
+            self.header.current_move = None;
+        }
+    }
+
+    /// The next offset to read from the partition.
+    #[must_use]
+    pub fn cursor(&self) -> u64 {
+        self.header.cursor
+    }
+
+    /// A revision of the metadata in which the queue had this partition. Older metadata cannot prove that it was deleted.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.header.revision
+    }
+
+    /// Whether it has no messages in any state.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.backlog.live.is_empty()
+    }
+
+    /// The offset of the first message in any state.
+    #[must_use]
+    pub fn first(&self) -> Option<u64> {
+        self.backlog.live.min()
+    }
+
+    /// Whether the message is still in the queue.
+    #[must_use]
+    pub fn contains(&self, offset: u64) -> bool {
+        self.backlog.live.contains(offset)
+    }
+
+    /// The messages that the partition must keep: the runs, and everything from the returned offset on.
+    #[must_use]
+    pub fn needed(&self, max_runs: usize) -> (Runs, u64) {
+        let mut live = self.backlog.live.iter();
+        let runs = Runs::take(&mut live, max_runs);
+        (runs, live.next().unwrap_or(self.header.cursor))
+    }
+
+    /// The messages by state.
+    #[must_use]
+    pub fn counts(&self) -> Counts {
+        let (held, delayed) = (self.backlog.held.len(), self.backlog.delayed.by_offset.len() as u64);
+        Counts {
+            available: self.backlog.live.len() - held - delayed,
+            in_flight: self.leases.len() as u64,
+            delayed,
+            moving: held - self.leases.len() as u64,
+            oldest_ms: self.backlog.ages.values().next().map(|(first_ms, _)| *first_ms),
+            totals: self.header.totals,
+        }
+    }
+}
+
+/// Covers everything that decides future behaviour, so that a model checker can recognise a state.
+#[cfg(feature = "test-util")]
+impl std::hash::Hash for PartitionQueue {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        (self.snapshot(), &self.leases, &self.journal).hash(state);
+    }
+}

@@ -1,0 +1,112 @@
+//! Acknowledges, releases, rejects and extends.
+
+use super::PartitionQueue;
+use crate::{
+    Action, MAX_LEASE_MS, Now, Options, Reason, SettleError,
+    event::{Cause, Change},
+};
+
+impl PartitionQueue {
+    /// Applies a worker's action to the delivery that `token` identifies. Repeating a successful action succeeds.
+    ///
+    /// With `sqs_rules`, a queue that is not FIFO accepts any token of the message for an acknowledgement, and extends a
+    /// lease that has run out if the message was not delivered again.
+    ///
+    /// # Errors
+    /// [`SettleError`]; nothing has changed.
+    pub fn settle(
+        &mut self,
+        (offset, token): (u64, u64),
+        action: Action,
+        sqs_rules: bool,
+        options: &Options,
+        now: Now,
+    ) -> Result<(), SettleError> {
+        if !self.contains(offset) {
+            let is_final = matches!(action, Action::Acknowledge | Action::Reject { .. });
+            return if is_final { Ok(()) } else { Err(SettleError::Gone) };
+        }
+        let delivery = self.deliveries.get(&offset).ok_or(SettleError::Expired)?;
+        let lenient = sqs_rules && !self.header.fifo;
+        let any_token = lenient && action == Action::Acknowledge || !self.backlog.rules.check_tokens;
+        if token != delivery.token && !(any_token && (delivery.first_token..delivery.token).contains(&token))
+        {
+            return Err(SettleError::Expired);
+        }
+        let (leased, marked) = (delivery.lease.is_some(), self.reason(offset).is_some());
+        // After its lease, a message of a FIFO group could be settled out of order.
+        let owned = leased || !(self.header.fifo || marked);
+        match action {
+            Action::Acknowledge if owned => {
+                self.record(Change::Removed { cause: Cause::Acknowledged, offsets: vec![offset] }, now);
+            }
+            Action::Acknowledge if lenient => {}
+            Action::Reject { error } if owned => self.give_up(offset, Reason::Rejected, error, options, now),
+            Action::Reject { .. } if marked => {}
+            Action::Release { not_started: true, delay_ms, error } if leased => {
+                let due_ms = due(delay_ms.unwrap_or(0), now);
+                self.record(Change::Released { offset, due_ms, refund: true, error }, now);
+            }
+            Action::Release { delay_ms, error, .. } if leased => {
+                let delay_ms = delay_ms.unwrap_or_else(|| options.backoff(delivery.count));
+                self.release(offset, delay_ms, error, options, now);
+            }
+            Action::Release { .. } => {}
+            Action::Extend { lease_ms } if leased || lenient && owned => {
+                let duration_ms = lease_ms.unwrap_or(options.lease_ms);
+                let held_ms = now.wall_ms.saturating_sub(delivery.latest_ms).max(0).unsigned_abs();
+                // Whole seconds, so that the longest extension is possible right after the delivery.
+                if sqs_rules && duration_ms.saturating_add(held_ms / 1_000 * 1_000) > MAX_LEASE_MS {
+                    return Err(SettleError::TooLong);
+                }
+                match duration_ms {
+                    0 => self.release(offset, 0, None, options, now),
+                    _ => self.record(Change::Extended { offset, duration_ms }, now),
+                }
+            }
+            Action::Acknowledge | Action::Reject { .. } | Action::Extend { .. } => {
+                return Err(SettleError::Expired);
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends a delivery that counts.
+    pub(super) fn release(
+        &mut self,
+        offset: u64,
+        delay_ms: u64,
+        error: Option<String>,
+        options: &Options,
+        now: Now,
+    ) {
+        if self.is_spent(offset, options) {
+            return self.give_up(offset, Reason::MaxDeliveries, error, options, now);
+        }
+        self.record(Change::Released { offset, due_ms: due(delay_ms, now), refund: false, error }, now);
+    }
+
+    /// Whether the message has had all its deliveries.
+    pub(super) fn is_spent(&self, offset: u64, options: &Options) -> bool {
+        options.max_deliveries.is_some_and(|max| self.deliveries.get(&offset).is_some_and(|d| d.count >= max))
+    }
+
+    pub(super) fn give_up(
+        &mut self,
+        offset: u64,
+        reason: Reason,
+        error: Option<String>,
+        options: &Options,
+        now: Now,
+    ) {
+        let change = match options.dead_letter_topic {
+            Some(_) => Change::Marked { reason, error, offsets: vec![offset] },
+            None => Change::Removed { cause: Cause::Dropped, offsets: vec![offset] },
+        };
+        self.record(change, now);
+    }
+}
+
+fn due(delay_ms: u64, now: Now) -> Option<i64> {
+    (delay_ms > 0).then(|| now.wall_ms.saturating_add_unsigned(delay_ms))
+}

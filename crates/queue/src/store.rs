@@ -1,0 +1,241 @@
+//! All queues of one coordinator.
+
+use std::{collections::BTreeMap, ops::Bound, time::Duration};
+
+use tidemill_types::{GroupName, PartitionId};
+
+use crate::{
+    Event, Grant, GrantRequest, Now, Options, PartitionQueue, Record, Rules,
+    event::{Change, Header, Part},
+};
+
+/// A record takes no further event once it has this many bytes.
+const RECORD_BYTES: usize = 512 << 10;
+
+/// The state of one queue.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "test-util", derive(Hash))]
+pub struct Queue {
+    /// The partitions that it has opened.
+    pub partitions: BTreeMap<PartitionId, PartitionQueue>,
+    /// The partition that was served last.
+    served: Option<PartitionId>,
+}
+
+impl Queue {
+    /// Applies the passing of time to every partition.
+    pub fn advance(&mut self, options: &Options, now: Now) {
+        self.partitions.values_mut().for_each(|p| p.advance(options, now));
+    }
+
+    /// Whether [`Self::receive`] has something to do.
+    #[must_use]
+    pub fn is_ready(&self, options: &Options) -> bool {
+        self.partitions.values().any(|p| p.next_priority(options).is_some())
+    }
+
+    /// Leases messages, highest priority first, from each partition in turn. A repeated attempt gets its earlier leases.
+    pub fn receive(
+        &mut self,
+        request: GrantRequest,
+        options: &Options,
+        now: Now,
+    ) -> Vec<(PartitionId, Grant)> {
+        self.advance(options, now);
+        let mut grants = Vec::new();
+        for (id, partition) in &mut self.partitions {
+            grants.extend(partition.repeat(request, now).into_iter().map(|grant| (*id, grant)));
+        }
+        if !grants.is_empty() {
+            return grants;
+        }
+        while grants.len() < request.max
+            && let Some((id, partition)) = self.next_partition(options)
+        {
+            let rest = GrantRequest { max: request.max - grants.len(), ..request };
+            grants.extend(partition.grant(rest, options, now).into_iter().map(|grant| (id, grant)));
+        }
+        grants
+    }
+
+    fn next_partition(&mut self, options: &Options) -> Option<(PartitionId, &mut PartitionQueue)> {
+        let served = self.served;
+        let ready =
+            self.partitions.iter_mut().filter_map(|(id, p)| Some((p.next_priority(options)?, *id, p)));
+        let (_, id, partition) =
+            ready.min_by_key(|(priority, id, _)| (std::cmp::Reverse(*priority), Some(*id) <= served, *id))?;
+        self.served = Some(id);
+        Some((id, partition))
+    }
+}
+
+/// The queues whose state is stored in one partition of the state topic.
+#[derive(Clone, Debug, Default)]
+#[cfg_attr(feature = "test-util", derive(Hash))]
+pub struct Store {
+    rules: Rules,
+    queues: BTreeMap<GroupName, Queue>,
+    /// The snapshot that is being replayed. Its records are consecutive in the log.
+    restoring: Option<PartitionQueue>,
+}
+
+impl Store {
+    /// An empty store.
+    #[must_use]
+    pub fn new(rules: Rules) -> Self {
+        Self { rules, ..Self::default() }
+    }
+
+    /// Applies a stored record. Events of an unknown partition are ignored, because its snapshot follows them.
+    pub fn replay(&mut self, record: Record) {
+        let Record { queue: name, partition: id, events } = record;
+        for Event(change) in events {
+            let complete = match change {
+                Change::Opened(header) => Some(PartitionQueue::new(header, self.rules)),
+                Change::Snapshot(part) => self.restore(part),
+                Change::Closed => {
+                    self.close(&name, id);
+                    None
+                }
+                change => {
+                    if let Some(partition) = self.partition_mut(&name, id) {
+                        partition.apply(&change, Duration::ZERO);
+                    }
+                    None
+                }
+            };
+            if let Some(partition) = complete {
+                self.queues.entry(name.clone()).or_default().partitions.insert(id, partition);
+            }
+        }
+    }
+
+    fn restore(&mut self, part: Part) -> Option<PartitionQueue> {
+        if let Part::Begin(header) = &part {
+            self.restoring = Some(PartitionQueue::new(header.clone(), self.rules));
+        }
+        let is_last = part == Part::End;
+        self.restoring.as_mut()?.restore(part);
+        self.restoring.take_if(|_| is_last)
+    }
+
+    /// Ends the replay, and gives every lease its full duration.
+    pub fn start(&mut self, now: Now) {
+        self.restoring = None;
+        self.queues.values_mut().flat_map(|q| q.partitions.values_mut()).for_each(|p| p.start(now));
+    }
+
+    /// Opens a partition at offset `start`, unless it is open. The metadata at `revision` lists it for the queue.
+    pub fn open(
+        &mut self,
+        name: &GroupName,
+        id: PartitionId,
+        fifo: bool,
+        (start, revision): (u64, u64),
+        now: Now,
+    ) {
+        // Receipts of an earlier queue with the same name must not match.
+        let next_token = now.wall_ms.max(0).unsigned_abs() << 10;
+        let header = Header { fifo, revision, cursor: start, next_token, ..Header::default() };
+        let partitions = &mut self.queues.entry(name.clone()).or_default().partitions;
+        partitions.entry(id).or_insert_with(|| PartitionQueue::open(header, self.rules));
+    }
+
+    /// Forgets a partition, and returns the record that stores this.
+    pub fn close(&mut self, name: &GroupName, id: PartitionId) -> Option<Record> {
+        let partitions = &mut self.queues.get_mut(name)?.partitions;
+        partitions.remove(&id)?;
+        if partitions.is_empty() {
+            self.queues.remove(name);
+        }
+        Some(Record { queue: name.clone(), partition: id, events: vec![Event(Change::Closed)] })
+    }
+
+    /// A queue that has an open partition.
+    #[must_use]
+    pub fn queue(&self, name: &GroupName) -> Option<&Queue> {
+        self.queues.get(name)
+    }
+
+    /// The same, to run operations on. Store [`Self::drain`] before responding.
+    pub fn queue_mut(&mut self, name: &GroupName) -> Option<&mut Queue> {
+        self.queues.get_mut(name)
+    }
+
+    /// One open partition.
+    #[must_use]
+    pub fn partition(&self, name: &GroupName, id: PartitionId) -> Option<&PartitionQueue> {
+        self.queues.get(name)?.partitions.get(&id)
+    }
+
+    /// The same, to run operations on.
+    pub fn partition_mut(&mut self, name: &GroupName, id: PartitionId) -> Option<&mut PartitionQueue> {
+        self.queues.get_mut(name)?.partitions.get_mut(&id)
+    }
+
+    /// All queues in order of name.
+    pub fn queues(&self) -> impl Iterator<Item = (&GroupName, &Queue)> {
+        self.queues.iter()
+    }
+
+    /// Takes the events of a queue that are not stored yet.
+    pub fn drain(&mut self, name: &GroupName) -> Vec<Record> {
+        let mut records = Vec::new();
+        for (id, partition) in self.queues.get_mut(name).into_iter().flat_map(|q| &mut q.partitions) {
+            pack(name, *id, partition.take_journal(), &mut records);
+        }
+        records
+    }
+
+    /// Runs `visit` on every queue, and takes all events that are not stored yet.
+    pub fn sweep(&mut self, mut visit: impl FnMut(&GroupName, &mut Queue)) -> Vec<Record> {
+        let mut records = Vec::new();
+        for (name, queue) in &mut self.queues {
+            visit(name, queue);
+            for (id, partition) in &mut queue.partitions {
+                pack(name, *id, partition.take_journal(), &mut records);
+            }
+        }
+        records
+    }
+
+    /// The approximate size of a snapshot in bytes.
+    #[must_use]
+    pub fn snapshot_size(&self) -> u64 {
+        self.queues.values().flat_map(|q| q.partitions.values()).map(PartitionQueue::snapshot_size).sum()
+    }
+
+    /// Snapshots of the queues after `after`, whole ones of about `max_bytes` together, and the last of them unless no
+    /// other follows. All earlier events must have been taken.
+    #[must_use]
+    pub fn snapshot(&self, after: Option<&GroupName>, max_bytes: usize) -> (Vec<Record>, Option<GroupName>) {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut queues = self.queues.range::<GroupName, _>((from, Bound::Unbounded)).peekable();
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while let Some((name, queue)) = queues.next() {
+            let first = records.len();
+            for (id, partition) in &queue.partitions {
+                pack(name, *id, partition.snapshot(), &mut records);
+            }
+            bytes += records[first..].iter().map(Record::size).sum::<usize>();
+            if bytes >= max_bytes && queues.peek().is_some() {
+                return (records, Some(name.clone()));
+            }
+        }
+        (records, None)
+    }
+}
+
+fn pack(name: &GroupName, partition: PartitionId, events: Vec<Event>, records: &mut Vec<Record>) {
+    let mut bytes = RECORD_BYTES;
+    for event in events {
+        if bytes >= RECORD_BYTES {
+            records.push(Record { queue: name.clone(), partition, events: Vec::new() });
+            bytes = 0;
+        }
+        bytes += event.size();
+        if let Some(record) = records.last_mut() {
+            record.events.push(event);
+        }
+    }
+}

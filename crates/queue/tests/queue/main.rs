@@ -1,0 +1,9 @@
+//! The state machine with a log in memory.
+#![allow(clippy::unwrap_used, reason = "a test")]
+
+mod format;
+mod known_bugs;
+mod replay;
+mod rules;
+mod scale;
+mod world;

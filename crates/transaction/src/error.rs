@@ -1,0 +1,56 @@
+//! Why a request was rejected.
+
+use tidemill_types::ErrorCode;
+
+use crate::AbortReason;
+
+/// A rejection. Nothing was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TransactionError {
+    /// The transactional id was never initialised, or has expired.
+    #[error("it was never initialised or has expired; initialise the producer again")]
+    Unknown,
+    /// The producer id or epoch is not the current one.
+    #[error("the producer is fenced: a newer epoch exists")]
+    Fenced,
+    /// The transaction cannot continue or commit.
+    #[error("the transaction was aborted because {0}")]
+    Aborted(AbortReason),
+    /// The request does not fit the state of the transaction.
+    #[error("{0}")]
+    InvalidState(&'static str),
+    /// The markers of the previous transaction are not confirmed yet.
+    #[error("the previous transaction is still being completed")]
+    Completing,
+    /// The caller must allocate a producer id and repeat the operation with it.
+    #[error("a new producer id is needed")]
+    NeedsProducerId,
+    /// The coordinator is full.
+    #[error("a coordinator holds at most {0} transactional ids")]
+    TooManyIds(usize),
+    /// A field has an invalid value.
+    #[error("invalid {field}: expected {allowed}")]
+    Invalid {
+        /// The field.
+        field: &'static str,
+        /// The values that it accepts.
+        allowed: String,
+    },
+}
+
+impl TransactionError {
+    /// The code that reaches a user.
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        match self {
+            Self::Unknown => ErrorCode::UnknownTransaction,
+            Self::Fenced => ErrorCode::ProducerFenced,
+            Self::Aborted(_) => ErrorCode::TransactionAborted,
+            Self::InvalidState(_) => ErrorCode::InvalidTransactionState,
+            Self::Completing => ErrorCode::ConcurrentTransactions,
+            Self::NeedsProducerId => ErrorCode::NotReady,
+            Self::TooManyIds(_) => ErrorCode::Overloaded,
+            Self::Invalid { .. } => ErrorCode::InvalidArgument,
+        }
+    }
+}
