@@ -1,5 +1,6 @@
 //! Why a broker does not start.
 
+use tidemill_broker_core::ConfigError;
 use tidemill_runtime::net::BindError;
 use tidemill_types::ErrorCode;
 
@@ -7,13 +8,8 @@ use tidemill_types::ErrorCode;
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerError {
     /// A configuration value outside what is allowed.
-    #[error("configuration key {key:?}: {why}")]
-    Config {
-        /// The key.
-        key: &'static str,
-        /// What is allowed.
-        why: String,
-    },
+    #[error(transparent)]
+    Config(#[from] ConfigError),
     /// The address cannot be bound.
     #[error(transparent)]
     Bind(#[from] BindError),
@@ -30,7 +26,7 @@ impl BrokerError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::Config { .. } | Self::Bind(_) | Self::Meta(_) => ErrorCode::InvalidArgument,
+            Self::Config(_) | Self::Bind(_) | Self::Meta(_) => ErrorCode::InvalidArgument,
             Self::Reflection(_) => ErrorCode::Internal,
         }
     }

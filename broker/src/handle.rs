@@ -2,23 +2,16 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Fronts, Lifecycle, StopTokens};
 use tidemill_runtime::{Clock, Metrics, Supervisor, SystemClock, net};
-use tokio_util::sync::CancellationToken;
 
-use crate::{
-    config::BrokerConfig,
-    core::CoreSlot,
-    error::BrokerError,
-    lifecycle::{self, Life, Tokens},
-    metrics::BrokerMetrics,
-    server,
-};
+use crate::{error::BrokerError, peers::GrpcPeers, server};
 
 /// A broker that runs.
 #[derive(Clone, Debug)]
 pub struct BrokerHandle {
     addr: SocketAddr,
-    tokens: Tokens,
+    tokens: StopTokens,
 }
 
 impl BrokerHandle {
@@ -64,35 +57,30 @@ pub async fn start_with(
     supervisor: &Supervisor,
     metrics: &Metrics,
 ) -> Result<BrokerHandle, BrokerError> {
+    start_with_fronts(clock, config, Vec::new(), supervisor, metrics).await
+}
+
+/// [`start_with`], and `fronts` for other protocols on the same broker. They stop with the gRPC server.
+///
+/// # Errors
+/// As [`start`].
+pub async fn start_with_fronts(
+    clock: Arc<dyn Clock>,
+    config: BrokerConfig,
+    fronts: Vec<Front>,
+    supervisor: &Supervisor,
+    metrics: &Metrics,
+) -> Result<BrokerHandle, BrokerError> {
     config.check()?;
     let listener = net::bind("broker", config.listen).await?;
     let addr = listener.local_addr();
-    let tokens = Tokens::default();
-    let slot = CoreSlot::new(tokens.stopping.clone());
-    let closing = tokens.close_server.clone().cancelled_owned();
-    let (serve, switch) = server::build(slot.clone(), listener, closing).await?;
-    let part = supervisor.child();
-    let own = BrokerMetrics::new();
-    own.register(metrics, &config.name);
-    let served = CancellationToken::new();
-    let ended = served.clone().drop_guard();
-    part.spawn_until_stop("broker server", async move {
-        serve.await;
-        drop(ended);
-    });
-    let life = Life {
-        endpoint: config.endpoint(addr),
-        config,
-        clock,
-        part,
-        metrics: own,
-        slot,
-        switch,
-        tokens: tokens.clone(),
-        served,
-    };
-    life.begin();
+    let tasks = supervisor.child();
+    let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone());
+    let tokens = lifecycle.tokens();
+    let server = server::start(&lifecycle.slot(), listener, tokens.close_server.clone(), &tasks).await?;
+    let context = FrontContext { slot: lifecycle.slot(), tokens: tokens.clone(), metrics: metrics.clone() };
+    let fronts = Fronts::start(server, fronts, &context, &tasks);
     // Under the caller's supervisor, which waits for it.
-    supervisor.spawn("broker", lifecycle::run(life));
+    supervisor.spawn("broker", lifecycle.start(fronts, metrics));
     Ok(BrokerHandle { addr, tokens })
 }

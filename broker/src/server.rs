@@ -1,35 +1,53 @@
 //! The gRPC server: services, health, reflection, transport settings.
 
-use std::future::Future;
-
+use futures::future::BoxFuture;
+use tidemill_broker_core::{BrokerSlot, Frontend};
 use tidemill_proto::{
     DESCRIPTORS,
     direct::{Answering, Receiving},
+    queue_peer::queue_peer_server::QueuePeerServer,
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         groups_server::GroupsServer, metadata_server::MetadataServer, producer_server::ProducerServer,
+        transaction_peers_server::TransactionPeersServer, transactions_server::TransactionsServer,
     },
 };
-use tidemill_runtime::net::{self, Listener};
-use tonic::{server::NamedService, service::Routes};
+use tidemill_runtime::{
+    Supervisor,
+    net::{self, Listener},
+};
+use tokio_util::sync::CancellationToken;
+use tonic::{codec::CompressionEncoding::Gzip, server::NamedService, service::Routes};
 use tonic_health::{
     ServingStatus,
     pb::health_server::HealthServer,
     server::{HealthReporter, HealthService},
 };
-use tower::Layer;
+use tower::{Layer, util::MapResponseLayer};
 
 use crate::{
-    core::CoreSlot,
+    charged,
     error::BrokerError,
-    limits,
+    request_body::ChargedRequests,
     service::{
-        admin::AdminService, consumer::ConsumerService, control::ControlService, group::GroupService,
-        metadata::MetadataService, producer::ProducerService,
+        admin::AdminService,
+        consumer::ConsumerService,
+        control::ControlService,
+        group::GroupService,
+        messages::{BoundedServer, MessagesService},
+        metadata::MetadataService,
+        producer::{self, ProducerService},
+        queue_peer::{self, QueuePeerService},
+        queues::{BoundedQueues, QueuesService},
+        transactions::TransactionService,
     },
     typed::TypedErrors,
 };
 
+/// The largest request other than a write, in bytes.
+const MAX_MESSAGE: usize = 4 << 20;
+/// HTTP/2 streams on one connection.
+const MAX_STREAMS: u32 = 1_024;
 /// The call whose messages are taken without a copy.
 const PRODUCE_STREAM: &str = "/tidemill.v1.Producer/ProduceStream";
 
@@ -40,72 +58,123 @@ type Admin = AdminServer<AdminService>;
 type Control = ControlServer<ControlService>;
 type Groups = GroupsServer<GroupService>;
 
-/// Switches gRPC health of all services at once.
-#[derive(Clone, Debug)]
-pub(crate) struct ServingSwitch(HealthReporter);
+/// The services that health checks and reflection report.
+const SERVICES: [&str; 9] = [
+    BoundedServer::NAME,
+    Producer::NAME,
+    BoundedQueues::NAME,
+    Consumer::NAME,
+    Groups::NAME,
+    TransactionsServer::<TransactionService>::NAME,
+    Metadata::NAME,
+    Admin::NAME,
+    Control::NAME,
+];
 
-impl ServingSwitch {
-    /// SERVING or NOT_SERVING, for the server as a whole and for each service.
-    pub(crate) async fn set(&self, serving: bool) {
+/// The running gRPC server.
+pub(crate) struct Server {
+    health: HealthReporter,
+    closed: CancellationToken,
+}
+
+impl Frontend for Server {
+    fn set_serving(&self, serving: bool) -> BoxFuture<'_, ()> {
         let status = if serving { ServingStatus::Serving } else { ServingStatus::NotServing };
-        for name in
-            ["", Producer::NAME, Consumer::NAME, Metadata::NAME, Admin::NAME, Control::NAME, Groups::NAME]
-        {
-            self.0.set_service_status(name, status).await;
-        }
+        Box::pin(async move {
+            // The empty name stands for the server as a whole.
+            for name in [""].into_iter().chain(SERVICES) {
+                self.health.set_service_status(name, status).await;
+            }
+        })
+    }
+
+    fn closed(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.closed.cancelled())
     }
 }
 
-/// Serves on `listener` until `end` resolves and every call has ended.
-pub(crate) async fn build(
-    slot: CoreSlot,
+/// Serves on `listener` under `tasks`, until `close` is cancelled and every request has ended.
+pub(crate) async fn start(
+    slot: &BrokerSlot,
     listener: Listener,
-    end: impl Future<Output = ()> + Send + 'static,
-) -> Result<(impl Future<Output = ()> + Send + 'static, ServingSwitch), BrokerError> {
-    let switch = ServingSwitch(HealthReporter::new());
-    switch.set(false).await;
-    let health = HealthServer::new(HealthService::from_health_reporter(switch.0.clone()));
+    close: CancellationToken,
+    tasks: &Supervisor,
+) -> Result<Server, BrokerError> {
+    let server = Server { health: HealthReporter::new(), closed: CancellationToken::new() };
+    server.set_serving(false).await;
+    let health = HealthServer::new(HealthService::from_health_reporter(server.health.clone()));
     let refused = |e: tonic_reflection::server::Error| BrokerError::Reflection(e.to_string());
     let reflection = described().build_v1().map_err(refused)?;
     // Many tools and libraries still ask by the older name of the same service.
     let reflection_alpha = described().build_v1alpha().map_err(refused)?;
     let router = Routes::default()
+        .add_service(BoundedServer::new(MessagesService(slot.clone()), MAX_MESSAGE))
         .add_service(Receiving::new(
             ProducerServer::new(ProducerService(slot.clone()))
-                .max_decoding_message_size(limits::MAX_PRODUCE_MESSAGE),
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(producer::MAX_MESSAGE),
             PRODUCE_STREAM,
         ))
+        .add_service(BoundedQueues::new(QueuesService(slot.clone()), MAX_MESSAGE))
         .add_service(Answering(
-            ConsumerServer::new(ConsumerService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
+            ConsumerServer::new(ConsumerService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
         ))
         .add_service(
-            GroupsServer::new(GroupService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
+            GroupsServer::new(GroupService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
         )
         .add_service(
-            MetadataServer::new(MetadataService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
+            MetadataServer::new(MetadataService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
         )
         .add_service(
-            AdminServer::new(AdminService(slot.clone())).max_decoding_message_size(limits::MAX_MESSAGE),
+            AdminServer::new(AdminService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
         )
-        .add_service(ControlServer::new(ControlService(slot)).max_decoding_message_size(limits::MAX_MESSAGE))
+        .add_service(
+            ControlServer::new(ControlService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        .add_service(
+            TransactionsServer::new(TransactionService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        // A forwarded request can be larger than the client's own.
+        .add_service(
+            TransactionPeersServer::new(TransactionService(slot.clone()))
+                .max_decoding_message_size(2 * MAX_MESSAGE),
+        )
+        .add_service(
+            QueuePeerServer::new(QueuePeerService(slot.clone()))
+                .max_decoding_message_size(queue_peer::MAX_MESSAGE),
+        )
         .add_service(health)
         .add_service(reflection)
         .add_service(reflection_alpha);
-    let incoming = listener.incoming();
-    let serve = net::serve(incoming, TypedErrors.layer(router.prepare()), limits::MAX_STREAMS, end);
-    Ok((serve, switch))
+    let services =
+        TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
+    let services = ChargedRequests(services, slot.clone());
+    let serve = net::serve_clients(listener.incoming(), services, MAX_STREAMS, close.cancelled_owned());
+    let closed = server.closed.clone().drop_guard();
+    tasks.spawn_until_stop("broker server", async move {
+        serve.await;
+        drop(closed);
+    });
+    Ok(server)
 }
 
 /// The services that reflection describes.
 fn described() -> tonic_reflection::server::Builder<'static> {
-    tonic_reflection::server::Builder::configure()
+    let builder = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(DESCRIPTORS)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .with_service_name(Producer::NAME)
-        .with_service_name(Consumer::NAME)
-        .with_service_name(Groups::NAME)
-        .with_service_name(Metadata::NAME)
-        .with_service_name(Admin::NAME)
-        .with_service_name(Control::NAME)
-        .with_service_name("grpc.health.v1.Health")
+        .with_service_name("grpc.health.v1.Health");
+    SERVICES.into_iter().fold(builder, tonic_reflection::server::Builder::with_service_name)
 }

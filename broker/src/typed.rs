@@ -4,29 +4,31 @@ use std::task::{Context, Poll};
 
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response};
+use tidemill_broker_core::{BrokerSlot, RequestError};
+use tidemill_proto::CLUSTER_ID;
 use tonic::Status;
 use tower::{Layer, Service};
 
 use crate::{
-    deadline::Deadline,
-    fault::{Fault, unreadable},
+    context,
+    convert::error::{status, unreadable},
 };
 
-/// Answers calls whose deadline has passed, and replaces the status of a message that is above the size limit or none.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct TypedErrors;
+/// Refuses calls whose deadline has passed or that are meant for another cluster, and replaces the status of a message that is above the size limit or none.
+#[derive(Clone)]
+pub(crate) struct TypedErrors(pub(crate) BrokerSlot);
 
 impl<S> Layer<S> for TypedErrors {
     type Service = Typed<S>;
 
     fn layer(&self, inner: S) -> Typed<S> {
-        Typed(inner)
+        Typed(inner, self.0.clone())
     }
 }
 
 /// The wrapped services.
-#[derive(Clone, Debug)]
-pub(crate) struct Typed<S>(S);
+#[derive(Clone)]
+pub(crate) struct Typed<S>(S, BrokerSlot);
 
 impl<S, A, B> Service<Request<A>> for Typed<S>
 where
@@ -45,16 +47,24 @@ where
 
     fn call(&mut self, mut request: Request<A>) -> Self::Future {
         // A call that comes too late goes no further: not even its body is waited for.
-        let deadline = Deadline::of_headers(request.headers());
+        let deadline = context::deadline(request.headers());
         if deadline.passed() {
-            let late = Status::from(Fault::deadline_not_written()).into_http();
+            let late = status(RequestError::deadline_not_written()).into_http();
             return std::future::ready(Ok(late)).boxed();
         }
+        if let Some(expected) = request.headers().get(CLUSTER_ID)
+            && let Err(error) =
+                self.1.get().and_then(|b| b.check_cluster(expected.to_str().unwrap_or_default()))
+        {
+            return std::future::ready(Ok(status(error).into_http())).boxed();
+        }
         request.extensions_mut().insert(deadline);
+        let plain_clients = ["/tidemill.v1.Messages/", "/tidemill.v1.Queues/"];
+        let is_messages = plain_clients.iter().any(|service| request.uri().path().starts_with(service));
         let answer = self.0.call(request);
         async move {
             let mut answer = answer.await?;
-            retype(answer.headers_mut());
+            retype(answer.headers_mut(), if is_messages { crate::convert::messages::status } else { status });
             Ok(answer)
         }
         .boxed()
@@ -62,10 +72,9 @@ where
 }
 
 /// An error without a message has its status in the headers.
-fn retype(headers: &mut HeaderMap) {
-    let Some(status) = Status::from_header_map(headers) else { return };
-    let Some(fault) = unreadable(status.code(), status.message()) else { return };
-    if let Err(e) = Status::from(fault).add_header(headers) {
+fn retype(headers: &mut HeaderMap, status: fn(RequestError) -> Status) {
+    let Some(error) = Status::from_header_map(headers).as_ref().and_then(unreadable) else { return };
+    if let Err(e) = status(error).add_header(headers) {
         tracing::debug!(error = %e, "a status does not fit into headers");
     }
 }
@@ -82,14 +91,14 @@ mod tests {
         for text in ["failed to decode Protobuf message: invalid varint", "Missing request message."] {
             let mut headers = HeaderMap::new();
             Status::internal(text).add_header(&mut headers).unwrap();
-            retype(&mut headers);
+            retype(&mut headers, super::status);
             let status = Status::from_header_map(&headers).unwrap();
             assert_eq!(code_of(&status).unwrap().0, ErrorCode::InvalidArgument);
             assert!(status.message().contains(text), "{status:?}");
         }
         let mut headers = HeaderMap::new();
         Status::internal("a bug").add_header(&mut headers).unwrap();
-        retype(&mut headers);
+        retype(&mut headers, super::status);
         assert_eq!(Status::from_header_map(&headers).unwrap().code(), tonic::Code::Internal);
     }
 
@@ -98,14 +107,14 @@ mod tests {
         let mut headers = HeaderMap::new();
         let text = "Error, decoded message length too large: found 9 bytes, the limit is: 8 bytes";
         Status::out_of_range(text).add_header(&mut headers).unwrap();
-        retype(&mut headers);
+        retype(&mut headers, super::status);
         let status = Status::from_header_map(&headers).unwrap();
         assert_eq!(code_of(&status).unwrap().0, ErrorCode::MessageTooLarge);
         assert_eq!(status.code(), tonic::Code::InvalidArgument);
         assert!(status.message().contains("8 bytes"), "{status:?}");
         let mut headers = HeaderMap::new();
         Status::out_of_range("offset").add_header(&mut headers).unwrap();
-        retype(&mut headers);
+        retype(&mut headers, super::status);
         assert_eq!(Status::from_header_map(&headers).unwrap().message(), "offset");
     }
 }

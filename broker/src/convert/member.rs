@@ -1,9 +1,8 @@
 //! Members for people.
 
+use tidemill_broker_core::{api::ClusterStatus, names::address};
 use tidemill_proto::v1;
 use tidemill_types::{BookieState, Member, MemberRole};
-
-use crate::fault::address;
 
 /// A member as the admin API tells it.
 pub(crate) fn to_proto(m: &Member, load: u64) -> v1::Member {
@@ -28,6 +27,39 @@ pub(crate) fn broker(m: &Member) -> v1::Broker {
         live: m.session.is_some(),
         zone: m.zone.clone(),
         id: m.id.to_string(),
+    }
+}
+
+pub(crate) fn cluster_status(s: ClusterStatus) -> v1::ClusterStatusResponse {
+    let quorum = s.quorum.into_iter().map(|m| v1::QuorumMember {
+        address: m.address,
+        role: m.role,
+        term: m.term,
+        applied: m.applied,
+        reachable: m.reachable,
+        voter: m.voter,
+    });
+    v1::ClusterStatusResponse {
+        cluster: s.cluster.to_string(),
+        members: s.members.iter().map(|(m, load)| to_proto(m, *load)).collect(),
+        topics: s.topics,
+        partitions: s.partitions,
+        ledgers: s.ledgers,
+        under_replicated: s.under_replicated,
+        partitions_without_owner: s.partitions_without_owner,
+        quorum_time_ms: s.quorum_time_ms,
+        quorum: quorum.collect(),
+        offload: None,
+        repair: s.repair.map(|r| v1::RepairStatus {
+            ledgers: r.ledgers,
+            oldest_ms: r.oldest_ms,
+            bytes: r.bytes,
+            in_progress: r.in_progress,
+            eta_ms: r.eta_ms,
+            stuck: r.stuck,
+            unlinked: r.unlinked,
+            divergent: r.divergent,
+        }),
     }
 }
 

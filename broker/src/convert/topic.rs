@@ -1,38 +1,71 @@
-//! Topics and partitions for clients.
+//! Topics and partitions.
 
-use tidemill_meta_client::MetaTable;
+use tidemill_broker_core::api::{OwnerStatus, PartitionDescription, PartitionInfo, TopicInfo};
+use tidemill_partition_log::{CompactionStatus, LogState};
 use tidemill_proto::v1;
-use tidemill_types::{Member, PartitionRecord, TopicRecord};
+use tidemill_types::Offset;
 
-use super::config;
-use crate::{config::BrokerConfig, fault::address};
+use super::ledger;
 
-/// A topic with its partitions as the table knows them.
-pub(crate) fn to_proto(t: &TopicRecord, table: &MetaTable, broker: &BrokerConfig) -> v1::Topic {
+pub(crate) fn to_proto(t: TopicInfo) -> v1::Topic {
     v1::Topic {
-        name: t.name.to_string(),
-        id: t.id.0,
-        partitions: table.partitions_of(t.id).map(|p| partition(p, table)).collect(),
-        config: config::show(&t.config, broker),
-        created_ms: t.created_ms,
-        version: t.version.0,
-        deleted: table.is_tombstone(t.id),
+        name: t.topic.name.to_string(),
+        id: t.topic.id.0,
+        partitions: t.partitions.into_iter().map(partition).collect(),
+        config: t.config,
+        created_ms: t.topic.created_ms,
+        version: t.topic.version.0,
+        deleted: t.deleted,
     }
 }
 
-/// A partition with its owner, if that is alive.
-pub(crate) fn partition(p: &PartitionRecord, table: &MetaTable) -> v1::Partition {
-    let owner = live_owner(p, table);
-    v1::Partition {
-        index: p.id.index,
-        owner: owner.map(|m| address(&m.endpoint)).unwrap_or_default(),
-        epoch: p.epoch.0,
-        owner_name: owner.map(|m| m.name.clone()).unwrap_or_default(),
+fn partition(p: PartitionInfo) -> v1::Partition {
+    let (owner_name, owner) = p.owner.unwrap_or_default();
+    v1::Partition { index: p.index, owner, epoch: p.epoch.0, owner_name }
+}
+
+pub(crate) fn description(d: PartitionDescription) -> v1::DescribePartitionResponse {
+    let state = match d.status.state {
+        Some(LogState::Recovering) => "recovering",
+        Some(LogState::Serving) => "serving",
+        Some(LogState::Releasing | LogState::Closed) => "closed",
+        Some(LogState::Dropped) | None => "none",
+    };
+    v1::DescribePartitionResponse {
+        partition: Some(partition(d.partition)),
+        log_start: d.status.log_start.0,
+        high_watermark: d.status.high_watermark.map_or(-1, |o| o.0),
+        state: state.to_owned(),
+        chain: d.chain.iter().map(ledger::to_proto).collect(),
+        deleted: d.status.deleted,
+        compaction: d.status.compaction.map(|c| v1::Compaction {
+            dirty_permille: c.dirty_permille.map(Into::into),
+            clean_to: c.clean_to.0,
+            progress_percent: c.progress_percent.map(Into::into),
+            passes: c.passes,
+            failed: c.failed,
+        }),
     }
 }
 
-/// The owner, as long as the session that acquired the partition is live.
-pub(crate) fn live_owner<'a>(p: &PartitionRecord, table: &'a MetaTable) -> Option<&'a Member> {
-    let owner = p.owner?;
-    table.member(owner.broker).map(AsRef::as_ref).filter(|m| m.session == Some(owner.session))
+/// The owner's part of its [`description`].
+pub(crate) fn owner_status(r: &v1::DescribePartitionResponse) -> OwnerStatus {
+    OwnerStatus {
+        state: match r.state.as_str() {
+            "recovering" => Some(LogState::Recovering),
+            "serving" => Some(LogState::Serving),
+            "closed" => Some(LogState::Closed),
+            _ => None,
+        },
+        log_start: Offset(r.log_start),
+        high_watermark: (r.high_watermark >= 0).then_some(Offset(r.high_watermark)),
+        deleted: r.deleted,
+        compaction: r.compaction.as_ref().map(|c| CompactionStatus {
+            dirty_permille: c.dirty_permille.and_then(|v| v.try_into().ok()),
+            clean_to: Offset(c.clean_to),
+            progress_percent: c.progress_percent.and_then(|v| v.try_into().ok()),
+            passes: c.passes,
+            failed: c.failed,
+        }),
+    }
 }

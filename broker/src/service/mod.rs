@@ -1,8 +1,13 @@
-//! The services that clients call.
+//! The gRPC services. Each method decodes its request, calls the core, and encodes the result.
 
 pub(crate) mod admin;
 pub(crate) mod consumer;
 pub(crate) mod control;
+mod dispatch;
 pub(crate) mod group;
+pub(crate) mod messages;
 pub(crate) mod metadata;
 pub(crate) mod producer;
+pub(crate) mod queue_peer;
+pub(crate) mod queues;
+pub(crate) mod transactions;

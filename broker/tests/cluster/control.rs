@@ -89,7 +89,7 @@ async fn a_topic_is_as_wished_and_its_tombstone_gives_its_records_back() {
     assert_eq!(done(&one(&b, grown.clone()).await), TopicDone::Unchanged);
     let smaller = one(&b, wish("orders", 1, 1)).await;
     assert_eq!((refused(&smaller), smaller.field.as_str()), ("INVALID_ARGUMENT", "partitions"));
-    assert!(smaller.allowed.contains("never shrinks"), "{smaller:?}");
+    assert!(smaller.allowed.contains("cannot be reduced"), "{smaller:?}");
 
     // Deleted: nobody writes or reads it, and all of it comes back.
     let gone = delete(&b, "orders", 1, DeletePolicy::Tombstone).await;

@@ -88,3 +88,28 @@ async fn a_stream_of_commits_keeps_a_coordinator_from_nothing_else() {
     b.kill().await;
     c.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lag_counts_the_partitions_that_have_no_commit() {
+    let c = Cluster::start(3).await;
+    let b = c.broker("a").await;
+    b.create("t", 3, &[]).await;
+    for (partition, count) in [(0, 2), (2, 5)] {
+        let records = vec![v1::Record::default(); count];
+        let request = v1::ProduceRequest {
+            topic: "t".into(),
+            partition: Some(partition),
+            records,
+            ..Default::default()
+        };
+        b.producer().produce(request).await.unwrap();
+    }
+    let mut stub = GroupsClient::new(b.channel());
+    within("a commit", async { while commit(stub.clone(), "g".into()).await.is_err() {} }).await;
+    let described =
+        stub.describe_group(v1::DescribeGroupRequest { group: "g".into() }).await.unwrap().into_inner();
+    let rows: Vec<_> = described.offsets.iter().map(|o| (o.partition, o.committed, o.lag)).collect();
+    assert_eq!(rows, [(0, 0, 2), (1, -1, 0), (2, -1, 5)]);
+    b.stop().await;
+    c.stop().await;
+}

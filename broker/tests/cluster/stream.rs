@@ -27,7 +27,8 @@ impl Stream {
     }
 
     pub(crate) async fn send(&self, correlation: u64, topic: &str, partition: u32, batches: bytes::Bytes) {
-        let frame = v1::ProduceFrame { correlation, topic: topic.into(), partition, epoch: 0, batches };
+        let frame =
+            v1::ProduceFrame { correlation, topic: topic.into(), partition, batches, ..Default::default() };
         self.tx.send(frame).await.unwrap();
     }
 

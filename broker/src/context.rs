@@ -1,0 +1,91 @@
+//! Builds the core's request context from a gRPC request.
+
+use std::time::Duration;
+
+use http::HeaderMap;
+use tidemill_broker_core::{Deadline, Listener, RequestContext, RequestError, quoted};
+use tidemill_runtime::net::Disconnect;
+use tonic::{Request, Status};
+
+use crate::convert::error::status;
+
+/// Metadata on a request from another broker, which must not be forwarded again.
+pub(crate) const FORWARDED: &str = "tidemill-asked";
+/// Metadata with a Kubernetes operator's epoch, in decimal.
+const OPERATOR_EPOCH: &str = "tidemill-operator-epoch";
+/// The broker responds this much before the caller's deadline, so that the caller still learns the outcome.
+const MARGIN: Duration = Duration::from_millis(20);
+/// A longer timeout counts as none.
+const LONGEST: Duration = Duration::from_secs(24 * 3600);
+
+/// The context of a request.
+pub(crate) fn of<T>(request: &Request<T>) -> RequestContext {
+    // The server's outer layer stores the deadline when the headers arrive.
+    let deadline =
+        request.extensions().get().copied().unwrap_or_else(|| deadline(request.metadata().as_ref()));
+    RequestContext {
+        remote: request.remote_addr(),
+        disconnect: request.extensions().get::<Disconnect>().map(|d| d.0.clone()),
+        forwarded: request.metadata().contains_key(FORWARDED),
+        ..RequestContext::anonymous(Listener::GRPC, deadline)
+    }
+}
+
+/// The context of an administrative request, which may carry an operator epoch.
+pub(crate) fn of_admin<T>(request: &Request<T>) -> Result<RequestContext, Status> {
+    let parse = |text: &str| {
+        text.parse().map_err(|_| status(RequestError::invalid(OPERATOR_EPOCH, quoted(text), "a number")))
+    };
+    let epoch = request.metadata().get(OPERATOR_EPOCH).map(|value| parse(value.to_str().unwrap_or_default()));
+    Ok(RequestContext { operator_epoch: epoch.transpose()?, ..of(request) })
+}
+
+/// The deadline of a request whose headers have just arrived. A `grpc-timeout` that does not parse counts as none.
+pub(crate) fn deadline(headers: &HeaderMap) -> Deadline {
+    let timeout = headers.get("grpc-timeout").and_then(|v| v.to_str().ok()).and_then(parse);
+    timeout
+        .filter(|d| *d <= LONGEST)
+        .map_or(Deadline::NONE, |d| Deadline::within(d.saturating_sub(MARGIN.min(d / 4))))
+}
+
+/// `1S`, `250m`, at most eight digits and one of `H M S m u n`.
+fn parse(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {
+        return None;
+    }
+    let n: u64 = digits.parse().ok()?;
+    Some(match unit {
+        "H" => Duration::from_secs(n * 3600),
+        "M" => Duration::from_secs(n * 60),
+        "S" => Duration::from_secs(n),
+        "m" => Duration::from_millis(n),
+        "u" => Duration::from_micros(n),
+        "n" => Duration::from_nanos(n),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers() {
+        assert_eq!(parse("250m"), Some(Duration::from_millis(250)));
+        assert_eq!(parse("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));
+        for bad in ["", "m", "1", "1x", "-1m", "123456789m", "1é"] {
+            assert_eq!(parse(bad), None, "{bad}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_expired_one_has_passed() {
+        let mut r = Request::new(());
+        assert_eq!(of(&r).deadline.remaining(), None);
+        r.metadata_mut().insert("grpc-timeout", "0n".parse().unwrap());
+        let d = of(&r).deadline;
+        assert!(d.passed());
+        assert!(d.bound(std::future::pending::<()>()).await.is_err());
+    }
+}

@@ -1,0 +1,111 @@
+//! Requests of group members, and their assignments.
+
+use std::collections::BTreeSet;
+
+use tidemill_broker_core::{
+    Broker, RequestError,
+    api::{MemberRequest, SubscribeRequest},
+    heartbeat_interval_ms,
+    names::{group_name, topic_name},
+};
+use tidemill_group::{Assignment, Heartbeat, Join, Leave, Subscription};
+use tidemill_proto::v1::{self, subscribe_request::Request};
+use tidemill_types::{PartitionId, TopicId};
+
+use super::{group_config::start_at_to_proto, optional};
+
+pub(crate) fn request(broker: &Broker, r: v1::SubscribeRequest) -> Result<SubscribeRequest, RequestError> {
+    let request = match r.request {
+        Some(Request::Join(r)) => join(r).map(MemberRequest::Join),
+        Some(Request::Heartbeat(r)) => heartbeat(broker, r).map(MemberRequest::Heartbeat),
+        Some(Request::Leave(r)) => leave(r).map(MemberRequest::Leave),
+        None => Err(RequestError::missing("request", "join, heartbeat or leave")),
+    }?;
+    Ok(SubscribeRequest { request, leave_on_disconnect: r.leave_on_disconnect })
+}
+
+pub(crate) fn join(r: v1::JoinGroupRequest) -> Result<Join, RequestError> {
+    let group = group_name(&r.group)?;
+    let topics =
+        r.subscription.ok_or_else(|| RequestError::missing("subscription", "topics or a pattern"))?;
+    Ok(Join {
+        group,
+        member: r.member.into(),
+        incarnation: r.incarnation,
+        attempt: r.attempt,
+        instance: optional(r.instance),
+        client: r.client,
+        subscription: subscription(topics)?,
+        session_ms: optional(r.session_timeout_ms),
+        rebalance_ms: optional(r.rebalance_timeout_ms),
+    })
+}
+
+pub(crate) fn heartbeat(broker: &Broker, r: v1::HeartbeatRequest) -> Result<Heartbeat, RequestError> {
+    Ok(Heartbeat {
+        group: group_name(&r.group)?,
+        member: r.member.into(),
+        epoch: r.epoch,
+        revision: r.revision,
+        owned: r.owned.map(|o| owned(broker, &o.partitions)).transpose()?,
+        subscription: r.subscription.map(subscription).transpose()?,
+    })
+}
+
+pub(crate) fn leave(r: v1::LeaveGroupRequest) -> Result<Leave, RequestError> {
+    Ok(Leave {
+        group: group_name(&r.group)?,
+        member: r.member.into(),
+        epoch: r.epoch,
+        comes_back: r.comes_back,
+    })
+}
+
+fn subscription(s: v1::Subscription) -> Result<Subscription, RequestError> {
+    let topics = s.topics.iter().map(|t| topic_name(t)).collect::<Result<_, _>>()?;
+    Ok(Subscription { topics, pattern: optional(s.pattern) })
+}
+
+/// A partition whose topic name no longer exists is left out.
+fn owned(broker: &Broker, partitions: &[v1::GroupPartition]) -> Result<BTreeSet<PartitionId>, RequestError> {
+    RequestError::check_count(
+        "owned.partitions",
+        partitions.len(),
+        0,
+        tidemill_group::MAX_PARTITIONS as usize,
+    )?;
+    let id = |p: &v1::GroupPartition| {
+        let topic = optional(TopicId(p.topic_id)).or_else(|| broker.topic_id_of(&p.topic))?;
+        Some(PartitionId { topic, index: p.partition })
+    };
+    Ok(partitions.iter().filter_map(id).collect())
+}
+
+pub(crate) fn assigned(
+    broker: &Broker,
+    partitions: impl IntoIterator<Item = (PartitionId, u64)>,
+) -> Vec<v1::AssignedPartition> {
+    let one = |(p, epoch): (PartitionId, u64)| v1::AssignedPartition {
+        // A deleted topic has no name. Its partitions are being revoked.
+        topic: broker.topic_name_of(p.topic).unwrap_or_default(),
+        topic_id: p.topic.0,
+        partition: p.index,
+        epoch,
+    };
+    partitions.into_iter().map(one).collect()
+}
+
+pub(crate) fn assignment(broker: &Broker, a: Assignment) -> v1::GroupAssignment {
+    v1::GroupAssignment {
+        heartbeat_interval_ms: heartbeat_interval_ms(&a),
+        group: a.group.to_string(),
+        member: a.member.to_string(),
+        epoch: a.epoch,
+        revision: a.revision,
+        assigned: assigned(broker, a.assigned),
+        revoking: assigned(broker, a.revoking),
+        session_timeout_ms: a.session_ms,
+        rebalance_timeout_ms: a.rebalance_ms,
+        start_at: a.start_at.map(start_at_to_proto),
+    }
+}

@@ -1,0 +1,98 @@
+//! Requests, responses and errors of the Messages service.
+
+use std::time::Duration;
+
+use tidemill_broker_core::{
+    ErrorDetails, RequestError,
+    api::{ConsumeRequest, Consumed, Published, RefusedPartition},
+};
+use tidemill_proto::v1;
+use tidemill_types::{ErrorCode, Offset};
+use tonic::{Code, Status};
+
+use super::{count, error, fetch, group_config, optional, record};
+
+/// Clients of this service do not decode error details, so the text includes the error code. Everything that a retry can cure
+/// is `UNAVAILABLE`, which stock retry policies look for.
+pub(crate) fn status(e: RequestError) -> Status {
+    let retryable = e.code().retryable();
+    let status = with_code_in_text(e);
+    if retryable {
+        Status::with_details(Code::Unavailable, status.message(), status.details().to_vec().into())
+    } else {
+        status
+    }
+}
+
+/// Like [`status`], but the deadline that the caller set for a stream is not a failure to retry.
+pub(crate) fn end_of_stream(e: RequestError) -> Status {
+    if e.code() == ErrorCode::DeadlineExceeded { with_code_in_text(e) } else { status(e) }
+}
+
+fn with_code_in_text(e: RequestError) -> Status {
+    let e = e.into_details();
+    error::status(ErrorDetails { message: format!("{} ({})", e.message, e.code), ..e }.into())
+}
+
+pub(crate) fn published(results: &[Published]) -> v1::PublishResponse {
+    let result = |p: &Published| v1::PublishResult {
+        partition: p.partition,
+        offset: if let Ok(Some(offset)) = p.offset { offset.0 } else { -1 },
+        error: p.offset.as_ref().err().map(error::item),
+    };
+    let failed = count(results.iter().filter(|p| p.offset.is_err()).count());
+    v1::PublishResponse { results: results.iter().map(result).collect(), failed, transaction: None }
+}
+
+pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, RequestError> {
+    Ok(ConsumeRequest {
+        topics: r.topics,
+        group: optional(r.group),
+        start_at: r.start_at.as_ref().map(group_config::start_at).transpose()?,
+        max_records: optional(r.max_records),
+        max_uncommitted_bytes: optional(r.max_uncommitted_bytes),
+        revoke_timeout: optional(Duration::from_millis(r.revoke_timeout_ms.into())),
+        instance: optional(r.instance),
+        offsets: r.offsets.into_iter().map(|o| (o.topic, o.partition, Offset(o.offset))).collect(),
+        isolation: fetch::isolation(r.isolation)?,
+    })
+}
+
+pub(crate) fn consumed(c: Consumed) -> v1::ConsumeResponse {
+    let mut response = v1::ConsumeResponse { token: c.token.into(), ..Default::default() };
+    for p in c.partitions {
+        let (topic, partition) = (p.topic, p.partition);
+        if let Some(gap) = p.gap.map(fetch::gap) {
+            response.gaps.push(v1::ConsumedGap { topic: topic.to_string(), partition, gap: Some(gap) });
+        }
+        response.records.extend(p.records.into_iter().map(record::to_proto).map(|r| v1::ConsumedRecord {
+            topic: topic.to_string(),
+            partition,
+            offset: r.offset,
+            key: r.key,
+            value: r.value,
+            headers: r.headers,
+            timestamp_ms: r.timestamp_ms,
+        }));
+    }
+    response
+}
+
+pub(crate) fn refused(p: RefusedPartition) -> v1::RefusedPartition {
+    v1::RefusedPartition { topic: p.topic, partition: p.partition, error: Some(error::item(&p.error)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_retryable_error_is_unavailable_and_keeps_its_code() {
+        for &code in ErrorCode::ALL {
+            let s = status(RequestError::new(code, "why"));
+            assert_eq!(s.code() == Code::Unavailable, code.retryable(), "{code}");
+            assert_eq!(s.message(), format!("why ({code})"));
+            assert_eq!(tidemill_proto::convert::code_of(&s).unwrap().0, code);
+        }
+    }
+}

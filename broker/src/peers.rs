@@ -1,0 +1,382 @@
+//! Requests to other brokers, over their gRPC services.
+
+use std::{
+    collections::HashMap,
+    pin::Pin,
+    sync::OnceLock,
+    task::{Context, Poll},
+};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt, stream::BoxStream};
+use parking_lot::Mutex;
+use tidemill_broker_core::{
+    Forwarded, Peers, RequestContext, RequestError,
+    api::{
+        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, OffsetQuery, OwnerStatus,
+        PartitionRef, SubscribeRequest, Truncated,
+    },
+};
+use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_partition_log::ProduceOutcome;
+use tidemill_proto::v1::{
+    self, admin_client::AdminClient, consumer_client::ConsumerClient, groups_client::GroupsClient,
+    producer_client::ProducerClient, transaction_peers_client::TransactionPeersClient,
+};
+use tidemill_runtime::net;
+use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
+use tonic::{
+    Request, Response, Status,
+    metadata::{AsciiMetadataValue, MetadataValue},
+    transport::Channel,
+};
+
+use crate::{
+    context::FORWARDED,
+    convert::{error, fetch, forward, group, offload, topic},
+};
+
+/// The cache of connections is cleared when it grows beyond this many addresses.
+const MAX_CHANNELS: usize = 1_000;
+/// The largest response of another broker, in bytes.
+const MAX_RESPONSE: usize = 64 << 20;
+
+/// One connection to each other broker, opened on first use.
+#[derive(Default)]
+pub(crate) struct GrpcPeers {
+    channels: Mutex<HashMap<String, Channel>>,
+    cluster: OnceLock<AsciiMetadataValue>,
+}
+
+fn unreachable(address: &str, why: impl std::fmt::Display) -> RequestError {
+    RequestError::new(ErrorCode::NoOwner, format!("cannot reach the broker at {address}: {why}"))
+}
+
+/// The other broker's own error, or a transport failure.
+fn failure(address: &str, status: &Status) -> RequestError {
+    error::from_status(status).unwrap_or_else(|| unreachable(address, status.message()))
+}
+
+/// After a transport failure the request may have arrived, so the status must not look like a refusal.
+fn in_doubt(address: &str, status: Status) -> Status {
+    if error::from_status(&status).is_some() {
+        return status;
+    }
+    error::status(RequestError::new(
+        ErrorCode::OutcomeUnknown,
+        unreachable(address, status.message()).to_string(),
+    ))
+}
+
+/// The requests of a membership stream. The compiler cannot prove a future `Send` that passes tonic a bare `BoxStream`.
+struct Outgoing(BoxStream<'static, SubscribeRequest>);
+
+impl Stream for Outgoing {
+    type Item = v1::SubscribeRequest;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(cx).map(|request| request.map(forward::subscribe_request))
+    }
+}
+
+impl GrpcPeers {
+    fn channel(&self, address: &str) -> Result<Channel, RequestError> {
+        let mut channels = self.channels.lock();
+        if let Some(channel) = channels.get(address) {
+            return Ok(channel.clone());
+        }
+        let channel = net::lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
+        if channels.len() >= MAX_CHANNELS {
+            channels.clear();
+        }
+        channels.insert(address.to_owned(), channel.clone());
+        Ok(channel)
+    }
+
+    /// Sends one unary request, marked as forwarded.
+    async fn call<Q, R, F: Future<Output = Result<Response<R>, Status>>>(
+        &self,
+        ctx: &RequestContext,
+        address: &str,
+        message: Q,
+        send: impl FnOnce(Channel, Request<Q>) -> F,
+    ) -> Result<R, RequestError> {
+        let mut request = Request::new(message);
+        request.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
+        if let Some(cluster) = self.cluster.get() {
+            request.metadata_mut().insert(tidemill_proto::CLUSTER_ID, cluster.clone());
+        }
+        let response = ctx.deadline.bound(send(self.channel(address)?, request)).await;
+        let response = response.map_err(|_| RequestError::deadline_unknown())?;
+        response.map(Response::into_inner).map_err(|status| {
+            let error = failure(address, &status);
+            if error.code() != ErrorCode::WrongCluster {
+                return error;
+            }
+            // Only a new connection resolves the address again.
+            self.channels.lock().remove(address);
+            unreachable(address, error)
+        })
+    }
+}
+
+impl Peers for GrpcPeers {
+    fn set_cluster(&self, cluster: ClusterId) {
+        // A UUID is always a valid header value.
+        if let Ok(value) = cluster.to_string().parse() {
+            self.cluster.get_or_init(|| value);
+        }
+    }
+
+    fn list_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        queries: Vec<OffsetQuery>,
+    ) -> Forwarded<'a, Vec<Result<FoundOffset, RequestError>>> {
+        let request = v1::ListOffsetsRequest {
+            partitions: queries.into_iter().map(fetch::offset_query_to_proto).collect(),
+        };
+        Box::pin(async move {
+            let send = |c, r| async {
+                ConsumerClient::new(c).max_decoding_message_size(MAX_RESPONSE).list_offsets(r).await
+            };
+            Ok(self
+                .call(ctx, address, request, send)
+                .await?
+                .offsets
+                .into_iter()
+                .map(fetch::found_offset)
+                .collect())
+        })
+    }
+
+    fn list_groups<'a>(&'a self, ctx: &'a RequestContext, address: &'a str) -> Forwarded<'a, GroupList> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).list_groups(r).await
+            };
+            let list = self.call(ctx, address, v1::ListGroupsRequest {}, send).await?;
+            Ok(GroupList {
+                groups: list.groups.into_iter().map(group::listing).collect::<Result<_, _>>()?,
+                missing: list.missing,
+            })
+        })
+    }
+
+    fn owner_status<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        name: &'a str,
+        partition: u32,
+    ) -> Forwarded<'a, OwnerStatus> {
+        let request = v1::DescribePartitionRequest { topic: name.to_owned(), partition };
+        Box::pin(async move {
+            let send = |c, r| async {
+                AdminClient::new(c).max_decoding_message_size(MAX_RESPONSE).describe_partition(r).await
+            };
+            Ok(topic::owner_status(&self.call(ctx, address, request, send).await?))
+        })
+    }
+
+    fn delete_records<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        topic: &'a str,
+        partition: u32,
+        before: Option<Offset>,
+    ) -> Forwarded<'a, Truncated> {
+        let request = v1::DeleteRecordsRequest {
+            topic: topic.to_owned(),
+            partition,
+            before: before.map_or(-1, |o| o.0),
+        };
+        Box::pin(async move {
+            let log = self
+                .call(ctx, address, request, |c, r| async { AdminClient::new(c).delete_records(r).await })
+                .await?;
+            Ok(Truncated { log_start: Offset(log.log_start), high_watermark: Offset(log.high_watermark) })
+        })
+    }
+
+    fn produce<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        topic: &'a str,
+        partition: PartitionId,
+        batches: Bytes,
+    ) -> Forwarded<'a, ProduceOutcome> {
+        let request = v1::ProduceRequest {
+            topic: topic.to_owned(),
+            topic_id: partition.topic.0,
+            partition: Some(partition.index),
+            batches,
+            ..Default::default()
+        };
+        Box::pin(async move {
+            let send =
+                |c, r| async { ProducerClient::new(c).produce(r).await.map_err(|s| in_doubt(address, s)) };
+            let r = self.call(ctx, address, request, send).await?;
+            Ok(ProduceOutcome {
+                base_offset: Offset(r.base_offset),
+                append_time_ms: r.append_time_ms,
+                duplicate: r.duplicate,
+            })
+        })
+    }
+
+    fn transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        payload: Bytes,
+    ) -> Forwarded<'a, Bytes> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                let mut client = TransactionPeersClient::new(c).max_decoding_message_size(MAX_RESPONSE);
+                client.forward(r).await.map_err(|s| in_doubt(address, s))
+            };
+            Ok(self.call(ctx, address, v1::TransactionPeerMessage { payload }, send).await?.payload)
+        })
+    }
+
+    fn queue<'a>(&'a self, ctx: &'a RequestContext, address: &'a str, data: Bytes) -> Forwarded<'a, Bytes> {
+        use tidemill_proto::queue_peer::{Payload, queue_peer_client::QueuePeerClient};
+        Box::pin(async move {
+            let send = |c, r| async {
+                let response = QueuePeerClient::new(c).max_decoding_message_size(MAX_RESPONSE).call(r).await;
+                response.map_err(|s| match error::from_status(&s) {
+                    Some(_) => s,
+                    None => error::status(RequestError::new(
+                        ErrorCode::OutcomeUnknown,
+                        unreachable(address, s.message()).to_string(),
+                    )),
+                })
+            };
+            Ok(self.call(ctx, address, Payload { data }, send).await?.data)
+        })
+    }
+
+    fn fetch<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: FetchRequest,
+    ) -> Forwarded<'a, Vec<FetchedPartition>> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                ConsumerClient::new(c).max_decoding_message_size(MAX_RESPONSE).fetch(r).await
+            };
+            let response = self.call(ctx, address, forward::fetch_request(request), send).await?;
+            Ok(response.partitions.into_iter().map(forward::fetched).collect())
+        })
+    }
+
+    fn subscribe<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        requests: BoxStream<'static, SubscribeRequest>,
+    ) -> Forwarded<'a, BoxStream<'static, Result<Assignment, RequestError>>> {
+        let requests = Outgoing(requests);
+        Box::pin(async move {
+            let send = |c, r: Request<Outgoing>| async {
+                GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).subscribe(r).await
+            };
+            let responses = self.call(ctx, address, requests, send).await?;
+            let address = address.to_owned();
+            Ok(responses.map(move |r| forward::assignment(r.map_err(|s| failure(&address, &s))?)).boxed())
+        })
+    }
+
+    fn leave_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        leave: Leave,
+    ) -> Forwarded<'a, ()> {
+        Box::pin(async move {
+            let send = |c, r| async { GroupsClient::new(c).leave_group(r).await };
+            self.call(ctx, address, forward::leave_request(&leave), send).await.map(drop)
+        })
+    }
+
+    fn commit_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: CommitRequest,
+    ) -> Forwarded<'a, Vec<Result<CommitDone, RequestError>>> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).commit_offsets(r).await
+            };
+            let response = self.call(ctx, address, forward::commit_request(request), send).await?;
+            Ok(response.results.into_iter().map(forward::commit_result).collect())
+        })
+    }
+
+    fn fetch_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        group: &'a GroupName,
+        partitions: Vec<PartitionRef>,
+    ) -> Forwarded<'a, Vec<Result<Option<Offset>, RequestError>>> {
+        let partitions = partitions.into_iter().map(forward::partition).collect();
+        let request = v1::FetchOffsetsRequest {
+            group: group.to_string(),
+            partitions,
+            require_stable: true,
+            ..Default::default()
+        };
+        Box::pin(async move {
+            let send = |c, r| async {
+                GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).fetch_offsets(r).await
+            };
+            Ok(self
+                .call(ctx, address, request, send)
+                .await?
+                .offsets
+                .into_iter()
+                .map(forward::committed_offset)
+                .collect())
+        })
+    }
+
+    fn export_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        partition: u32,
+    ) -> Forwarded<'a, Vec<tidemill_types::restore::GroupOffsets>> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                AdminClient::new(c).max_decoding_message_size(MAX_RESPONSE).export_offsets(r).await
+            };
+            let response = self.call(ctx, address, v1::ExportOffsetsRequest { partition }, send).await?;
+            response.groups.into_iter().map(offload::group).collect()
+        })
+    }
+
+    fn partition_tiers<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        topic: &'a str,
+        partition: u32,
+        upload: bool,
+    ) -> Forwarded<'a, tidemill_broker_core::api::PartitionTiers> {
+        let request = v1::TiersRequest { topic: topic.to_owned(), partition };
+        Box::pin(async move {
+            let send = |c, r| async move {
+                let mut admin = AdminClient::new(c);
+                if upload { admin.offload_partition(r).await } else { admin.describe_tiers(r).await }
+            };
+            self.call(ctx, address, request, send).await.map(offload::tiers)
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! Charges a large unary request to the broker's memory before it is received, and until it has been answered.
+//!
+//! A stream is not charged here: its method has responded before it reads a message, and it reads one message at a time.
+
+use std::{
+    pin::Pin,
+    sync::{Arc, Weak},
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{FutureExt, future::BoxFuture};
+use http_body::Frame;
+use parking_lot::Mutex;
+use tidemill_broker_core::{
+    Broker, BrokerSlot, Deadline, Listener, RequestCharge, RequestContext, RequestError,
+};
+use tidemill_runtime::net::Disconnect;
+use tonic::{Status, body::Body};
+use tower::Service;
+
+use crate::{context, convert::error::status, service::producer};
+
+/// The prefix of a gRPC message: a compression flag and the length.
+const PREFIX: usize = 5;
+/// A request up to this size is not charged, so that heartbeats and fetches never wait behind writes.
+const SMALL: usize = 64 << 10;
+/// No method accepts a larger message. The decoder refuses it from its prefix alone.
+const LARGEST: usize = if producer::MAX_MESSAGE > 16 << 20 { producer::MAX_MESSAGE } else { 16 << 20 };
+/// The highest ratio that gzip can reach.
+const MAX_GZIP_RATIO: usize = 1_032;
+/// How long a request waits for memory. Waiting requests fill their connection's window and can hold up the admitted ones, so this is short.
+const WAIT: Duration = Duration::from_secs(2);
+
+type Held = Mutex<Option<RequestCharge>>;
+
+/// The wrapped services.
+#[derive(Clone)]
+pub(crate) struct ChargedRequests<S>(pub(crate) S, pub(crate) BrokerSlot);
+
+impl<S> Service<http::Request<Body>> for ChargedRequests<S>
+where
+    S: Service<http::Request<Body>, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        // The forwarding broker has charged the request. Two brokers must not wait for each other's memory.
+        let Some(broker) = self.1.get().ok().filter(|_| !request.headers().contains_key(context::FORWARDED))
+        else {
+            return self.0.call(request).boxed();
+        };
+        let held = Arc::new(Held::default());
+        let disconnect = request.extensions().get::<Disconnect>().cloned();
+        let request = request.map(|inner| {
+            let (broker, held) = (broker.clone(), Arc::downgrade(&held));
+            Body::new(ChargedBody { inner, broker, disconnect, held, stage: Stage::Prefix([0; PREFIX], 0) })
+        });
+        self.0.call(request).inspect(move |_| drop(held)).boxed()
+    }
+}
+
+enum Stage {
+    /// The bytes of the prefix that have arrived, and their number.
+    Prefix([u8; PREFIX], usize),
+    /// The frame that completed the prefix waits for memory. So many bytes follow it.
+    Waiting(BoxFuture<'static, Result<RequestCharge, RequestError>>, Bytes, usize),
+    /// So many bytes of the charged message are missing.
+    Receiving(usize),
+    Done,
+}
+
+struct ChargedBody {
+    inner: Body,
+    broker: Arc<Broker>,
+    disconnect: Option<Disconnect>,
+    held: Weak<Held>,
+    stage: Stage,
+}
+
+/// The length of a message on the wire, and the memory that it can need once it is decompressed.
+fn sizes([compressed, length @ ..]: [u8; PREFIX]) -> (usize, usize) {
+    let length = u32::from_be_bytes(length) as usize;
+    (length, if compressed == 0 { length } else { length.saturating_mul(MAX_GZIP_RATIO).min(LARGEST) })
+}
+
+impl ChargedBody {
+    /// Returns `data`, unless it has to wait for memory.
+    fn admit(&mut self, data: Bytes) -> Option<Bytes> {
+        match &mut self.stage {
+            Stage::Prefix(prefix, known) => {
+                let taken = data.len().min(PREFIX - *known);
+                prefix[*known..*known + taken].copy_from_slice(&data[..taken]);
+                *known += taken;
+                if *known < PREFIX {
+                    return Some(data);
+                }
+                let (length, memory) = sizes(*prefix);
+                if memory > SMALL && length <= LARGEST && self.held.strong_count() > 0 {
+                    let (broker, disconnect) = (self.broker.clone(), self.disconnect.take().map(|d| d.0));
+                    let ctx = RequestContext {
+                        disconnect,
+                        ..RequestContext::anonymous(Listener::GRPC, Deadline::within(WAIT))
+                    };
+                    let charge = async move { broker.reserve_request(&ctx, memory).await }.boxed();
+                    let missing = length.saturating_sub(data.len() - taken);
+                    self.stage = Stage::Waiting(charge, data, missing);
+                    return None;
+                }
+                self.stage = Stage::Done;
+            }
+            Stage::Receiving(missing) => {
+                let missing = missing.saturating_sub(data.len());
+                self.expect(missing);
+            }
+            Stage::Waiting(..) | Stage::Done => {}
+        }
+        Some(data)
+    }
+
+    fn expect(&mut self, missing: usize) {
+        self.stage = if missing == 0 { Stage::Done } else { Stage::Receiving(missing) };
+        if missing == 0
+            && let Some(held) = self.held.upgrade()
+            && let Some(charge) = held.lock().as_mut()
+        {
+            charge.received();
+        }
+    }
+}
+
+impl http_body::Body for ChargedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        loop {
+            if let Stage::Waiting(charge, data, missing) = &mut self.stage {
+                let charge = ready!(charge.poll_unpin(cx));
+                let (data, missing) = (std::mem::take(data), *missing);
+                self.stage = Stage::Done;
+                let charge = charge.map_err(status)?;
+                if let Some(held) = self.held.upgrade() {
+                    *held.lock() = Some(charge);
+                }
+                self.expect(missing);
+                return Poll::Ready(Some(Ok(Frame::data(data))));
+            }
+            let frame = match ready!(Pin::new(&mut self.inner).poll_frame(cx)) {
+                Some(Ok(frame)) => {
+                    frame.into_data().map(|data| self.admit(data).map(Frame::data)).unwrap_or_else(Some)
+                }
+                other => return Poll::Ready(other),
+            };
+            if let Some(frame) = frame {
+                return Poll::Ready(Some(Ok(frame)));
+            }
+        }
+    }
+}

@@ -1,0 +1,194 @@
+//! `Admin`: inspects and changes a cluster, through any broker.
+
+use tidemill_broker_core::{BrokerSlot, api::LedgerQuery};
+use tidemill_proto::v1::{self, admin_server::Admin};
+use tidemill_types::{BookieState, LedgerId, Offset};
+use tonic::Request;
+
+use super::dispatch::{Reply, call_admin};
+use crate::convert::{ledger, member, offload, optional, topic};
+
+/// The service.
+pub(crate) struct AdminService(pub(crate) BrokerSlot);
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    async fn create_topic(&self, request: Request<v1::CreateTopicRequest>) -> Reply<v1::CreateTopicResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let created =
+                broker.create_topic(&ctx, &r.name, r.partitions, &r.config, r.if_not_exists).await?;
+            Ok(v1::CreateTopicResponse { topic: Some(topic::to_proto(created)) })
+        })
+        .await
+    }
+
+    async fn alter_topic(&self, request: Request<v1::AlterTopicRequest>) -> Reply<v1::AlterTopicResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let altered = broker.alter_topic(&ctx, &r.name, optional(r.partitions), &r.config).await?;
+            Ok(v1::AlterTopicResponse { topic: Some(topic::to_proto(altered)) })
+        })
+        .await
+    }
+
+    async fn delete_topic(&self, request: Request<v1::DeleteTopicRequest>) -> Reply<v1::DeleteTopicResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.delete_topic(&ctx, &r.name).await?;
+            Ok(v1::DeleteTopicResponse {})
+        })
+        .await
+    }
+
+    async fn cluster_status(
+        &self,
+        request: Request<v1::ClusterStatusRequest>,
+    ) -> Reply<v1::ClusterStatusResponse> {
+        call_admin(&self.0, request, |broker, ctx, _| async move {
+            let status = member::cluster_status(broker.cluster_status(&ctx).await?);
+            Ok(v1::ClusterStatusResponse {
+                offload: broker.offload_status(&ctx)?.map(offload::status),
+                ..status
+            })
+        })
+        .await
+    }
+
+    async fn list_ledgers(&self, request: Request<v1::ListLedgersRequest>) -> Reply<v1::ListLedgersResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let query = LedgerQuery {
+                ledger: optional(LedgerId(r.ledger)),
+                topic: optional(r.topic),
+                partition: r.partition,
+                after: optional(LedgerId(r.after)),
+                limit: r.limit,
+            };
+            let found = broker.list_ledgers(&ctx, &query).await?;
+            Ok(v1::ListLedgersResponse { ledgers: found.iter().map(ledger::to_proto).collect() })
+        })
+        .await
+    }
+
+    async fn describe_partition(
+        &self,
+        request: Request<v1::DescribePartitionRequest>,
+    ) -> Reply<v1::DescribePartitionResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.describe_partition(&ctx, &r.topic, r.partition).await.map(topic::description)
+        })
+        .await
+    }
+
+    async fn delete_records(
+        &self,
+        request: Request<v1::DeleteRecordsRequest>,
+    ) -> Reply<v1::DeleteRecordsResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let before = (r.before != -1).then_some(Offset(r.before));
+            let log = broker.delete_records(&ctx, &r.topic, r.partition, before).await?;
+            Ok(v1::DeleteRecordsResponse { log_start: log.log_start.0, high_watermark: log.high_watermark.0 })
+        })
+        .await
+    }
+
+    async fn drain_bookie(&self, request: Request<v1::DrainBookieRequest>) -> Reply<v1::DrainBookieResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let usage = broker.drain_bookie(&ctx, &r.bookie, r.undo).await?;
+            Ok(v1::DrainBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
+        })
+        .await
+    }
+
+    async fn mark_bookie_lost(
+        &self,
+        request: Request<v1::MarkBookieLostRequest>,
+    ) -> Reply<v1::MarkBookieLostResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let usage = broker.mark_bookie_lost(&ctx, &r.bookie).await?;
+            Ok(v1::MarkBookieLostResponse { bookie: Some(ledger::bookie_usage(usage)) })
+        })
+        .await
+    }
+
+    async fn retire_bookie(
+        &self,
+        request: Request<v1::RetireBookieRequest>,
+    ) -> Reply<v1::RetireBookieResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let usage = broker.retire_bookie(&ctx, &r.bookie).await?;
+            let retired = usage.bookie.state == BookieState::Retired;
+            Ok(v1::RetireBookieResponse { retired, bookie: Some(ledger::bookie_usage(usage)) })
+        })
+        .await
+    }
+
+    async fn describe_bookie(
+        &self,
+        request: Request<v1::DescribeBookieRequest>,
+    ) -> Reply<v1::DescribeBookieResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let usage = broker.describe_bookie(&ctx, &r.bookie).await?;
+            Ok(v1::DescribeBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
+        })
+        .await
+    }
+
+    async fn force_close_ledger(
+        &self,
+        request: Request<v1::ForceCloseLedgerRequest>,
+    ) -> Reply<v1::ForceCloseLedgerResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let (closed, lost) =
+                broker.force_close_ledger(&ctx, LedgerId(r.ledger), r.accept_loss, r.dry_run).await?;
+            let lost =
+                lost.iter().map(|l| v1::LostRecords { from: l.from.0, to: l.to.map(|o| o.0) }).collect();
+            Ok(v1::ForceCloseLedgerResponse { ledger: Some(ledger::to_proto(&closed)), lost })
+        })
+        .await
+    }
+
+    async fn describe_offload(
+        &self,
+        request: Request<v1::DescribeOffloadRequest>,
+    ) -> Reply<v1::DescribeOffloadResponse> {
+        call_admin(&self.0, request, |broker, ctx, _| async move {
+            Ok(v1::DescribeOffloadResponse { status: broker.offload_status(&ctx)?.map(offload::status) })
+        })
+        .await
+    }
+
+    async fn describe_tiers(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.partition_tiers(&ctx, &r.topic, r.partition, false).await.map(offload::tiers_to_proto)
+        })
+        .await
+    }
+
+    async fn offload_partition(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.partition_tiers(&ctx, &r.topic, r.partition, true).await.map(offload::tiers_to_proto)
+        })
+        .await
+    }
+
+    async fn write_catalog(
+        &self,
+        request: Request<v1::WriteCatalogRequest>,
+    ) -> Reply<v1::WriteCatalogResponse> {
+        call_admin(&self.0, request, |broker, ctx, _| async move {
+            Ok(v1::WriteCatalogResponse { catalog_ms: broker.write_catalog(&ctx).await?.created_ms })
+        })
+        .await
+    }
+
+    async fn export_offsets(
+        &self,
+        request: Request<v1::ExportOffsetsRequest>,
+    ) -> Reply<v1::ExportOffsetsResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let groups = broker.export_offsets(&ctx, r.partition).await?;
+            Ok(v1::ExportOffsetsResponse {
+                groups: groups.into_iter().map(offload::group_to_proto).collect(),
+            })
+        })
+        .await
+    }
+}

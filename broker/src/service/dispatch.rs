@@ -1,0 +1,51 @@
+//! What the services share.
+
+use std::sync::Arc;
+
+use tidemill_broker_core::{Broker, BrokerSlot, RequestContext, RequestError};
+use tonic::{Request, Response, Status};
+
+use crate::{context, convert::error::status};
+
+/// What a gRPC method returns.
+pub(super) type Reply<T> = Result<Response<T>, Status>;
+
+/// Runs `handler` with the broker, the request's context and its message.
+pub(super) async fn call<'a, Q, R, F: Future<Output = Result<R, RequestError>>>(
+    slot: &'a BrokerSlot,
+    request: Request<Q>,
+    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
+) -> Reply<R> {
+    let ctx = context::of(&request);
+    handler(slot.get().map_err(status)?, ctx, request.into_inner()).await.map(Response::new).map_err(status)
+}
+
+/// Like [`call`], for a request that may carry an operator epoch.
+pub(super) async fn call_admin<'a, Q, R, F: Future<Output = Result<R, RequestError>>>(
+    slot: &'a BrokerSlot,
+    request: Request<Q>,
+    handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
+) -> Reply<R> {
+    let ctx = context::of_admin(&request)?;
+    handler(slot.get().map_err(status)?, ctx, request.into_inner()).await.map(Response::new).map_err(status)
+}
+
+/// Runs an operation on the items of the list `field` that decode, and returns one result for every item. An item that does
+/// not decode fails alone.
+pub(super) async fn for_each_decoded<M, T, R, F>(
+    (field, max): (&str, usize),
+    items: &[M],
+    decode: impl Fn(&M) -> Result<T, RequestError>,
+    operation: impl FnOnce(Vec<T>) -> F,
+) -> Result<Vec<Result<R, RequestError>>, RequestError>
+where
+    F: Future<Output = Result<Vec<Result<R, RequestError>>, RequestError>>,
+{
+    RequestError::check_count(field, items.len(), 1, max)?;
+    let mut valid = Vec::new();
+    let decoded: Vec<_> = items.iter().map(|item| decode(item).map(|t| valid.push(t))).collect();
+    let mut results = if valid.is_empty() { Vec::new() } else { operation(valid).await? }.into_iter();
+    let mut next =
+        |()| results.next().unwrap_or_else(|| Err(RequestError::internal(field, "an item has no result")));
+    Ok(decoded.into_iter().map(|d| d.and_then(&mut next)).collect())
+}

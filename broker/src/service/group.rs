@@ -1,0 +1,234 @@
+//! `Groups`: consumer groups and committed offsets.
+
+use futures::{StreamExt, stream::BoxStream};
+use tidemill_broker_core::{
+    BrokerSlot, RequestError,
+    api::FetchedOffset,
+    api::{CommitRequest, GroupSpec},
+    names::{group_name, topic_name},
+};
+use tidemill_group::{CommitDone, Release, Released};
+use tidemill_proto::v1::{self, groups_server::Groups};
+use tidemill_types::Version;
+use tonic::{Request, Status, Streaming};
+
+use super::dispatch::{Reply, call, call_admin};
+use crate::convert::{error, group, group_config, membership, offsets, optional};
+
+/// The service.
+pub(crate) struct GroupService(pub(crate) BrokerSlot);
+
+#[tonic::async_trait]
+impl Groups for GroupService {
+    async fn find_coordinator(
+        &self,
+        request: Request<v1::FindCoordinatorRequest>,
+    ) -> Reply<v1::FindCoordinatorResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            let c = broker.find_coordinator(&ctx, &group_name(&r.group)?).await?;
+            Ok(v1::FindCoordinatorResponse {
+                address: c.address,
+                name: c.name,
+                partition: c.partition,
+                epoch: c.epoch.0,
+            })
+        })
+        .await
+    }
+
+    type SubscribeStream = BoxStream<'static, Result<v1::SubscribeResponse, Status>>;
+
+    async fn subscribe(
+        &self,
+        request: Request<Streaming<v1::SubscribeRequest>>,
+    ) -> Reply<Self::SubscribeStream> {
+        call(&self.0, request, |broker, ctx, requests| async move {
+            let (decoder, encoder) = (broker.clone(), broker.clone());
+            let requests = requests
+                .map(move |r| membership::request(&decoder, r.map_err(|s| error::broken_stream(&s))?));
+            let encode =
+                move |a| v1::SubscribeResponse { assignment: Some(membership::assignment(&encoder, a)) };
+            Ok(broker
+                .subscribe(&ctx, requests.boxed())
+                .map(move |a| a.map(&encode).map_err(error::status))
+                .boxed())
+        })
+        .await
+    }
+
+    async fn join_group(&self, request: Request<v1::JoinGroupRequest>) -> Reply<v1::GroupAssignment> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            Ok(membership::assignment(broker, broker.join_group(&ctx, membership::join(r)?).await?))
+        })
+        .await
+    }
+
+    async fn heartbeat(&self, request: Request<v1::HeartbeatRequest>) -> Reply<v1::GroupAssignment> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            Ok(membership::assignment(
+                broker,
+                broker.heartbeat(&ctx, membership::heartbeat(broker, r)?).await?,
+            ))
+        })
+        .await
+    }
+
+    async fn leave_group(&self, request: Request<v1::LeaveGroupRequest>) -> Reply<v1::LeaveGroupResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            broker.leave_group(&ctx, membership::leave(r)?).await?;
+            Ok(v1::LeaveGroupResponse {})
+        })
+        .await
+    }
+
+    async fn commit_offsets(
+        &self,
+        request: Request<v1::CommitOffsetsRequest>,
+    ) -> Reply<v1::CommitOffsetsResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            let commit = CommitRequest {
+                group: group_name(&r.group)?,
+                member: offsets::member(&r.member, r.epoch)?,
+                number: r.number,
+                offsets: r.offsets.iter().map(offsets::to_commit).collect(),
+            };
+            let done = broker.commit_offsets(&ctx, commit).await?;
+            let results = r.offsets.into_iter().zip(done).map(|(o, done)| v1::CommittedResult {
+                topic: o.topic,
+                partition: o.partition,
+                superseded: done == Ok(CommitDone::Superseded),
+                error: done.err().as_ref().map(error::item),
+            });
+            Ok(v1::CommitOffsetsResponse { results: results.collect() })
+        })
+        .await
+    }
+
+    async fn fetch_offsets(
+        &self,
+        request: Request<v1::FetchOffsetsRequest>,
+    ) -> Reply<v1::FetchOffsetsResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            let (name, member) = (group_name(&r.group)?, offsets::member(&r.member, r.epoch)?);
+            let partitions = r.partitions.into_iter().map(offsets::partition).collect();
+            let found = if r.require_stable {
+                broker.fetch_stable_offsets(&ctx, &name, member, partitions).await?
+            } else if member.is_some() {
+                // A member starts reading at these offsets, even if its client knows nothing of transactions.
+                let found = broker.fetch_stable_offsets(&ctx, &name, member, partitions).await;
+                let found = found.map_err(offsets::unstable_as_not_ready)?.into_iter();
+                found
+                    .map(|f| FetchedOffset { result: f.result.map_err(offsets::unstable_as_not_ready), ..f })
+                    .collect()
+            } else {
+                broker.fetch_offsets(&ctx, &name, member, partitions).await?
+            };
+            Ok(v1::FetchOffsetsResponse { offsets: found.into_iter().map(offsets::fetched).collect() })
+        })
+        .await
+    }
+
+    async fn list_groups(&self, request: Request<v1::ListGroupsRequest>) -> Reply<v1::ListGroupsResponse> {
+        call(&self.0, request, |broker, ctx, _| async move {
+            let list = broker.list_groups(&ctx).await?;
+            Ok(v1::ListGroupsResponse {
+                groups: list.groups.into_iter().map(group::summary).collect(),
+                missing: list.missing,
+            })
+        })
+        .await
+    }
+
+    async fn describe_group(
+        &self,
+        request: Request<v1::DescribeGroupRequest>,
+    ) -> Reply<v1::DescribeGroupResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            Ok(group::description(broker, broker.describe_group(&ctx, &group_name(&r.group)?).await?))
+        })
+        .await
+    }
+
+    async fn reset_offsets(
+        &self,
+        request: Request<v1::ResetOffsetsRequest>,
+    ) -> Reply<v1::ResetOffsetsResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.reset_offsets(&ctx, offsets::reset_request(r)?).await.map(offsets::reset_result)
+        })
+        .await
+    }
+
+    async fn delete_group(&self, request: Request<v1::DeleteGroupRequest>) -> Reply<v1::DeleteGroupResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.delete_group(&ctx, &group_name(&r.group)?).await?;
+            Ok(v1::DeleteGroupResponse {})
+        })
+        .await
+    }
+
+    async fn configure_group(
+        &self,
+        request: Request<v1::ConfigureGroupRequest>,
+    ) -> Reply<v1::ConfigureGroupResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let (name, config) = (group_name(&r.group)?, r.config.map(group_config::from_proto).transpose()?);
+            let version = broker.configure_group(&ctx, name, r.version.map(Version), config).await?;
+            Ok(v1::ConfigureGroupResponse { version: version.0 })
+        })
+        .await
+    }
+
+    async fn get_group_config(
+        &self,
+        request: Request<v1::GetGroupConfigRequest>,
+    ) -> Reply<v1::GetGroupConfigResponse> {
+        call(&self.0, request, |broker, ctx, r| async move {
+            Ok(match broker.group_config(&ctx, &group_name(&r.group)?).await? {
+                Some(g) => v1::GetGroupConfigResponse {
+                    config: Some(group_config::to_proto(g.config)),
+                    version: g.version.0,
+                },
+                None => v1::GetGroupConfigResponse::default(),
+            })
+        })
+        .await
+    }
+
+    async fn declare_group(
+        &self,
+        request: Request<v1::DeclareGroupRequest>,
+    ) -> Reply<v1::DeclareGroupResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let spec = GroupSpec {
+                group: group_name(&r.group)?,
+                claim: r
+                    .claim
+                    .map(group::claim)
+                    .ok_or_else(|| RequestError::missing("claim", "the owner of the group"))?,
+                from_uid: optional(r.from_uid),
+                config: group_config::from_proto(r.config.unwrap_or_default())?,
+                topics: r.topics.iter().map(|t| topic_name(t)).collect::<Result<_, _>>()?,
+            };
+            let (version, changed) = broker.declare_group(&ctx, spec).await?;
+            Ok(v1::DeclareGroupResponse { changed, version: version.0 })
+        })
+        .await
+    }
+
+    async fn release_group(
+        &self,
+        request: Request<v1::ReleaseGroupRequest>,
+    ) -> Reply<v1::ReleaseGroupResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let release = Release { group: group_name(&r.group)?, uid: r.claim_uid, delete: r.delete };
+            let (done, held_by) = match broker.release_group(&ctx, release).await? {
+                Released::Done => (v1::ReleaseDone::Done, None),
+                Released::Absent => (v1::ReleaseDone::Absent, None),
+                Released::NotHolder(claim) => (v1::ReleaseDone::NotHolder, claim),
+            };
+            Ok(v1::ReleaseGroupResponse { done: done.into(), held_by: held_by.map(group::claim_to_proto) })
+        })
+        .await
+    }
+}

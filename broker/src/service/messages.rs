@@ -1,0 +1,143 @@
+//! `Messages`: publishing and consuming through any broker.
+
+use std::{
+    convert::Infallible,
+    task::{Context, Poll},
+};
+
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemill_broker_core::{BrokerSlot, RequestError, limits};
+use tidemill_proto::{
+    publish::PublishCodec,
+    v1::{
+        self,
+        messages_server::{Messages, MessagesServer, SERVICE_NAME},
+    },
+};
+use tidemill_types::ErrorCode;
+use tonic::{
+    Request, Response, Status,
+    body::Body,
+    codec::CompressionEncoding::Gzip,
+    server::{Grpc, NamedService},
+};
+use tower::Service;
+
+use super::dispatch::Reply;
+use crate::{
+    context,
+    convert::{
+        messages::{self, status},
+        record, transaction,
+    },
+};
+
+const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
+/// The largest `Publish` request, in bytes.
+const MAX_PUBLISH: usize = 16 << 20;
+/// Headers over all records of one `Publish` request.
+const MAX_HEADERS: usize = 500_000;
+
+/// The service.
+#[derive(Clone)]
+pub(crate) struct MessagesService(pub(crate) BrokerSlot);
+
+#[tonic::async_trait]
+impl Messages for MessagesService {
+    async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
+        let (ctx, r) = (context::of(&request), request.into_inner());
+        if !r.idempotency_key.is_empty() && (r.atomic || r.transaction.is_some()) {
+            let why = "it cannot be combined with atomic or transaction";
+            return Err(status(RequestError::field(
+                ErrorCode::Unsupported,
+                "idempotency_key",
+                why,
+                "an empty value",
+            )));
+        }
+        let records = r.records.into_iter().map(record::from_proto).collect();
+        let broker = self.0.get().map_err(status)?;
+        if r.transaction.is_some() {
+            if r.atomic {
+                return Err(status(RequestError::invalid("atomic", true, "false when transaction is set")));
+            }
+            let open = transaction::from_proto(r.transaction).map_err(status)?;
+            let (results, open) =
+                broker.publish_in_transaction(&ctx, &r.topic, records, open).await.map_err(status)?;
+            let transaction = Some(transaction::to_proto(open));
+            return Ok(Response::new(v1::PublishResponse { transaction, ..messages::published(&results) }));
+        }
+        let results = if r.atomic {
+            broker.publish_atomically(&ctx, &r.topic, records).await.map_err(status)?
+        } else if !r.idempotency_key.is_empty() {
+            broker.publish_once(&ctx, &r.topic, &r.idempotency_key, records).await.map_err(status)?
+        } else {
+            broker.publish(&ctx, &r.topic, records).await.map_err(status)?
+        };
+        Ok(Response::new(messages::published(&results)))
+    }
+
+    type ConsumeStream = BoxStream<'static, Result<v1::ConsumeResponse, Status>>;
+
+    async fn consume(&self, request: Request<v1::ConsumeRequest>) -> Reply<Self::ConsumeStream> {
+        let ctx = context::of(&request);
+        let request = messages::consume_request(request.into_inner()).map_err(status)?;
+        let responses = self.0.get().map_err(status)?.consume(&ctx, request).await.map_err(status)?;
+        Ok(Response::new(
+            responses.map(|r| r.map(messages::consumed).map_err(messages::end_of_stream)).boxed(),
+        ))
+    }
+
+    async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request));
+        let refused = broker.commit_token(&ctx, &request.get_ref().token).await.map_err(status)?;
+        Ok(Response::new(v1::CommitResponse {
+            refused: refused.into_iter().map(messages::refused).collect(),
+        }))
+    }
+}
+
+/// The generated server, except that `Publish` requests are decoded by [`PublishCodec`].
+#[derive(Clone)]
+pub(crate) struct BoundedServer {
+    service: MessagesService,
+    generated: MessagesServer<MessagesService>,
+}
+
+impl BoundedServer {
+    /// `max_message` limits requests other than `Publish`.
+    pub(crate) fn new(service: MessagesService, max_message: usize) -> Self {
+        let generated = MessagesServer::new(service.clone())
+            .accept_compressed(Gzip)
+            .max_decoding_message_size(max_message);
+        Self { service, generated }
+    }
+}
+
+impl NamedService for BoundedServer {
+    const NAME: &'static str = SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for BoundedServer {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        if request.uri().path() != PUBLISH {
+            return self.generated.call(request);
+        }
+        let service = self.service.clone();
+        let publish = tower::service_fn(move |request| {
+            let service = service.clone();
+            async move { service.publish(request).await }.boxed()
+        });
+        let codec = PublishCodec { max_records: limits::MAX_RECORDS, max_headers: MAX_HEADERS };
+        let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_PUBLISH);
+        async move { Ok(grpc.unary(publish, request).await) }.boxed()
+    }
+}

@@ -1,0 +1,301 @@
+//! `Queues`: work queues through any broker.
+
+use std::{
+    convert::Infallible,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
+use tidemill_broker_core::{
+    Broker, BrokerSlot, RequestContext, RequestError,
+    api::{ReceiveRequest, Received, SettleRequest, Settlement},
+};
+use tidemill_proto::{
+    publish::{PublishCodec, SendCodec},
+    v1::{
+        self,
+        queues_server::{Queues, QueuesServer, SERVICE_NAME},
+    },
+};
+use tonic::{
+    Request, Response, Status, Streaming,
+    body::Body,
+    codec::CompressionEncoding::Gzip,
+    server::{Grpc, NamedService},
+};
+use tower::Service;
+
+use super::dispatch::Reply;
+use crate::{
+    charged::Charges,
+    context,
+    convert::{
+        count,
+        error::broken_stream,
+        messages::{end_of_stream, status},
+        optional,
+        queue::{self, millis},
+    },
+};
+
+const SEND: &str = "/tidemill.v1.Queues/Send";
+/// The largest `Send` request, in bytes.
+const MAX_SEND: usize = 16 << 20;
+/// Messages or receipts in one request.
+const MAX_ITEMS: usize = 10_000;
+/// Headers over all messages of one `Send` request.
+const MAX_HEADERS: usize = 100_000;
+/// The part of a worker's error text that is kept, in bytes.
+const MAX_ERROR: usize = 1_024;
+/// One long poll of a stream.
+const STREAM_WAIT: Duration = Duration::from_secs(20);
+
+/// The service.
+#[derive(Clone)]
+pub(crate) struct QueuesService(pub(crate) BrokerSlot);
+
+impl QueuesService {
+    fn begin<Q>(&self, request: Request<Q>) -> Result<(&Arc<Broker>, RequestContext, Q), Status> {
+        Ok((self.0.get().map_err(status)?, context::of(&request), request.into_inner()))
+    }
+}
+
+fn reply<R>(result: Result<R, RequestError>) -> Reply<R> {
+    result.map(Response::new).map_err(status)
+}
+
+async fn settle(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    queue: String,
+    receipts: Vec<String>,
+    settlement: Settlement,
+) -> Reply<v1::SettleResponse> {
+    RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
+    let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
+    let results = broker.settle_messages(ctx, SettleRequest { queue, items, sqs_rules: false }).await;
+    reply(results.and_then(|results| queue::settled(&results)))
+}
+
+fn error_text(mut text: String) -> Option<String> {
+    text.truncate(text.floor_char_boundary(MAX_ERROR));
+    optional(text)
+}
+
+/// Keeps the messages charged to the broker's memory until they have been sent.
+async fn respond(
+    broker: &Broker,
+    ctx: &RequestContext,
+    received: Received,
+    charges: &Charges,
+) -> Result<v1::ReceiveResponse, RequestError> {
+    let bytes = received.messages.iter().map(|m| m.body.len()).sum();
+    charges.add(broker.reserve_response(ctx, bytes).await?);
+    Ok(queue::received(received))
+}
+
+/// The state of one `ReceiveStream`.
+struct Subscription {
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    requests: Streaming<v1::ReceiveStreamRequest>,
+    request: ReceiveRequest,
+    credit: u32,
+    charges: Charges,
+}
+
+impl Subscription {
+    /// Waits for credit and then for messages. Returns `None` when no more credit can come.
+    async fn next(&mut self) -> Result<Option<v1::ReceiveResponse>, RequestError> {
+        loop {
+            self.read_credit().await?;
+            if self.credit == 0 {
+                return Ok(None);
+            }
+            if self.ctx.deadline.passed() {
+                return Err(RequestError::deadline());
+            }
+            let request =
+                ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
+            let received = self.broker.receive_messages(&self.ctx, request).await?;
+            if !received.messages.is_empty() {
+                self.credit = self.credit.saturating_sub(count(received.messages.len()));
+                return respond(&self.broker, &self.ctx, received, &self.charges).await.map(Some);
+            }
+            // A wait ends early near the deadline, and another one would return at once.
+            if self.ctx.deadline.remaining().is_some_and(|left| left < Duration::from_secs(1)) {
+                return Err(RequestError::deadline());
+            }
+        }
+    }
+
+    /// Adds the credit that has arrived, and waits for some if there is none.
+    async fn read_credit(&mut self) -> Result<(), RequestError> {
+        loop {
+            let next = match self.credit {
+                0 => self.requests.next().await,
+                _ => self.requests.next().now_or_never().flatten(),
+            };
+            let Some(request) = next else { return Ok(()) };
+            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Queues for QueuesService {
+    async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let messages = r.messages.into_iter().enumerate().map(|(i, m)| queue::outgoing(i, m));
+        let messages = messages.collect::<Result<_, _>>().map_err(status)?;
+        reply(broker.send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
+    }
+
+    async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let received = broker.receive_messages(&ctx, queue::receive_request(r)).await.map_err(status)?;
+        let charges = Charges::default();
+        let mut response = reply(respond(broker, &ctx, received, &charges).await)?;
+        response.extensions_mut().insert(charges);
+        Ok(response)
+    }
+
+    type ReceiveStreamStream = BoxStream<'static, Result<v1::ReceiveResponse, Status>>;
+
+    async fn receive_stream(
+        &self,
+        request: Request<Streaming<v1::ReceiveStreamRequest>>,
+    ) -> Reply<Self::ReceiveStreamStream> {
+        let (broker, ctx, mut requests) = self.begin(request)?;
+        let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
+        broker.queue_info(&ctx, &first.queue).await.map_err(status)?;
+        let request = ReceiveRequest {
+            queue: first.queue,
+            wait: STREAM_WAIT,
+            lease: first.lease_ms.map(millis),
+            ..ReceiveRequest::default()
+        };
+        let charges = Charges::default();
+        let (broker, credit) = (broker.clone(), first.credit);
+        let subscription = Subscription { broker, ctx, requests, request, credit, charges: charges.clone() };
+        let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
+            Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
+        });
+        let mut response = Response::new(responses.boxed());
+        response.extensions_mut().insert(charges);
+        Ok(response)
+    }
+
+    async fn acknowledge(&self, request: Request<v1::AcknowledgeRequest>) -> Reply<v1::SettleResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        settle(broker, &ctx, r.queue, r.receipts, Settlement::Acknowledge).await
+    }
+
+    async fn release(&self, request: Request<v1::ReleaseRequest>) -> Reply<v1::SettleResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let (delay, error) = (r.delay_ms.map(millis), error_text(r.error));
+        let release = Settlement::Release { delay, error, not_started: r.not_started };
+        settle(broker, &ctx, r.queue, r.receipts, release).await
+    }
+
+    async fn reject(&self, request: Request<v1::RejectRequest>) -> Reply<v1::SettleResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        settle(broker, &ctx, r.queue, r.receipts, Settlement::Reject { error: error_text(r.error) }).await
+    }
+
+    async fn extend(&self, request: Request<v1::ExtendRequest>) -> Reply<v1::SettleResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        settle(broker, &ctx, r.queue, r.receipts, Settlement::Extend { lease: r.lease_ms.map(millis) }).await
+    }
+
+    async fn create_queue(&self, request: Request<v1::CreateQueueRequest>) -> Reply<v1::Queue> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let spec = queue::spec(r).map_err(status)?;
+        reply(broker.create_queue(&ctx, spec).await.map(|q| queue::queue(q, None)))
+    }
+
+    async fn alter_queue(&self, request: Request<v1::AlterQueueRequest>) -> Reply<v1::Queue> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let changes: Vec<_> = r.settings.into_iter().map(|(key, value)| (key, optional(value))).collect();
+        reply(broker.configure_queue(&ctx, &r.name, &changes).await.map(|q| queue::queue(q, None)))
+    }
+
+    async fn list_queues(&self, request: Request<v1::ListQueuesRequest>) -> Reply<v1::ListQueuesResponse> {
+        let (broker, ctx, _) = self.begin(request)?;
+        let queues = broker.list_queues(&ctx).await.map_err(status)?;
+        reply(Ok(v1::ListQueuesResponse {
+            queues: queues.into_iter().map(|q| queue::queue(q, None)).collect(),
+        }))
+    }
+
+    async fn describe_queue(&self, request: Request<v1::DescribeQueueRequest>) -> Reply<v1::Queue> {
+        let (broker, ctx, r) = self.begin(request)?;
+        reply(broker.describe_queue(&ctx, &r.name).await.map(|(q, stats)| queue::queue(q, Some(stats))))
+    }
+
+    async fn purge_queue(&self, request: Request<v1::PurgeQueueRequest>) -> Reply<v1::PurgeQueueResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        reply(broker.purge_queue(&ctx, &r.name).await.map(|purged| v1::PurgeQueueResponse { purged }))
+    }
+
+    async fn redrive_queue(
+        &self,
+        request: Request<v1::RedriveQueueRequest>,
+    ) -> Reply<v1::RedriveQueueResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        let moved =
+            broker.redrive_queue(&ctx, &r.name, optional(r.destination.as_str()), optional(r.max_messages));
+        reply(moved.await.map(|moved| v1::RedriveQueueResponse { moved }))
+    }
+
+    async fn delete_queue(&self, request: Request<v1::DeleteQueueRequest>) -> Reply<v1::DeleteQueueResponse> {
+        let (broker, ctx, r) = self.begin(request)?;
+        reply(broker.delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
+    }
+}
+
+/// The generated server, except that `Send` requests are decoded by [`SendCodec`].
+#[derive(Clone)]
+pub(crate) struct BoundedQueues {
+    service: QueuesService,
+    generated: QueuesServer<QueuesService>,
+}
+
+impl BoundedQueues {
+    /// `max_message` limits requests other than `Send`.
+    pub(crate) fn new(service: QueuesService, max_message: usize) -> Self {
+        let generated =
+            QueuesServer::new(service.clone()).accept_compressed(Gzip).max_decoding_message_size(max_message);
+        Self { service, generated }
+    }
+}
+
+impl NamedService for BoundedQueues {
+    const NAME: &'static str = SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for BoundedQueues {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        if request.uri().path() != SEND {
+            return self.generated.call(request);
+        }
+        let service = self.service.clone();
+        let send = tower::service_fn(move |request| {
+            let service = service.clone();
+            async move { service.send(request).await }.boxed()
+        });
+        let codec = SendCodec(PublishCodec { max_records: MAX_ITEMS, max_headers: MAX_HEADERS });
+        let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_SEND);
+        async move { Ok(grpc.unary(send, request).await) }.boxed()
+    }
+}

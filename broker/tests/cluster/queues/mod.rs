@@ -1,0 +1,162 @@
+//! Queues through the core's methods, on two brokers, so that every operation runs both directly and forwarded.
+
+mod admin;
+mod dedup;
+mod delivery;
+mod failover;
+mod space;
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_broker::{BrokerConfig, BrokerHandle, Front};
+use tidemill_broker_core::{
+    Broker, Deadline, Listener, RequestContext, RequestError,
+    api::{
+        OutgoingMessage, QueueSpec, QueueStats, ReceiveRequest, ReceivedMessage, SentMessage, SettleRequest,
+        Settlement, queue_keys as keys,
+    },
+};
+use tidemill_runtime::{Health, Metrics, Supervisor, SystemClock};
+use tidemill_types::ErrorCode;
+
+use crate::harness::{Cluster, eventually, within};
+
+/// A lease that never runs out during a test.
+const LONG: (&str, &str) = (keys::LEASE, "3600000");
+const RELEASE: Settlement = Settlement::Release { delay: None, error: None, not_started: false };
+
+fn ctx() -> RequestContext {
+    RequestContext::anonymous(Listener::GRPC, Deadline::within(Duration::from_secs(90)))
+}
+
+struct Node {
+    core: Arc<Broker>,
+    handle: BrokerHandle,
+    sup: Supervisor,
+    metrics: Metrics,
+}
+
+impl Node {
+    async fn start(cluster: &Cluster, name: &str) -> Self {
+        let (sup, metrics) = (Supervisor::new(Health::new()), Metrics::new());
+        let (tx, slot) = tokio::sync::oneshot::channel();
+        let front = Front::new("test", move |context| async move { drop(tx.send(context.slot)) });
+        let config = BrokerConfig { internal_partitions: 1, ..cluster.config(name) };
+        let started =
+            tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, vec![front], &sup, &metrics);
+        let handle = started.await.unwrap();
+        within("a broker", sup.health().ready()).await;
+        let core = slot.await.unwrap().get().unwrap().clone();
+        Self { core, handle, sup, metrics }
+    }
+
+    async fn create(&self, name: &str, settings: &[(&str, &str)]) {
+        self.core.create_queue(&ctx(), spec(name, settings)).await.unwrap();
+    }
+
+    async fn send_all(&self, queue: &str, messages: Vec<OutgoingMessage>) -> Vec<SentMessage> {
+        self.core
+            .send_messages(&ctx(), queue, messages)
+            .await
+            .unwrap()
+            .into_iter()
+            .map(Result::unwrap)
+            .collect()
+    }
+
+    async fn send(&self, queue: &str, bodies: &[&str]) -> Vec<SentMessage> {
+        self.send_all(queue, bodies.iter().map(|body| message(body)).collect()).await
+    }
+
+    /// What is there now, once all partitions are served.
+    async fn receive(&self, queue: &str, max_messages: u32) -> Vec<ReceivedMessage> {
+        self.stats(queue).await;
+        let request = ReceiveRequest { queue: queue.into(), max_messages, ..ReceiveRequest::default() };
+        self.core.receive_messages(&ctx(), request).await.unwrap().messages
+    }
+
+    /// Waits for one message.
+    async fn next(&self, queue: &str) -> ReceivedMessage {
+        let request =
+            ReceiveRequest { queue: queue.into(), wait: Duration::from_secs(60), ..Default::default() };
+        self.core.receive_messages(&ctx(), request).await.unwrap().messages.pop().expect("a message")
+    }
+
+    async fn settle(&self, queue: &str, message: &ReceivedMessage, how: Settlement) -> Result<(), ErrorCode> {
+        let request = SettleRequest {
+            queue: queue.into(),
+            items: vec![(message.receipt.clone(), how)],
+            sqs_rules: false,
+        };
+        self.core.settle_messages(&ctx(), request).await.unwrap().remove(0).map_err(|e| e.code())
+    }
+
+    async fn settle_all(&self, queue: &str, messages: &[ReceivedMessage], how: Settlement) {
+        let items = messages.iter().map(|m| (m.receipt.clone(), how.clone())).collect();
+        let request = SettleRequest { queue: queue.into(), items, sqs_rules: false };
+        self.core.settle_messages(&ctx(), request).await.unwrap().into_iter().for_each(Result::unwrap);
+    }
+
+    async fn stats(&self, queue: &str) -> QueueStats {
+        self.core.describe_queue(&ctx(), queue).await.unwrap().1
+    }
+
+    async fn stats_when(&self, queue: &str, condition: impl Fn(&QueueStats) -> bool) -> QueueStats {
+        eventually("counts", async || Some(self.stats(queue).await).filter(&condition)).await
+    }
+
+    async fn kill(self) {
+        within("the end of a killed broker", self.sup.stop()).await;
+    }
+}
+
+struct Pair {
+    cluster: Cluster,
+    a: Node,
+    b: Node,
+}
+
+impl Pair {
+    async fn start() -> Self {
+        let cluster = Cluster::start(3).await;
+        let (a, b) = (Node::start(&cluster, "a").await, Node::start(&cluster, "b").await);
+        Self { cluster, a, b }
+    }
+
+    /// Kills both brokers, and starts two others.
+    async fn crash(self, generation: u32) -> Self {
+        self.a.kill().await;
+        self.b.kill().await;
+        let a = Node::start(&self.cluster, &format!("a{generation}")).await;
+        let b = Node::start(&self.cluster, &format!("b{generation}")).await;
+        Self { cluster: self.cluster, a, b }
+    }
+
+    async fn stop(self) {
+        self.a.kill().await;
+        self.b.kill().await;
+        self.cluster.stop().await;
+    }
+}
+
+fn spec(name: &str, settings: &[(&str, &str)]) -> QueueSpec {
+    let (name, settings) = (name.to_owned(), settings.iter().copied().collect());
+    QueueSpec { name, settings, create_dead_letter_queue: true, ..QueueSpec::default() }
+}
+
+fn message(body: &str) -> OutgoingMessage {
+    OutgoingMessage { body: body.to_owned().into(), ..OutgoingMessage::default() }
+}
+
+fn keyed(key: &str, body: &str) -> OutgoingMessage {
+    OutgoingMessage { key: Some(key.to_owned().into()), ..message(body) }
+}
+
+fn bodies(messages: &[ReceivedMessage]) -> Vec<&str> {
+    messages.iter().map(|m| std::str::from_utf8(&m.body).unwrap()).collect()
+}
+
+fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> (ErrorCode, String) {
+    let error = result.unwrap_err();
+    (error.code(), error.violation().map(|(field, _)| field.to_owned()).unwrap_or_default())
+}

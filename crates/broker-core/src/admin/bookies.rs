@@ -1,0 +1,187 @@
+//! Drains bookies, declares them lost and retires them.
+
+use std::fmt::Display;
+
+use tidemill_types::{
+    BookieState, ErrorCode, LedgerRecord, Member, MemberId, MemberRole,
+    meta::{Answer, Command, Query, Rejection},
+};
+
+use super::ledgers::PAGE;
+use crate::{
+    access::{Permission, Resource},
+    api::BookieUsage,
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+};
+
+/// Ledgers that are listed individually.
+const EXAMPLES: usize = 100;
+
+impl Broker {
+    /// Returns what still depends on a bookie, which is given by UUID or name.
+    ///
+    /// # Errors
+    /// `UNKNOWN_BOOKIE`, or the name is ambiguous.
+    pub async fn describe_bookie(
+        &self,
+        ctx: &RequestContext,
+        bookie: &str,
+    ) -> Result<BookieUsage, RequestError> {
+        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        let bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
+        self.usage(ctx, bookie).await
+    }
+
+    /// Starts to drain a bookie, or cancels that with `undo`. Owners roll its open ledgers, and the auditor moves the rest.
+    ///
+    /// # Errors
+    /// Like [`Self::describe_bookie`], or `WRONG_STATE`.
+    pub async fn drain_bookie(
+        &self,
+        ctx: &RequestContext,
+        bookie: &str,
+        undo: bool,
+    ) -> Result<BookieUsage, RequestError> {
+        use BookieState::{Draining, Limbo, Lost, Retired, Ro, Rw};
+        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+        let mut bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
+        let target = match (bookie.state, undo) {
+            (Draining, false) | (Rw | Ro | Limbo, true) => None,
+            (Rw | Ro, false) => Some(Draining),
+            (Draining, true) => Some(Rw),
+            (Limbo, false) => return Err(wrong_state(&bookie, "it is in limbo; drain it after its repair")),
+            (state @ (Lost | Retired), _) => {
+                return Err(wrong_state(&bookie, format_args!("it is {state:?}: there is nothing to drain")));
+            }
+        };
+        if let Some(state) = target {
+            self.set_state(ctx, &mut bookie, state).await?.map_err(|r| wrong_state(&bookie, r))?;
+        }
+        self.usage(ctx, bookie).await
+    }
+
+    /// Declares that a bookie's data is lost, so that its replicas are re-created elsewhere.
+    ///
+    /// # Errors
+    /// `UNKNOWN_BOOKIE` or `WRONG_STATE`.
+    pub async fn mark_bookie_lost(
+        &self,
+        ctx: &RequestContext,
+        uuid: &str,
+    ) -> Result<BookieUsage, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+        let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
+        match bookie.state {
+            BookieState::Lost => {}
+            BookieState::Retired => return Err(wrong_state(&bookie, "it is already retired")),
+            _ => self
+                .set_state(ctx, &mut bookie, BookieState::Lost)
+                .await?
+                .map_err(|r| wrong_state(&bookie, r))?,
+        }
+        self.usage(ctx, bookie).await
+    }
+
+    /// Retires a draining or lost bookie permanently. While a ledger refers to it the quorum declines, and the result shows
+    /// the unchanged state with what is in the way.
+    ///
+    /// # Errors
+    /// `UNKNOWN_BOOKIE` or `WRONG_STATE`.
+    pub async fn retire_bookie(&self, ctx: &RequestContext, uuid: &str) -> Result<BookieUsage, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+        let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
+        match bookie.state {
+            BookieState::Retired => {}
+            BookieState::Draining | BookieState::Lost => {
+                if let Err(why) = self.set_state(ctx, &mut bookie, BookieState::Retired).await? {
+                    tracing::debug!(bookie = bookie.name, %why, "the bookie cannot be retired yet");
+                }
+            }
+            state => {
+                return Err(wrong_state(
+                    &bookie,
+                    format_args!("it is {state:?}; drain it or declare it lost first"),
+                ));
+            }
+        }
+        self.usage(ctx, bookie).await
+    }
+
+    async fn bookie_by_uuid(&self, ctx: &RequestContext, uuid: &str) -> Result<Member, RequestError> {
+        let id: MemberId = uuid
+            .parse()
+            .map_err(|_| RequestError::invalid("bookie", quoted(uuid), "the UUID of a bookie"))?;
+        self.bookies(ctx).await?.into_iter().find(|m| m.id == id).ok_or_else(|| unknown(uuid))
+    }
+
+    /// A name matches only a bookie that may still come back.
+    async fn bookie_by_uuid_or_name(&self, ctx: &RequestContext, text: &str) -> Result<Member, RequestError> {
+        if text.is_empty() {
+            return Err(RequestError::missing("bookie", "the UUID or the name of a bookie"));
+        }
+        if text.parse::<MemberId>().is_ok() {
+            return self.bookie_by_uuid(ctx, text).await;
+        }
+        let mut found = self.bookies(ctx).await?;
+        found.retain(|m| m.name == text && !matches!(m.state, BookieState::Lost | BookieState::Retired));
+        if found.len() > 1 {
+            let why = format!("several bookies are named {}", quoted(text));
+            return Err(RequestError::field(
+                ErrorCode::InvalidArgument,
+                "bookie",
+                &why,
+                "the UUID of one of them",
+            ));
+        }
+        found.pop().ok_or_else(|| unknown(text))
+    }
+
+    async fn bookies(&self, ctx: &RequestContext) -> Result<Vec<Member>, RequestError> {
+        match self.read(ctx, Query::Members).await? {
+            Answer::Members(all) => Ok(all.into_iter().filter(|m| m.role == MemberRole::Bookie).collect()),
+            _ => Err(RequestError::unexpected_response("read the members")),
+        }
+    }
+
+    /// Asks the quorum to change a bookie's state, and updates `bookie` if it agrees.
+    async fn set_state(
+        &self,
+        ctx: &RequestContext,
+        bookie: &mut Member,
+        state: BookieState,
+    ) -> Result<Result<(), Rejection>, RequestError> {
+        let command = Command::SetMemberState { member: bookie.id, state, restarting: false };
+        let reply = self.try_propose(ctx, &format!("bookie {}", bookie.name), command).await?;
+        Ok(reply.map(|_| bookie.state = state))
+    }
+
+    /// The pages are read one after another, so the totals are approximate. The quorum's own count decides a retirement.
+    async fn usage(&self, ctx: &RequestContext, bookie: Member) -> Result<BookieUsage, RequestError> {
+        let id = bookie.id;
+        let mut usage = BookieUsage { bookie, references: 0, ledgers: 0, bytes: 0, examples: Vec::new() };
+        let visit = |r: LedgerRecord| {
+            usage.ledgers += 1;
+            usage.references += r.fragments.iter().filter(|f| f.ensemble.contains(&id)).count() as u64;
+            usage.references += u64::from(r.repair.as_ref().is_some_and(|repair| repair.target == id));
+            usage.bytes += r.length.unwrap_or(0);
+            if usage.examples.len() < EXAMPLES {
+                let topic = self.topic_name_of(r.partition.topic).unwrap_or_default();
+                usage.examples.push((r, topic));
+            }
+            true
+        };
+        self.scan_ledgers(ctx, None, |after| Query::LedgersOf { bookie: id, after, limit: PAGE }, visit)
+            .await?;
+        Ok(usage)
+    }
+}
+
+fn unknown(text: &str) -> RequestError {
+    RequestError::new(ErrorCode::UnknownBookie, format!("bookie {} does not exist", quoted(text)))
+}
+
+fn wrong_state(bookie: &Member, why: impl Display) -> RequestError {
+    RequestError::new(ErrorCode::WrongState, format!("bookie {} ({}): {why}", bookie.name, bookie.id))
+}

@@ -1,0 +1,63 @@
+//! Topics and their owners, from this broker's mirror of the metadata.
+
+use std::collections::BTreeSet;
+
+use tidemill_meta_client::MetaTable;
+use tidemill_types::{Member, MemberRole, PartitionRecord, TopicName, TopicRecord};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{ClusterMetadata, PartitionInfo, TopicInfo},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits,
+    names::address,
+    route::live_owner,
+    topic_config,
+};
+
+impl Broker {
+    /// Describes the brokers and the named topics, or all user topics if `names` is empty.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for too many names.
+    pub fn describe(
+        &self,
+        ctx: &RequestContext,
+        names: Vec<String>,
+    ) -> Result<ClusterMetadata, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let names: BTreeSet<String> = names.into_iter().collect();
+        RequestError::check_count("topics", names.len(), 0, limits::MAX_DESCRIBE_TOPICS)?;
+        let table = self.mirror.table();
+        let (mut topics, mut unknown) = (Vec::new(), Vec::new());
+        if names.is_empty() {
+            let listed =
+                table.topics().filter(|t| !t.deleting && !t.name.is_internal() && !table.is_tombstone(t.id));
+            topics.extend(listed.map(|t| self.topic_info(t, &table)));
+        }
+        for name in names {
+            match TopicName::new(&name).ok().and_then(|n| table.topic_by_name(&n)) {
+                Some(t) => topics.push(self.topic_info(t, &table)),
+                None => unknown.push(name),
+            }
+        }
+        let brokers = table.members_of(MemberRole::Broker).map(|m| Member::clone(m)).collect();
+        Ok(ClusterMetadata { cluster: self.cluster, brokers, topics, unknown })
+    }
+
+    pub(super) fn topic_info(&self, topic: &TopicRecord, table: &MetaTable) -> TopicInfo {
+        TopicInfo {
+            topic: topic.clone(),
+            config: topic_config::effective(&topic.config, &self.config),
+            partitions: table.partitions_of(topic.id).map(|p| partition_info(p, table)).collect(),
+            deleted: table.is_tombstone(topic.id),
+        }
+    }
+}
+
+pub(super) fn partition_info(p: &PartitionRecord, table: &MetaTable) -> PartitionInfo {
+    let owner = live_owner(p, table).map(|m| (m.name.clone(), address(&m.endpoint)));
+    PartitionInfo { index: p.id.index, epoch: p.epoch, owner }
+}

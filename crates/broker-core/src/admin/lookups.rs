@@ -1,0 +1,124 @@
+//! Small queries about topics and partitions, for fronts whose protocols need them.
+
+use std::{collections::HashMap, time::Duration};
+
+use tidemill_types::{
+    Offset, PartitionId, TopicConfig, TopicControl, TopicName, TopicRecord,
+    meta::{ControlAnswer, ControlQuery, MAX_BATCH},
+};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::TransactionDescription,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    names::address,
+    topic_config,
+};
+
+/// How long a lookup waits for this broker's mirror to have what the quorum returned.
+const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Broker {
+    /// The named topics that exist, with their claims and tombstones. The read is linearizable, and briefly waits until
+    /// this broker knows the topics too.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub async fn current_topics(
+        &self,
+        ctx: &RequestContext,
+        names: &[TopicName],
+    ) -> Result<Vec<(TopicRecord, Option<TopicControl>)>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let (action, mut found) = ("look up topics", Vec::new());
+        for chunk in names.chunks(MAX_BATCH) {
+            match self.control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec())).await? {
+                (ControlAnswer::Topics(topics), _) => found.extend(topics),
+                _ => return Err(RequestError::unexpected_response(action)),
+            }
+        }
+        let is_known = || found.iter().all(|(topic, _)| self.mirror.table().topic(topic.id).is_some());
+        if self.wait_until(ctx.deadline.at_most(MIRROR_TIMEOUT), is_known).await {
+            Ok(found)
+        } else {
+            Err(RequestError::not_ready("its view of the topics is behind the quorum"))
+        }
+    }
+
+    /// The id of a partition of a user topic.
+    ///
+    /// # Errors
+    /// The topic or the partition does not exist.
+    pub fn partition_id(&self, topic: &str, partition: u32) -> Result<PartitionId, RequestError> {
+        self.client_topic(topic)?.partition(partition)
+    }
+
+    /// The first stored offset of a partition that this broker owns.
+    #[must_use]
+    pub fn log_start(&self, topic: &str, partition: u32) -> Option<Offset> {
+        Some(self.owned.log(self.topic(topic).ok()?.partition(partition).ok()?)?.log_start())
+    }
+
+    /// The value of every configuration key, with this broker's defaults filled in.
+    #[must_use]
+    pub fn effective_topic_config(&self, config: &TopicConfig) -> HashMap<String, String> {
+        topic_config::effective(config, &self.config)
+    }
+
+    /// Validates changes to a topic's configuration without applying them.
+    ///
+    /// # Errors
+    /// As [`Self::alter_topic`].
+    pub fn validate_topic_changes(
+        &self,
+        config: TopicConfig,
+        changes: &HashMap<String, String>,
+    ) -> Result<(), RequestError> {
+        topic_config::apply(config, changes, &self.config).map(drop)
+    }
+
+    /// The transactional ids that this broker coordinates.
+    ///
+    /// # Errors
+    /// As [`Self::list_transactions`], or `NOT_READY` while a coordinator is missing.
+    pub async fn coordinated_transactions(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<Vec<TransactionDescription>, RequestError> {
+        let list = self.list_transactions(ctx).await?;
+        if !list.missing.is_empty() {
+            return Err(RequestError::not_ready("a transaction coordinator is loading"));
+        }
+        let own = self.mirror.table().member(self.member).map(|member| address(&member.endpoint));
+        Ok(list.transactions.into_iter().filter(|t| own.as_ref() == Some(&t.coordinator)).collect())
+    }
+
+    /// The topic, index and bytes on bookies of each user partition that this broker owns, counting one replica.
+    ///
+    /// # Errors
+    /// The deadline passed.
+    pub async fn partition_sizes(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<Vec<(String, u32, u64)>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let mut sizes = Vec::new();
+        for log in self.owned.logs() {
+            let id = log.id();
+            let Some(topic) = self.live_topic_name(id.topic).filter(|name| self.client_topic(name).is_ok())
+            else {
+                continue;
+            };
+            // A partition that is moving is left out.
+            if let Ok(status) =
+                ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?
+            {
+                sizes.push((topic, id.index, status.local_bytes));
+            }
+        }
+        sizes.sort();
+        Ok(sizes)
+    }
+}

@@ -1,0 +1,156 @@
+//! The status of the whole cluster.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tidemill_meta_client::MetaStatus;
+use tidemill_types::{
+    LedgerRecord, Member, MemberId,
+    meta::{Answer, Query},
+};
+
+use super::ledgers::PAGE;
+use crate::{
+    access::{Permission, Resource},
+    api::{ClusterStatus, QuorumMember},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    route::live_owner,
+};
+
+impl Broker {
+    /// Returns the cluster's members, its size, and the state of its replication and its quorum. It reads every ledger's metadata.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub async fn cluster_status(&self, ctx: &RequestContext) -> Result<ClusterStatus, RequestError> {
+        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        let Answer::Cluster(info) = self.read(ctx, Query::Cluster).await? else {
+            return Err(RequestError::unexpected_response("read the cluster"));
+        };
+        let mut load: HashMap<MemberId, u64> = HashMap::new();
+        let mut under_replicated = 0;
+        let visit = |r: LedgerRecord| {
+            under_replicated += u64::from(r.unchecked || r.fragments.iter().any(|f| !f.under.is_empty()));
+            for bookie in r.fragments.iter().flat_map(|f| &f.ensemble).collect::<BTreeSet<_>>() {
+                *load.entry(*bookie).or_default() += 1;
+            }
+            true
+        };
+        self.scan_ledgers(ctx, None, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
+        let reports = self.quorum_status(ctx).await?.members;
+        let table = self.mirror.table();
+        let mut partitions_without_owner = 0;
+        for p in table.partitions() {
+            match live_owner(p, &table) {
+                Some(owner) => *load.entry(owner.id).or_default() += 1,
+                None => partitions_without_owner += 1,
+            }
+        }
+        let (topics, partitions, ledgers) = info.counts;
+        Ok(ClusterStatus {
+            cluster: self.cluster,
+            members: table
+                .members()
+                .map(|m| (Member::clone(m), load.get(&m.id).copied().unwrap_or(0)))
+                .collect(),
+            topics,
+            partitions,
+            ledgers,
+            under_replicated,
+            partitions_without_owner,
+            quorum_time_ms: info.wall_ms,
+            repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair),
+            quorum: quorum(&reports),
+        })
+    }
+}
+
+/// The voters, whether they respond or not, and everybody else who is known.
+fn quorum(reports: &[(String, Option<MetaStatus>)]) -> Vec<QuorumMember> {
+    let statuses = || reports.iter().filter_map(|(_, s)| s.as_ref());
+    let informed = statuses().max_by_key(|s| (s.role == "leader", s.term, s.applied));
+    let voters = informed.map_or(&[][..], |s| &s.voters);
+    let unreachable = |address: &str, voter| QuorumMember {
+        address: address.to_owned(),
+        role: "unreachable".to_owned(),
+        voter,
+        ..QuorumMember::default()
+    };
+    let mut out: Vec<QuorumMember> = Vec::new();
+    for (address, status) in reports {
+        match status {
+            Some(s) => out.push(QuorumMember {
+                address: address.clone(),
+                role: s.role.clone(),
+                term: s.term,
+                applied: s.applied,
+                reachable: true,
+                voter: voters.iter().any(|v| v.node == s.node),
+            }),
+            None if voters.iter().all(|v| v.address != *address) => out.push(unreachable(address, false)),
+            None => {}
+        }
+    }
+    let away = voters.iter().filter(|v| statuses().all(|s| s.node != v.node));
+    out.extend(away.map(|v| unreachable(&v.address, true)));
+    out.sort_by(|a, b| (&a.address, a.voter).cmp(&(&b.address, b.voter)));
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_meta_client::VoterInfo;
+
+    use super::*;
+
+    fn status(node: u64, role: &str, voters: &[(u64, &str)]) -> MetaStatus {
+        let info = |(node, address): &(u64, &str)| VoterInfo {
+            node: *node,
+            address: (*address).to_owned(),
+            member: None,
+        };
+        MetaStatus {
+            node,
+            member: None,
+            cluster: None,
+            role: role.to_owned(),
+            term: u64::from(!voters.is_empty()),
+            leader: None,
+            last_log: 0,
+            applied: 0,
+            snapshot: 0,
+            voters: voters.iter().map(info).collect(),
+            version: String::new(),
+            log_bytes: 0,
+            snapshot_bytes: 0,
+            feature_level: 1,
+            degraded: Vec::new(),
+            repair: None,
+        }
+    }
+
+    /// One leads, one is down, the disk of one was emptied, one learns, and one was removed long ago.
+    #[test]
+    fn voters_are_told_from_those_who_only_answer() {
+        let voters = [(1, "a"), (2, "b"), (3, "c")];
+        let reports = [
+            ("a".to_owned(), Some(status(1, "leader", &voters))),
+            ("b".to_owned(), None),
+            ("c".to_owned(), Some(status(33, "uninitialized", &[]))),
+            ("d".to_owned(), Some(status(4, "learner", &voters))),
+            ("e".to_owned(), None),
+        ];
+        let shown = quorum(&reports);
+        let shown: Vec<_> = shown.iter().map(|m| (&*m.address, &*m.role, m.reachable, m.voter)).collect();
+        let wanted = [
+            ("a", "leader", true, true),
+            ("b", "unreachable", false, true),
+            ("c", "uninitialized", true, false),
+            ("c", "unreachable", false, true),
+            ("d", "learner", true, false),
+            ("e", "unreachable", false, false),
+        ];
+        assert_eq!(shown, wanted);
+    }
+}

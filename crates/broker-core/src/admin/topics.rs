@@ -1,0 +1,161 @@
+//! Creates, alters and deletes topics.
+
+use std::{collections::HashMap, time::Duration};
+
+use tidemill_partition_log::LogState;
+use tidemill_types::{
+    ErrorCode, TopicConfig, TopicName, TopicRecord,
+    meta::{Command, Reply},
+};
+
+use crate::{
+    access::{Permission, Resource},
+    api::TopicInfo,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits::MAX_PARTITIONS,
+    names::user_topic_name,
+    route::live_owner,
+    topic_config,
+};
+
+/// How long a response waits for its change to take effect on this broker.
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Attempts to alter a topic that others change at the same time.
+const ALTER_ATTEMPTS: u32 = 5;
+
+impl Broker {
+    /// Creates a topic and waits for its partitions to have owners. With `if_not_exists`, an identical topic counts as success.
+    ///
+    /// # Errors
+    /// `TOPIC_EXISTS`, or an invalid name, partition count or configuration.
+    pub async fn create_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        partitions: u32,
+        config: &HashMap<String, String>,
+        if_not_exists: bool,
+    ) -> Result<TopicInfo, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+        let (name, config) = self.validate_topic(name, partitions, config)?;
+        if ctx.deadline.passed() {
+            return Err(RequestError::deadline_not_written());
+        }
+        let action = format!("create topic {name}");
+        let command = Command::CreateTopic { name: name.clone(), partitions, config: config.clone() };
+        let topic = match self.propose(ctx, &action, command).await {
+            Ok(Reply::Topic(topic)) => topic,
+            Ok(_) => return Err(RequestError::unexpected_response(&action)),
+            Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
+                let existing = self.current_topic(ctx, &name).await?;
+                existing.filter(|t| t.partitions == partitions && t.config == config).ok_or_else(|| {
+                    let why =
+                        format!("topic {name} exists with a different partition count or configuration");
+                    RequestError::new(e.code(), why)
+                })?
+            }
+            Err(e) => return Err(e),
+        };
+        Ok(self.when_served(ctx, &topic).await)
+    }
+
+    /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC`, or an invalid partition count or configuration.
+    pub async fn alter_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        partitions: Option<u32>,
+        changes: &HashMap<String, String>,
+    ) -> Result<TopicInfo, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+        let action = format!("alter topic {name}");
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let old = self.existing_user_topic(ctx, name).await?;
+            if let Some(n) = partitions.filter(|n| !(old.partitions..=MAX_PARTITIONS).contains(n)) {
+                let allowed =
+                    format!("{} to {MAX_PARTITIONS}, because partitions cannot be removed", old.partitions);
+                return Err(RequestError::invalid("partitions", n, &allowed));
+            }
+            let config = topic_config::apply(old.config, changes, &self.config)?;
+            // The version guards the keys that the request does not name.
+            let config = (!changes.is_empty()).then_some(config);
+            let command =
+                Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
+            match self.propose(ctx, &action, command).await {
+                Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
+                Ok(_) => return Err(RequestError::unexpected_response(&action)),
+                Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
+                Err(e) => return Err(e),
+            }
+        }
+    }
+
+    /// Deletes a topic and its data permanently.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC`, or the topic is internal or claimed.
+    pub async fn delete_topic(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+        let id = self.existing_user_topic(ctx, name).await?.id;
+        self.propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id }).await?;
+        // The client's next request to this broker should not see the topic.
+        self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || self.topic_id_of(name) != Some(id)).await;
+        Ok(())
+    }
+
+    /// Validates the definition of a user topic.
+    ///
+    /// # Errors
+    /// An invalid name, partition count or configuration.
+    pub fn validate_topic(
+        &self,
+        name: &str,
+        partitions: u32,
+        config: &HashMap<String, String>,
+    ) -> Result<(TopicName, TopicConfig), RequestError> {
+        let name = user_topic_name("name", name)?;
+        if !(1..=MAX_PARTITIONS).contains(&partitions) {
+            return Err(RequestError::invalid("partitions", partitions, &format!("1 to {MAX_PARTITIONS}")));
+        }
+        Ok((name, topic_config::apply(TopicConfig::default(), config, &self.config)?))
+    }
+
+    async fn existing_user_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<TopicRecord, RequestError> {
+        self.current_topic(ctx, &user_topic_name("topic", name)?)
+            .await?
+            .ok_or_else(|| RequestError::unknown_topic(name))
+    }
+
+    /// Describes a topic once all its partitions have owners and this broker's are open, so that a write right afterwards
+    /// succeeds. If that takes too long, the description shows the partitions without an owner.
+    async fn when_served(&self, ctx: &RequestContext, topic: &TopicRecord) -> TopicInfo {
+        let served = || {
+            let table = self.mirror.table();
+            let open = |id| self.owned.log(id).is_some_and(|l| l.state() != LogState::Recovering);
+            let mut known = 0;
+            let all = table.partitions_of(topic.id).all(|p| {
+                known += 1;
+                live_owner(p, &table).is_some_and(|owner| owner.id != self.member || open(p.id))
+            });
+            all && known >= topic.partitions
+        };
+        if !self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), served).await {
+            tracing::warn!(topic = %topic.name, partitions = topic.partitions, "some partitions have no owner yet");
+        }
+        let table = self.mirror.table();
+        let newest =
+            table.topic(topic.id).filter(|t| t.version >= topic.version).map_or(topic, AsRef::as_ref);
+        self.topic_info(newest, &table)
+    }
+}

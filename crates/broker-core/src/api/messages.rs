@@ -1,0 +1,89 @@
+//! Publishing and consuming through any broker.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use tidemill_partition_log::Gap;
+use tidemill_types::{Offset, PartitionId, StartAt};
+
+use super::{
+    produce::Record,
+    transactions::{Isolation, Producer, TransactionalId},
+};
+use crate::error::RequestError;
+
+/// The outcome of one published record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Published {
+    /// The partition that it was routed to.
+    pub partition: u32,
+    /// `Ok(None)` if it was written but its offset is no longer known.
+    pub offset: Result<Option<Offset>, RequestError>,
+}
+
+/// A transaction that records are published in. The client carries it from one request to the next, so any broker can continue it.
+#[derive(Clone, Debug)]
+pub struct OpenTransaction {
+    /// The transactional id.
+    pub id: TransactionalId,
+    /// The producer id and epoch of the transaction.
+    pub producer: Producer,
+    /// The sequence number of the next record in each partition that has been written to.
+    pub sequences: BTreeMap<PartitionId, i32>,
+}
+
+/// Starts a stream of records.
+#[derive(Clone, Debug, Default)]
+pub struct ConsumeRequest {
+    /// Names of existing topics.
+    pub topics: Vec<String>,
+    /// `None` reads all partitions without commits.
+    pub group: Option<String>,
+    /// Where to start without a committed offset, unless the group configures it. `None` is the earliest record.
+    pub start_at: Option<StartAt>,
+    /// Limit for one response; `None` selects the default.
+    pub max_records: Option<u32>,
+    /// A group member pauses at this many uncommitted bytes; `None` selects the default.
+    pub max_uncommitted_bytes: Option<u32>,
+    /// How long a revoked partition waits for a commit; `None` selects the default.
+    pub revoke_timeout: Option<Duration>,
+    /// Makes the group member static.
+    pub instance: Option<String>,
+    /// Exact start positions as topic, partition and offset. Only without a group.
+    pub offsets: Vec<(String, u32, Offset)>,
+    /// Which records of transactions to return.
+    pub isolation: Isolation,
+}
+
+/// One response of a stream of records.
+#[derive(Clone, Debug, Default)]
+pub struct Consumed {
+    /// Each partition appears in offset order.
+    pub partitions: Vec<ConsumedPartition>,
+    /// Commits this response and all earlier ones. Empty without a group.
+    pub token: Bytes,
+}
+
+/// Consecutive records of one partition.
+#[derive(Clone, Debug)]
+pub struct ConsumedPartition {
+    /// The topic's name.
+    pub topic: Arc<str>,
+    /// The partition's index.
+    pub partition: u32,
+    /// Offsets before `records` that have no records.
+    pub gap: Option<Gap>,
+    /// The records with their offsets.
+    pub records: Vec<(Offset, Record)>,
+}
+
+/// A partition for which a commit token is stale.
+#[derive(Clone, Debug)]
+pub struct RefusedPartition {
+    /// The topic's name; empty if it no longer exists.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: u32,
+    /// Why it was refused.
+    pub error: RequestError,
+}

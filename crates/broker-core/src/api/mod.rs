@@ -1,0 +1,17 @@
+//! The arguments and results of the core's operations. They are plain data and belong to no wire protocol.
+
+mod admin;
+mod control;
+mod fetch;
+mod groups;
+mod messages;
+mod offload;
+mod produce;
+mod queue;
+mod transactions;
+
+pub use tidemill_partition_log::OffsetSpec;
+
+pub use self::{
+    admin::*, control::*, fetch::*, groups::*, messages::*, offload::*, produce::*, queue::*, transactions::*,
+};

@@ -1,0 +1,95 @@
+//! Metrics of the object store. They are documented in `docs/ops/broker.md`.
+
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
+};
+
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
+    registry::Registry,
+};
+use tidemill_offload::{BlockCache, Operation, StoreStats};
+
+use super::Bucket;
+
+/// Reads the store's counters at each scrape. A broker without a bucket has none of these series.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BucketMetrics(Arc<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    observed: OnceLock<(Arc<StoreStats>, BlockCache)>,
+    healthy: AtomicBool,
+    catalog_ms: AtomicI64,
+}
+
+impl BucketMetrics {
+    pub(crate) fn fill(&self, registry: &mut Registry) {
+        registry.register_collector(Box::new(self.clone()));
+    }
+
+    pub(super) fn observe(&self, bucket: &Bucket) {
+        self.0.observed.get_or_init(|| (bucket.store.stats().clone(), bucket.cache.clone()));
+    }
+
+    pub(super) fn note(&self, healthy: bool, catalog_ms: i64) {
+        self.0.healthy.store(healthy, Relaxed);
+        self.0.catalog_ms.store(catalog_ms, Relaxed);
+    }
+}
+
+impl Collector for BucketMetrics {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
+        let Some((stats, cache)) = self.0.observed.get() else { return Ok(()) };
+        for (name, help, counts) in [
+            (
+                "store_requests",
+                "Requests to the object store",
+                Operation::ALL.map(|(o, l)| (l, stats.requests(o))),
+            ),
+            (
+                "store_errors",
+                "Requests to the object store that failed",
+                Operation::ALL.map(|(o, l)| (l, stats.errors(o))),
+            ),
+        ] {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            for (operation, count) in counts {
+                ConstCounter::new(count).encode(family.encode_family(&[("operation", operation)])?)?;
+            }
+        }
+        for (name, help, bytes) in [
+            ("store_uploaded_bytes", "Bytes uploaded to the object store", stats.uploaded_bytes()),
+            ("store_downloaded_bytes", "Bytes downloaded from the object store", stats.downloaded_bytes()),
+        ] {
+            ConstCounter::new(bytes).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Counter,
+            )?)?;
+        }
+        let cached = i64::try_from(cache.used_bytes()).unwrap_or(i64::MAX);
+        let catalog_seconds = self.0.catalog_ms.load(Relaxed) / 1_000;
+        for (name, help, value) in [
+            (
+                "store_up",
+                "Whether the last check of the object store succeeded",
+                self.0.healthy.load(Relaxed).into(),
+            ),
+            ("store_cache_bytes", "Memory held by blocks from the object store", cached),
+            ("store_catalog_timestamp_seconds", "Time of the newest catalog in the bucket", catalog_seconds),
+        ] {
+            ConstGauge::new(value).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Gauge,
+            )?)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks the bucket regularly, and writes the catalog when it is this broker's turn.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_types::{ErrorCode, MemberRole};
+use tokio::time::Instant;
+
+use super::{Bucket, Problem, catalog::CatalogError};
+use crate::{
+    Broker, RequestContext, RequestError,
+    access::{Permission, Resource, authorize},
+    api::OffloadStatus,
+};
+
+/// Longest time between two checks of a healthy store.
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// Longest time between two checks after a failure.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(300);
+/// If the catalog is this much overdue, every broker tries to write it, and so learns the store's error.
+const OVERDUE: Duration = Duration::from_secs(60);
+
+/// Coordinators are briefly unavailable at every restart, so a catalog reuses old offsets only after this many failures.
+const ATTEMPTS_WITH_NEW_OFFSETS: u32 = 5;
+
+/// Runs until the broker stops.
+pub(crate) async fn run(broker: Arc<Broker>) {
+    let Some(bucket) = &broker.bucket else { return };
+    broker.metrics.bucket.observe(bucket);
+    let interval = Duration::from_millis(broker.config.offload_catalog_ms);
+    let (mut catalog_due, mut failures) = (Instant::now(), 0u32);
+    loop {
+        let allow_old_offsets = failures >= ATTEMPTS_WITH_NEW_OFFSETS;
+        let checking = check(&broker, bucket, interval, &mut catalog_due, allow_old_offsets);
+        let checked = tokio::time::timeout(CHECK_TIMEOUT, checking).await;
+        let failed = !matches!(checked, Ok(Ok(())));
+        failures = if failed { failures.saturating_add(1) } else { 0 };
+        let problem = match checked {
+            Ok(Ok(())) => None,
+            Ok(Err(CatalogError::Store(e))) => Some(Problem { reason: e.reason(), message: e.to_string() }),
+            Ok(Err(CatalogError::Cluster(e))) if e.code() == ErrorCode::FeatureLevelTooLow => {
+                Some(Problem { reason: "FeatureLevelTooLow", message: e.to_string() })
+            }
+            // The store responded. The age of the catalog shows it if this lasts.
+            Ok(Err(CatalogError::Cluster(error))) => {
+                tracing::info!(%error, "cannot write the catalog yet");
+                None
+            }
+            Err(_) => Some(Problem {
+                reason: "Unreachable",
+                message: "the object store does not respond".to_owned(),
+            }),
+        };
+        note(&broker, bucket, problem);
+        tokio::time::sleep(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL })).await;
+    }
+}
+
+async fn check(
+    broker: &Broker,
+    bucket: &Bucket,
+    interval: Duration,
+    due: &mut Instant,
+    allow_old_offsets: bool,
+) -> Result<(), CatalogError> {
+    bucket.store.probe().await?;
+    if !bucket.store.is_writable() {
+        return Ok(());
+    }
+    let latest = bucket.store.latest_catalog().await?;
+    bucket.health.lock().catalog = latest;
+    let (is_first, now_ms) = {
+        let table = broker.mirror.table();
+        let live = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some());
+        (live.map(|m| m.id).min().is_none_or(|first| broker.member <= first), table.wall_ms())
+    };
+    let age = |created_ms: i64| {
+        Duration::from_millis(u64::try_from(now_ms.saturating_sub(created_ms)).unwrap_or(0))
+    };
+    let overdue = latest.is_none_or(|key| age(key.created_ms) > interval + OVERDUE);
+    if Instant::now() >= *due && (is_first || overdue) {
+        let started = Instant::now();
+        broker.upload_catalog(bucket, allow_old_offsets).await?;
+        *due = started + interval;
+    }
+    Ok(())
+}
+
+fn note(broker: &Broker, bucket: &Bucket, problem: Option<Problem>) {
+    let mut health = bucket.health.lock();
+    match (&health.problem, &problem) {
+        (Some(old), Some(new)) if old.reason == new.reason => {}
+        (_, Some(new)) => {
+            tracing::warn!(
+                error = new.message,
+                "the object store is not usable; records stay on the bookies"
+            );
+        }
+        (Some(_), None) => tracing::info!("the object store is usable again"),
+        (None, None) => {}
+    }
+    broker.metrics.bucket.note(problem.is_none(), health.catalog.map_or(0, |key| key.created_ms));
+    health.checked = true;
+    health.problem = problem;
+}
+
+impl Broker {
+    /// The state of the bucket as this broker last saw it, or `None` if the cluster has none.
+    ///
+    /// # Errors
+    /// The request is not authorized.
+    pub fn offload_status(&self, ctx: &RequestContext) -> Result<Option<OffloadStatus>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let Some(bucket) = &self.bucket else { return Ok(None) };
+        let health = bucket.health.lock().clone();
+        let (reason, error) = match health.problem {
+            Some(problem) => (problem.reason, problem.message),
+            None if health.checked => ("Available", String::new()),
+            None => ("NotProbed", String::new()),
+        };
+        Ok(Some(OffloadStatus {
+            url: bucket.store.location().map(ToString::to_string),
+            healthy: health.checked && error.is_empty(),
+            reason,
+            error,
+            catalog_ms: health.catalog.map(|key| key.created_ms),
+            restored_from: bucket.record.sources.last().map(|source| source.location.clone()),
+            offsets_moved: bucket.record.offsets_moved,
+        }))
+    }
+}

@@ -1,0 +1,67 @@
+//! Opens the bucket when the broker starts, after restoring from it if that is configured.
+
+use parking_lot::Mutex;
+use tidemill_meta_client::{MetaClient, MetaError};
+use tidemill_offload::{BlockCache, Source, Store, StoreError};
+use tidemill_types::ClusterId;
+
+use super::{Bucket, restore};
+use crate::{BrokerConfig, ConfigError};
+
+/// Why the bucket was not opened.
+pub(crate) enum OpenError {
+    /// It may succeed later.
+    Retry(String),
+    /// The configuration has to change.
+    Fatal(String),
+}
+
+impl From<MetaError> for OpenError {
+    fn from(error: MetaError) -> Self {
+        Self::Retry(error.to_string())
+    }
+}
+
+impl From<ConfigError> for OpenError {
+    fn from(error: ConfigError) -> Self {
+        Self::Fatal(error.to_string())
+    }
+}
+
+impl From<StoreError> for OpenError {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Config(why) => Self::Fatal(why),
+            other => Self::Retry(other.to_string()),
+        }
+    }
+}
+
+/// `None` if the cluster neither offloads nor was restored. Only a restore sends requests to the store, so a store that is down
+/// does not keep a broker from serving the records on the bookies.
+pub(crate) async fn open(
+    config: &BrokerConfig,
+    client: &MetaClient,
+    cluster: ClusterId,
+) -> Result<Option<Bucket>, OpenError> {
+    if let Some(source) = config.restore_location()? {
+        restore::run(config, client, &source).await?;
+    }
+    let (own, record) = (config.offload_location()?, client.restore_record().await?);
+    if own.is_none() && record.sources.is_empty() {
+        return Ok(None);
+    }
+    let mut sources = Vec::new();
+    for source in &record.sources {
+        sources.push(Source { location: source.location.parse()?, next_ledger: source.next_ledger });
+    }
+    let pending = if sources.is_empty() { Vec::new() } else { client.pending_offsets().await? };
+    Ok(Some(Bucket {
+        store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?,
+        cache: BlockCache::new(config.block_cache_bytes()),
+        record,
+        pending_groups: Mutex::new(pending.into_iter().map(|g| g.group).collect()),
+        health: Mutex::default(),
+        writing: tokio::sync::Mutex::default(),
+    }))
+}

@@ -1,0 +1,165 @@
+//! Creates and updates topics from their desired state.
+
+use std::time::Duration;
+
+use tidemill_types::meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish};
+
+use super::{
+    differences,
+    topic::{EFFECT_TIMEOUT, check_names, in_request_order, without_owner},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{AppliedTopic, TopicSpec},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits,
+};
+
+/// Longest wait for owners, ms.
+const MAX_WAIT_MS: u32 = 30_000;
+const ACTION: &str = "apply topics";
+
+impl Broker {
+    /// Applies each spec and returns one result for each. It then waits up to `wait_ms` for all partitions to have owners.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
+    pub async fn apply_topics(
+        &self,
+        ctx: &RequestContext,
+        specs: Vec<TopicSpec>,
+        dry_run: bool,
+        wait_ms: u32,
+    ) -> Result<Vec<Result<AppliedTopic, RequestError>>, RequestError> {
+        check_names("topics", specs.iter().map(|t| t.name.as_str()))?;
+        if wait_ms > MAX_WAIT_MS {
+            return Err(RequestError::invalid("wait_ms", wait_ms, &format!("0 to {MAX_WAIT_MS}")));
+        }
+        if ctx.deadline.passed() {
+            return Err(RequestError::deadline_not_written());
+        }
+        let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
+        for (position, spec) in specs.into_iter().enumerate() {
+            match self.validate_spec(ctx, spec) {
+                Ok(spec) => valid.push((position, spec)),
+                Err(e) => results.push((position, Err(e))),
+            }
+        }
+        for batch in batches(valid) {
+            let names: Vec<_> = batch.iter().map(|(position, spec)| (*position, spec.name.clone())).collect();
+            let command = ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
+            let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
+                ControlReply::Applied(each) if each.len() == names.len() => each,
+                _ => return Err(RequestError::unexpected_response(ACTION)),
+            };
+            for ((position, name), result) in names.into_iter().zip(each) {
+                match result {
+                    Ok(a) => applied.push((position, a)),
+                    Err(r) => results
+                        .push((position, Err(RequestError::rejected(&format!("apply topic {name}"), &r)))),
+                }
+            }
+        }
+        if !dry_run {
+            self.wait_for_applied(ctx, &applied, wait_ms).await;
+        }
+        results.extend(applied.iter().map(|(position, a)| (*position, Ok(self.applied_topic(a, dry_run)))));
+        Ok(in_request_order(results))
+    }
+
+    fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
+        authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
+        let (name, config) = self.validate_topic(&spec.name, spec.partitions, &spec.config)?;
+        Ok(TopicWish {
+            name,
+            partitions: spec.partitions,
+            config,
+            claim: spec.claim,
+            adoption: spec.adoption,
+        })
+    }
+
+    /// Waits for this broker to see the changes, and then for owners. The results say how many partitions still have none.
+    async fn wait_for_applied(&self, ctx: &RequestContext, applied: &[(usize, TopicApplied)], wait_ms: u32) {
+        let visible = || {
+            let table = self.mirror.table();
+            applied.iter().all(|(_, a)| {
+                let control = table.topic_control(a.topic.id).map(|c| c.version).unwrap_or_default();
+                table.topic(a.topic.id).is_some_and(|t| t.version >= a.topic.version)
+                    && control >= a.control.version
+            })
+        };
+        if !self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await {
+            tracing::warn!(topics = applied.len(), "applied topics have not reached this broker yet");
+        }
+        let owned = || {
+            let table = self.mirror.table();
+            applied.iter().all(|(_, a)| without_owner(&a.topic, &table) == 0)
+        };
+        if wait_ms > 0 {
+            self.wait_until(ctx.deadline.at_most(Duration::from_millis(wait_ms.into())), owned).await;
+        }
+    }
+
+    fn applied_topic(&self, a: &TopicApplied, dry_run: bool) -> AppliedTopic {
+        let state = self.topic_state(&a.topic, Some(&a.control), (!dry_run).then_some(&*self.mirror.table()));
+        let changes = a.before.as_ref().map_or_else(Vec::new, |before| {
+            // If the topic is reported as changed and its record is the same, the claim changed.
+            let only_claim = a.done == TopicDone::Changed && *before == a.topic;
+            let old = differences::claim_before(!only_claim && a.done != TopicDone::Undeleted, &a.control);
+            differences::between(before, &a.topic, (old, a.control.claim.as_ref()), &self.config)
+        });
+        AppliedTopic { state, done: a.done, changes }
+    }
+}
+
+/// Splits the specs so that one command creates at most 100 000 partitions.
+fn batches(specs: Vec<(usize, TopicWish)>) -> Vec<Vec<(usize, TopicWish)>> {
+    let mut all: Vec<Vec<(usize, TopicWish)>> = Vec::new();
+    let mut room = 0;
+    for spec in specs {
+        let needs = spec.1.partitions;
+        match all.last_mut() {
+            Some(batch) if needs <= room => {
+                room -= needs;
+                batch.push(spec);
+            }
+            _ => {
+                room = limits::MAX_PARTITIONS.saturating_sub(needs);
+                all.push(vec![spec]);
+            }
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::{TopicConfig, meta::Adoption};
+
+    use super::*;
+
+    #[test]
+    fn a_batch_makes_a_bounded_number_of_partitions() {
+        let wish = |partitions| {
+            (
+                0,
+                TopicWish {
+                    name: tidemill_types::TopicName::new("t").unwrap(),
+                    partitions,
+                    config: TopicConfig::default(),
+                    claim: None,
+                    adoption: Adoption::Fail,
+                },
+            )
+        };
+        let sizes = |all: Vec<u32>| -> Vec<usize> {
+            batches(all.into_iter().map(wish).collect()).iter().map(Vec::len).collect()
+        };
+        assert_eq!(sizes(vec![1; 1_000]), [1_000]);
+        assert_eq!(sizes(vec![60_000, 40_000, 1, 100_000]), [2, 1, 1]);
+        assert_eq!(sizes(vec![]), Vec::<usize>::new());
+    }
+}

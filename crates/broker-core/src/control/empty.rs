@@ -1,0 +1,71 @@
+//! Asks the owners of a topic's partitions whether it has records.
+
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tidemill_types::{ErrorCode, Offset, TopicName};
+
+use crate::{api::PartitionDescription, broker::Broker, context::RequestContext, error::RequestError};
+
+/// Partitions that are checked at the same time.
+const CONCURRENCY: usize = 16;
+/// How long a partition may take to have an owner, and that owner to learn of the deletion.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Delay between two requests to an owner.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Broker {
+    /// Succeeds if the topic has no records or does not exist. With `deleted`, only an owner that knows of the deletion counts,
+    /// because it accepts no more writes.
+    ///
+    /// # Errors
+    /// `TOPIC_NOT_EMPTY`, or `NO_OWNER` if an owner did not respond.
+    pub(super) async fn check_empty(
+        &self,
+        ctx: &RequestContext,
+        name: &TopicName,
+        deleted: bool,
+    ) -> Result<(), RequestError> {
+        let Ok(topic) = self.any_topic(name.as_str()) else { return Ok(()) };
+        let checks =
+            (0..topic.count.get()).map(|index| self.check_partition_empty(ctx, name, index, deleted));
+        stream::iter(checks).buffer_unordered(CONCURRENCY).try_collect().await
+    }
+
+    async fn check_partition_empty(
+        &self,
+        ctx: &RequestContext,
+        name: &TopicName,
+        partition: u32,
+        deleted: bool,
+    ) -> Result<(), RequestError> {
+        // The operator epoch is checked by the command that deletes the topic.
+        let ctx =
+            RequestContext { operator_epoch: None, ..ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT)) };
+        loop {
+            let PartitionDescription { status, chain, .. } =
+                match self.describe_partition(&ctx, name.as_str(), partition).await {
+                    Err(e) if e.code() == ErrorCode::UnknownTopic => return Ok(()),
+                    described => described?,
+                };
+            if let Some(end) = status.high_watermark.filter(|end| *end > status.log_start) {
+                let why = format!(
+                    "topic {name} has records: {} in partition {partition}",
+                    end.0 - status.log_start.0
+                );
+                return Err(RequestError::new(ErrorCode::TopicNotEmpty, why));
+            }
+            let never_written = chain.is_empty() && status.log_start == Offset(0);
+            let confirmed = status.high_watermark.is_some();
+            let empty = if deleted { confirmed && status.deleted } else { confirmed || never_written };
+            if empty {
+                return Ok(());
+            }
+            if ctx.deadline.passed() {
+                let why = format!("the owner of {name}/{partition} did not report whether it is empty");
+                return Err(RequestError::new(ErrorCode::NoOwner, why));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Lists topics with their claims and tombstones.
+
+use tidemill_types::{
+    TopicConfig,
+    meta::{ControlAnswer, ControlQuery},
+};
+
+use super::topic::check_names;
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{TopicPage, TopicQuery},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    names::topic_name,
+    topic_config,
+};
+
+/// Topics on one page.
+const MAX_LIMIT: u32 = 10_000;
+const DEFAULT_LIMIT: u32 = 1_000;
+const ACTION: &str = "list topics";
+
+impl Broker {
+    /// Returns one page of user topics. The read is linearizable.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, or the quorum is unavailable.
+    pub async fn list_topics(&self, ctx: &RequestContext, q: &TopicQuery) -> Result<TopicPage, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        if q.limit > MAX_LIMIT {
+            return Err(RequestError::invalid("limit", q.limit, &format!("0 to {MAX_LIMIT}")));
+        }
+        let limit = if q.limit == 0 { DEFAULT_LIMIT } else { q.limit };
+        let query = if q.names.is_empty() {
+            ControlQuery::Topics { after: q.after, limit }
+        } else {
+            check_names("names", q.names.iter().map(String::as_str))?;
+            ControlQuery::TopicsNamed(q.names.iter().map(|n| topic_name(n)).collect::<Result<_, _>>()?)
+        };
+        let (ControlAnswer::Topics(found), revision) = self.control_query(ctx, ACTION, query).await? else {
+            return Err(RequestError::unexpected_response(ACTION));
+        };
+        let full = q.names.is_empty() && found.len() == limit as usize;
+        let table = self.mirror.table();
+        let topics = found
+            .iter()
+            .filter(|(t, _)| !t.name.is_internal())
+            .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
+            .map(|(t, c)| self.topic_state(t, c.as_ref(), Some(&table)))
+            .collect();
+        Ok(TopicPage {
+            topics,
+            next_after: found.last().filter(|_| full).map(|(t, _)| t.id),
+            revision,
+            defaults: topic_config::effective(&TopicConfig::default(), &self.config),
+            max_copies: self.config.max_copies,
+        })
+    }
+}

@@ -1,0 +1,163 @@
+//! Streams changes of topics: the quorum's change feed, joined with claims and tombstones.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
+
+use tidemill_meta_client::TopicsEvent;
+use tidemill_types::{Revision, TopicId, meta::Change};
+use tokio::sync::{Semaphore, mpsc};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::{
+    access::{Permission, Resource},
+    api::{TopicEvent as Event, TopicState},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+/// Open watches in one process. Only operators use them.
+const MAX_STREAMS: usize = 256;
+/// Events that wait for one watcher to read them.
+const IN_FLIGHT: usize = 64;
+/// Topics that are looked up while the table is locked once.
+const STEP: usize = 256;
+/// Delay before another member of the quorum is tried.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+static STREAMS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::new(MAX_STREAMS)));
+
+/// The watcher is gone.
+struct Closed;
+
+impl Broker {
+    /// Streams the changes of user topics after revision `from`, each with its revision, until the broker stops.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there are too many watches, or `STALE_OPERATOR_EPOCH`.
+    pub async fn watch_topics(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        from: Revision,
+    ) -> Result<ReceiverStream<(Event, Revision)>, RequestError> {
+        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        let Ok(permit) = STREAMS.clone().try_acquire_owned() else {
+            return Err(RequestError::overloaded(format!(
+                "this broker already serves {MAX_STREAMS} topic watches"
+            )));
+        };
+        let (tx, rx) = mpsc::channel(IN_FLIGHT);
+        let broker = self.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                Closed = Watcher { broker: &broker, tx: &tx, at: from }.run() => {}
+                () = broker.stopping.cancelled() => {}
+                () = tx.closed() => {}
+            }
+            drop(permit);
+        });
+        Ok(ReceiverStream::new(rx))
+    }
+}
+
+struct Watcher<'a> {
+    broker: &'a Broker,
+    tx: &'a mpsc::Sender<(Event, Revision)>,
+    at: Revision,
+}
+
+impl Watcher<'_> {
+    /// Follows one member of the quorum after the other.
+    async fn run(mut self) -> Closed {
+        loop {
+            match self.broker.client.watch_topics(self.at).await {
+                Ok(mut events) => loop {
+                    match events.next().await {
+                        Ok(event) => {
+                            if self.forward(event).await.is_err() {
+                                return Closed;
+                            }
+                        }
+                        Err(e) => {
+                            tracing::debug!(error = %e, "a topic watch was interrupted");
+                            break;
+                        }
+                    }
+                },
+                Err(e) => tracing::debug!(error = %e, "cannot start a topic watch"),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn send(&self, event: Event, revision: Revision) -> Result<(), Closed> {
+        self.tx.send((event, revision)).await.map_err(|_| Closed)
+    }
+
+    async fn forward(&mut self, event: TopicsEvent) -> Result<(), Closed> {
+        match event {
+            // What follows is sent from the mirror, which joins topics with claims and tombstones.
+            TopicsEvent::Reload | TopicsEvent::Piece { .. } => Ok(()),
+            TopicsEvent::Synced(revision) => {
+                self.reload(revision).await?;
+                self.at = revision;
+                Ok(())
+            }
+            TopicsEvent::Changes(watched) => {
+                let mut changed = BTreeSet::new();
+                for change in &watched.changes {
+                    match change {
+                        Change::Topic(t) => drop(changed.insert(t.id)),
+                        Change::TopicControl(c) => drop(changed.insert(c.topic)),
+                        Change::TopicRemoved(id) => {
+                            changed.remove(id);
+                            self.send(Event::Removed(*id), watched.revision).await?;
+                        }
+                        _ => {}
+                    }
+                }
+                self.send_topics(changed.into_iter().collect(), watched.revision).await?;
+                self.at = watched.revision;
+                Ok(())
+            }
+            TopicsEvent::At(revision) => {
+                self.at = revision;
+                self.send(Event::KeepAlive, revision).await
+            }
+        }
+    }
+
+    async fn reload(&self, revision: Revision) -> Result<(), Closed> {
+        self.send(Event::Reload, Revision(0)).await?;
+        self.broker.mirror.at_least(revision).await;
+        let all: Vec<TopicId> = self.broker.mirror.table().topics().map(|t| t.id).collect();
+        self.send_topics(all, revision).await?;
+        self.send(Event::Synced, revision).await
+    }
+
+    /// Sends topics as the mirror has them at this revision or later. One that it has dropped is reported as removed by
+    /// a later event.
+    async fn send_topics(&self, topics: Vec<TopicId>, revision: Revision) -> Result<(), Closed> {
+        self.broker.mirror.at_least(revision).await;
+        for some in topics.chunks(STEP) {
+            let states: Vec<TopicState> = {
+                let table = self.broker.mirror.table();
+                some.iter()
+                    .filter_map(|id| table.topic(*id))
+                    .filter(|t| !t.name.is_internal())
+                    .map(|t| {
+                        let control = table.topic_control(t.id).map(AsRef::as_ref);
+                        self.broker.topic_state(t, control, None)
+                    })
+                    .collect()
+            };
+            for state in states {
+                self.send(Event::Changed(Box::new(state)), revision).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,203 @@
+//! How requests reach the coordinators of this broker.
+
+use std::{collections::HashMap, sync::Arc};
+
+use parking_lot::RwLock;
+use tidemill_group::Now;
+use tidemill_partition_log::PartitionLog;
+use tidemill_types::{Epoch, ErrorCode, PartitionId};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::{
+    inbox::{Operation, Reply, Waiter},
+    machine::{Effects, StateMachine},
+};
+use crate::{deadline::Deadline, error::RequestError};
+
+/// The state of a coordinator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    Loading,
+    Serving,
+    /// The log cannot be replayed. Every request gets this reason.
+    Broken(String),
+}
+
+/// One running coordinator.
+pub(crate) struct Handle<M: StateMachine> {
+    pub(super) log: Arc<PartitionLog>,
+    pub(super) operations: mpsc::Sender<Operation<M, M::Effects>>,
+    pub(super) stage: watch::Receiver<Stage>,
+}
+
+impl<M: StateMachine> Clone for Handle<M> {
+    fn clone(&self) -> Self {
+        Self { log: self.log.clone(), operations: self.operations.clone(), stage: self.stage.clone() }
+    }
+}
+
+type Response<T> = oneshot::Sender<Result<T, RequestError>>;
+
+fn reply<T: Send + 'static>(tx: Response<T>, value: T) -> Reply {
+    // A send fails only if the caller has stopped waiting.
+    Box::new(move |failed| drop(tx.send(failed.map_or(Ok(value), Err))))
+}
+
+/// A client must retry while the state is loading. It must never conclude that something, such as a committed offset, is absent.
+fn loading(partition: impl std::fmt::Display) -> RequestError {
+    RequestError::not_ready(&format!("the coordinator in {partition} is loading"))
+}
+
+impl<M: StateMachine> Handle<M> {
+    /// Whether it has finished loading.
+    pub(crate) fn is_serving(&self) -> bool {
+        *self.stage.borrow() == Stage::Serving
+    }
+
+    /// Applies an operation and returns its result once its records are durable. An operation without records returns after
+    /// an ownership check that began after it arrived.
+    ///
+    /// # Errors
+    /// `OUTCOME_UNKNOWN` and `DEADLINE_EXCEEDED` mean that it may have been applied. After other errors it was not.
+    pub(crate) async fn apply<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut M, Now) -> (M::Effects, T) + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let (tx, rx) = oneshot::channel();
+        self.enqueue(Operation::Apply(Box::new(move |machine, now| {
+            let (effects, value) = operation(machine, now);
+            (effects, reply(tx, value))
+        })))?;
+        let response = deadline.bound(rx).await.map_err(|_| RequestError::deadline_unknown())?;
+        response.map_err(|_| RequestError::outcome_unknown("the coordinator stopped"))?
+    }
+
+    /// Queues an operation whose outcome nobody waits for.
+    pub(crate) fn submit(
+        &self,
+        operation: impl FnOnce(&mut M, Now) -> M::Effects + Send + 'static,
+    ) -> Result<(), RequestError> {
+        self.enqueue(Operation::Apply(Box::new(move |machine, now| {
+            (operation(machine, now), Box::new(drop))
+        })))
+    }
+
+    /// Whether both handles lead to the same state in memory.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.operations.same_channel(&other.operations)
+    }
+
+    /// Resolves once the coordinator has stopped.
+    pub(crate) async fn stopped(&self) {
+        self.operations.closed().await;
+    }
+
+    /// Reads the latest state.
+    pub(crate) async fn query<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        read: impl FnOnce(&M) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        self.apply(deadline, |machine, _| (M::Effects::default(), read(machine))).await
+    }
+
+    /// Parks a request until `condition` returns a value, and returns that once the state it saw is durable. The condition is
+    /// checked on arrival and after every change that touches `key`. Dropping the future withdraws the request.
+    pub(crate) async fn park<T: Send + 'static>(
+        &self,
+        key: <M::Effects as Effects>::Key,
+        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let (tx, rx) = oneshot::channel();
+        self.enqueue(Operation::Park(key, Box::new(Parked { tx: Some(tx), condition })))?;
+        // Waiting changes nothing, so a retry is safe however the coordinator stopped.
+        let moved = || RequestError::new(ErrorCode::NotReady, "the coordinator moved");
+        rx.await.map_err(|_| moved())?.map_err(|_| moved())
+    }
+
+    fn enqueue(&self, operation: Operation<M, M::Effects>) -> Result<(), RequestError> {
+        self.operations.try_send(operation).map_err(|e| match e {
+            mpsc::error::TrySendError::Full(_) => {
+                RequestError::overloaded("too many requests are waiting for this coordinator")
+            }
+            mpsc::error::TrySendError::Closed(_) => loading(self.log.id()),
+        })
+    }
+}
+
+struct Parked<T, F> {
+    tx: Option<Response<T>>,
+    condition: F,
+}
+
+impl<M, T: Send + 'static, F: FnMut(&M) -> Option<T> + Send> Waiter<M> for Parked<T, F> {
+    fn check(&mut self, machine: &M) -> Option<Reply> {
+        let value = (self.condition)(machine)?;
+        Some(reply(self.tx.take()?, value))
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.tx.as_ref().is_none_or(oneshot::Sender::is_closed)
+    }
+}
+
+/// All coordinators of one kind on this broker.
+pub(crate) struct Coordinators<M: StateMachine> {
+    handles: RwLock<HashMap<PartitionId, Handle<M>>>,
+    changed: watch::Sender<()>,
+}
+
+impl<M: StateMachine> Default for Coordinators<M> {
+    fn default() -> Self {
+        Self { handles: RwLock::default(), changed: watch::Sender::new(()) }
+    }
+}
+
+impl<M: StateMachine> Coordinators<M> {
+    /// The coordinator on a log that this broker serves. Waits for it to start and load. `name` names the partition in errors.
+    pub(crate) async fn get(
+        &self,
+        log: &PartitionLog,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<Handle<M>, RequestError> {
+        let mut changed = self.changed.subscribe();
+        let handle = loop {
+            changed.mark_unchanged();
+            let found = self.handles.read().get(&log.id()).filter(|h| h.log.epoch() == log.epoch()).cloned();
+            if let Some(handle) = found {
+                break handle;
+            }
+            if !matches!(deadline.bound(changed.changed()).await, Ok(Ok(()))) {
+                return Err(loading(name));
+            }
+        };
+        let mut stage = handle.stage.clone();
+        let loaded = deadline.bound(stage.wait_for(|s| *s != Stage::Loading)).await;
+        match loaded.map(|r| r.map(|s| s.clone())) {
+            Ok(Ok(Stage::Serving)) => Ok(handle),
+            Ok(Ok(Stage::Broken(why))) => Err(RequestError::new(ErrorCode::Corrupt, why)),
+            _ => Err(loading(name)),
+        }
+    }
+
+    /// Each coordinator with the index of its partition.
+    pub(crate) fn all(&self) -> Vec<(u32, Handle<M>)> {
+        self.handles.read().iter().map(|(id, h)| (id.index, h.clone())).collect()
+    }
+
+    pub(super) fn insert(&self, handle: Handle<M>) {
+        self.handles.write().insert(handle.log.id(), handle);
+        self.changed.send_replace(());
+    }
+
+    pub(super) fn remove(&self, id: PartitionId, epoch: Epoch) {
+        let mut handles = self.handles.write();
+        if handles.get(&id).is_some_and(|h| h.log.epoch() == epoch) {
+            handles.remove(&id);
+        }
+        drop(handles);
+        self.changed.send_replace(());
+    }
+}

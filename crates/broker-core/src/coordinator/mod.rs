@@ -1,0 +1,15 @@
+//! Runs a state machine on each partition of an internal topic that this broker owns.
+//!
+//! [`host`] starts a [`runner`] for every such partition. The runner replays the log and then applies operations. It appends
+//! the records of all waiting operations as one entry, and responds once that entry is durable. If an append fails, the state
+//! is discarded and loaded again; no client has seen it. A request can also be parked until the state satisfies a condition.
+//!
+//! A new kind of coordinator implements [`machine::StateMachine`].
+
+pub(crate) mod handle;
+pub(crate) mod host;
+mod inbox;
+mod load;
+pub(crate) mod machine;
+mod runner;
+mod snapshot;

@@ -1,0 +1,70 @@
+//! Keeps a coordinator's log short when its topic is not compacted: writes the state again, then moves the log start.
+
+use std::sync::Arc;
+
+use tidemill_partition_log::{FetchError, PartitionLog};
+use tidemill_types::Offset;
+
+use super::machine::{Effects, StateMachine};
+
+/// A snapshot starts once the log has this many bytes, and four times the size of the state.
+const MIN_LOG_BYTES: u64 = 4 << 20;
+/// Bytes of the snapshot that are written in one step.
+const PART_BYTES: usize = 256 << 10;
+
+pub(super) struct Snapshots<M: StateMachine> {
+    /// Bytes after the log start.
+    pub(super) log_bytes: u64,
+    in_progress: Option<Progress<M::Cursor>>,
+}
+
+struct Progress<C> {
+    /// The offset of the snapshot's first record.
+    first: Option<Offset>,
+    after: Option<C>,
+    bytes: u64,
+}
+
+impl<M: StateMachine> Snapshots<M> {
+    pub(super) fn new() -> Self {
+        Self { log_bytes: 0, in_progress: None }
+    }
+
+    /// Writes the next part of a snapshot if one is due or in progress. After an error the coordinator must stop.
+    pub(super) async fn step(
+        &mut self,
+        machine: &mut M,
+        log: &Arc<PartitionLog>,
+        now_ms: i64,
+    ) -> Result<(), String> {
+        let due = self.log_bytes >= MIN_LOG_BYTES
+            && machine.snapshot_size().is_some_and(|size| self.log_bytes >= 4 * size);
+        let mut progress = match self.in_progress.take() {
+            Some(progress) => progress,
+            None if due => Progress { first: None, after: None, bytes: 0 },
+            None => return Ok(()),
+        };
+        let (part, next) = machine.snapshot_part(progress.after.as_ref(), PART_BYTES);
+        for batch in part.encode(now_ms)? {
+            let bytes = batch.bytes.len() as u64;
+            let written = log.produce(vec![batch]).await.map_err(|e| e.to_string())?;
+            progress.first.get_or_insert(written.base_offset);
+            progress.bytes += bytes;
+            self.log_bytes += bytes;
+        }
+        progress.after = next;
+        if progress.after.is_some() {
+            self.in_progress = Some(progress);
+            return Ok(());
+        }
+        // The whole state is now stored after the snapshot's first offset.
+        match log.advance_log_start(progress.first.unwrap_or_else(|| log.high_watermark())).await {
+            Ok(_) => self.log_bytes = progress.bytes,
+            Err(e @ FetchError::NotOwner) => return Err(e.to_string()),
+            Err(error) => {
+                tracing::debug!(partition = %log.id(), %error, "cannot truncate a coordinator's log yet");
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,296 @@
+//! The error of every operation. Each front renders it in its own terms.
+
+use std::fmt::Display;
+
+use tidemill_meta_client::MetaError;
+use tidemill_record::BatchError;
+use tidemill_types::{Claim, Epoch, ErrorCode, Offset, meta::Rejection};
+
+/// Suggested wait before a retry when nothing better is known, ms.
+const RETRY_MS: u32 = 100;
+
+/// Why a request, or one item of it, failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", .0.message)]
+pub struct RequestError(Box<ErrorDetails>);
+
+/// The contents of a [`RequestError`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ErrorDetails {
+    /// The stable code.
+    pub code: ErrorCode,
+    /// What failed and why, for people.
+    pub message: String,
+    /// How long to wait before a retry, ms.
+    pub retry_after_ms: Option<u32>,
+    /// `host:port` of the partition's owner.
+    pub owner: Option<String>,
+    /// The partition's current epoch.
+    pub epoch: Option<Epoch>,
+    /// The path of the invalid field, such as `records[3].key`, and the values that it accepts.
+    pub field: Option<(String, String)>,
+    /// The producer sequence number that the partition expects next.
+    pub expected_sequence: Option<i32>,
+    /// The partition's log start and end offsets.
+    pub log: Option<(Offset, Offset)>,
+    /// Set when a claim on a topic is in the way: its holder, or `None` for an existing topic that nobody claims.
+    pub held_by: Option<Option<Claim>>,
+    /// Further key-value pairs for programs.
+    pub extra: Vec<(String, String)>,
+}
+
+impl From<ErrorDetails> for RequestError {
+    fn from(details: ErrorDetails) -> Self {
+        Self(Box::new(details))
+    }
+}
+
+impl RequestError {
+    /// An error without details.
+    pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self::from(ErrorDetails {
+            code,
+            message: message.into(),
+            retry_after_ms: code.retryable().then_some(RETRY_MS),
+            owner: None,
+            epoch: None,
+            field: None,
+            expected_sequence: None,
+            log: None,
+            held_by: None,
+            extra: Vec::new(),
+        })
+    }
+
+    /// `field` has the value `found`, which is not `allowed`.
+    pub fn invalid(field: &str, found: impl Display, allowed: &str) -> Self {
+        let message = format!("invalid {field} {found}: expected {allowed}");
+        Self::new(ErrorCode::InvalidArgument, message).with_field(field, allowed)
+    }
+
+    /// `field` is required and absent.
+    #[must_use]
+    pub fn missing(field: &str, allowed: &str) -> Self {
+        let message = format!("{field} is required: expected {allowed}");
+        Self::new(ErrorCode::InvalidArgument, message).with_field(field, allowed)
+    }
+
+    /// `field` is rejected with `code` for the reason `why`.
+    #[must_use]
+    pub fn field(code: ErrorCode, field: &str, why: &str, allowed: &str) -> Self {
+        Self::new(code, format!("{field}: {why}; expected {allowed}")).with_field(field, allowed)
+    }
+
+    /// The list `field` has `count` items.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` unless `count` is between `min` and `max`.
+    pub fn check_count(field: &str, count: usize, min: usize, max: usize) -> Result<(), Self> {
+        if (min..=max).contains(&count) {
+            return Ok(());
+        }
+        let why = format!("the list has {count} items");
+        Err(Self::field(ErrorCode::InvalidArgument, field, &why, &format!("{min} to {max}")))
+    }
+
+    pub(crate) fn unknown_topic(name: &str) -> Self {
+        Self::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
+    }
+
+    pub(crate) fn tombstoned(name: &str) -> Self {
+        let why = "was deleted and is not purged yet: apply it again to restore it";
+        Self::new(ErrorCode::TopicTombstoned, format!("topic {} {why}", quoted(name)))
+    }
+
+    pub(crate) fn unknown_partition(topic: &str, index: u32, count: u32) -> Self {
+        let last = count.saturating_sub(1);
+        let message =
+            format!("invalid partition {index}: topic {} has partitions 0 to {last}", quoted(topic));
+        Self::new(ErrorCode::UnknownPartition, message)
+            .with_field("partition", &format!("0 to {last} for topic {topic}"))
+    }
+
+    pub(crate) fn not_owner(partition: &str, owner: Option<String>, epoch: Epoch) -> Self {
+        let whose = format!("its owner is {}", owner.as_deref().unwrap_or("not known to this broker"));
+        let mut e = Self::new(ErrorCode::NotOwner, format!("this broker does not own {partition}: {whose}"));
+        e.0.owner = owner;
+        e.0.epoch = Some(epoch);
+        e
+    }
+
+    pub(crate) fn no_owner(partition: &str) -> Self {
+        Self::new(ErrorCode::NoOwner, format!("{partition} has no owner right now"))
+    }
+
+    pub(crate) fn opening(partition: &str) -> Self {
+        Self::new(ErrorCode::NoOwner, format!("{partition} is being taken over by this broker"))
+    }
+
+    /// The broker cannot serve the request yet, or any more.
+    #[must_use]
+    pub fn not_ready(why: &str) -> Self {
+        Self::new(ErrorCode::NotReady, format!("this broker is not ready: {why}"))
+    }
+
+    pub(crate) fn stopping() -> Self {
+        Self::not_ready("it is stopping")
+    }
+
+    pub(crate) fn overloaded(why: impl Into<String>) -> Self {
+        Self::new(ErrorCode::Overloaded, why)
+    }
+
+    pub(crate) fn outcome_unknown(why: impl Into<String>) -> Self {
+        Self::new(ErrorCode::OutcomeUnknown, why)
+    }
+
+    /// The deadline passed during a read.
+    #[must_use]
+    pub fn deadline() -> Self {
+        Self::new(ErrorCode::DeadlineExceeded, "the deadline passed")
+    }
+
+    /// The deadline passed before anything was submitted.
+    #[must_use]
+    pub fn deadline_not_written() -> Self {
+        Self::new(ErrorCode::DeadlineExceeded, "the deadline passed, nothing was written")
+            .with("outcome", "NOT_WRITTEN")
+    }
+
+    /// The deadline passed while the write was in progress.
+    #[must_use]
+    pub fn deadline_unknown() -> Self {
+        Self::new(ErrorCode::DeadlineExceeded, "the deadline passed, the outcome is unknown")
+            .with("outcome", "OUTCOME_UNKNOWN")
+    }
+
+    /// A bug.
+    #[must_use]
+    pub fn internal(action: &str, why: &str) -> Self {
+        Self::new(ErrorCode::Internal, format!("{action}: {why}"))
+    }
+
+    /// The quorum's response to `action` has the wrong type or length.
+    pub(crate) fn unexpected_response(action: &str) -> Self {
+        Self::internal(action, "unexpected response from the metadata quorum")
+    }
+
+    /// The quorum did not respond to `action`.
+    pub(crate) fn quorum(action: &str, e: &MetaError) -> Self {
+        Self::new(e.code(), format!("{action}: {e}"))
+    }
+
+    /// The quorum rejected `action`.
+    pub(crate) fn rejected(action: &str, r: &Rejection) -> Self {
+        let code = match r {
+            Rejection::SessionExpired => ErrorCode::SessionExpired,
+            Rejection::OutcomeUnknown => ErrorCode::OutcomeUnknown,
+            Rejection::NotInitialised => ErrorCode::NotReady,
+            Rejection::WrongCluster { .. } => ErrorCode::WrongCluster,
+            Rejection::NotFound { .. } => ErrorCode::UnknownTopic,
+            Rejection::Exists { .. } => ErrorCode::TopicExists,
+            Rejection::EpochMismatch { .. } => ErrorCode::StaleEpoch,
+            Rejection::Invalid { .. } => ErrorCode::InvalidArgument,
+            Rejection::BookieNotEligible { .. } => ErrorCode::NotEnoughBookies,
+            Rejection::StaleOperatorEpoch { .. } => ErrorCode::StaleOperatorEpoch,
+            Rejection::Claimed { .. } => ErrorCode::TopicClaimed,
+            Rejection::Tombstoned { .. } => ErrorCode::TopicTombstoned,
+            Rejection::FeatureLevel { .. } => ErrorCode::FeatureLevelTooLow,
+            Rejection::VersionMismatch { .. }
+            | Rejection::LedgerState { .. }
+            | Rejection::OtherEnd { .. }
+            | Rejection::NotAvailable { .. }
+            | Rejection::Conflict { .. } => ErrorCode::Conflict,
+        };
+        if let Rejection::Invalid { field, why } = r {
+            return Self::new(code, format!("{action}: invalid {field}: {why}")).with_field(field, why);
+        }
+        let mut e = Self::new(code, format!("{action}: {r}"));
+        if let Rejection::Claimed { holder, .. } = r {
+            e.0.held_by = Some(holder.clone());
+        }
+        e
+    }
+
+    /// Batch number `index` of a request is malformed.
+    pub(crate) fn batch(index: usize, e: &BatchError) -> Self {
+        let field = format!("batches[{index}]");
+        Self::new(e.error_code(), format!("{field}: {e}"))
+            .with_field(&field, &e.allowed())
+            .with("batch_error", e.code())
+    }
+
+    pub(crate) fn with(mut self, key: &str, value: impl Into<String>) -> Self {
+        self.0.extra.push((key.to_owned(), value.into()));
+        self
+    }
+
+    pub(crate) fn with_field(mut self, field: &str, allowed: &str) -> Self {
+        self.0.field = Some((field.to_owned(), allowed.to_owned()));
+        self
+    }
+
+    pub(crate) fn with_expected_sequence(mut self, sequence: i32) -> Self {
+        self.0.expected_sequence = Some(sequence);
+        self
+    }
+
+    pub(crate) fn with_log(mut self, start: Offset, end: Offset) -> Self {
+        self.0.log = Some((start, end));
+        self
+    }
+
+    pub(crate) fn with_retry(mut self, after: std::time::Duration) -> Self {
+        self.0.retry_after_ms = Some(u32::try_from(after.as_millis()).unwrap_or(u32::MAX));
+        self
+    }
+
+    /// The stable code.
+    #[must_use]
+    pub fn code(&self) -> ErrorCode {
+        self.0.code
+    }
+
+    /// The invalid field and the values that it accepts.
+    #[must_use]
+    pub fn violation(&self) -> Option<(&str, &str)> {
+        self.0.field.as_ref().map(|(field, allowed)| (field.as_str(), allowed.as_str()))
+    }
+
+    /// Everything that is known about the error.
+    #[must_use]
+    pub fn details(&self) -> &ErrorDetails {
+        &self.0
+    }
+
+    /// The same by value.
+    #[must_use]
+    pub fn into_details(self) -> ErrorDetails {
+        *self.0
+    }
+}
+
+/// A client's text, shortened, escaped and quoted for a message.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let cut: String = text.chars().take(64).collect();
+    if cut.len() < text.len() { format!("{cut:?}...") } else { format!("{cut:?}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_partition_names_the_field_and_the_range() {
+        let e = RequestError::unknown_partition("t", 9, 2);
+        assert_eq!(e.to_string(), "invalid partition 9: topic \"t\" has partitions 0 to 1");
+        assert_eq!(e.violation(), Some(("partition", "0 to 1 for topic t")));
+    }
+
+    #[test]
+    fn client_text_is_shortened_and_escaped() {
+        assert!(quoted(&"x".repeat(1000)).len() < 80);
+        assert_eq!(quoted("a\n"), "\"a\\n\"");
+    }
+}

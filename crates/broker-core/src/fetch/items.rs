@@ -1,0 +1,125 @@
+//! The partitions of one fetch: what was requested, and what has been found so far.
+
+use std::sync::Arc;
+
+use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
+use tidemill_types::{Offset, PartitionId};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{FetchPartition, FetchedPartition, Isolation},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits,
+    route::Topic,
+};
+
+/// One partition of a fetch.
+pub(super) struct Item {
+    pub(super) request: FetchPartition,
+    pub(super) isolation: Isolation,
+    pub(super) state: Result<Reading, RequestError>,
+}
+
+/// A partition that this broker serves.
+pub(super) struct Reading {
+    topic: Topic,
+    id: PartitionId,
+    pub(super) log: Arc<PartitionLog>,
+    found: Option<ReadResult>,
+}
+
+impl Item {
+    pub(super) fn new(
+        broker: &Broker,
+        ctx: &RequestContext,
+        request: FetchPartition,
+        isolation: Isolation,
+    ) -> Self {
+        Self { state: open(broker, ctx, &request), request, isolation }
+    }
+
+    /// The most bytes that this partition may return.
+    pub(super) fn limit(&self) -> usize {
+        let bytes = match self.request.max_bytes {
+            0 => limits::DEFAULT_PARTITION_FETCH_BYTES,
+            n => n.min(limits::MAX_FETCH_BYTES),
+        };
+        usize::try_from(bytes).unwrap_or(usize::MAX)
+    }
+
+    /// Whether nothing was found yet and data may still arrive.
+    pub(super) fn is_waiting(&self) -> bool {
+        let empty = |f: &ReadResult| f.batches.is_empty() && f.gap.is_none() && !self.only_skips(f);
+        self.state.as_ref().is_ok_and(|r| r.found.as_ref().is_none_or(empty))
+    }
+
+    /// Whether it has an error, a gap or only skipped offsets, which the client should learn of immediately.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.state
+            .as_ref()
+            .map_or(true, |r| r.found.as_ref().is_some_and(|f| f.gap.is_some() || self.only_skips(f)))
+    }
+
+    /// Whether a read passed only markers and aborted batches.
+    fn only_skips(&self, found: &ReadResult) -> bool {
+        found.batches.is_empty() && found.next_offset > self.request.offset
+    }
+
+    /// Stores the result of a read.
+    pub(super) fn store(&mut self, broker: &Broker, read: Result<ReadResult, FetchError>) {
+        let Ok(r) = &mut self.state else { return };
+        match read {
+            Ok(found) => r.found = Some(found),
+            Err(e) => self.state = Err(broker.read_error(&r.topic, r.id, &e)),
+        }
+    }
+
+    /// Its part of the response, with encoded batches.
+    pub(super) fn into_response(self) -> FetchedPartition {
+        let mut out = FetchedPartition {
+            next_offset: self.request.offset,
+            topic: self.request.topic,
+            partition: self.request.partition,
+            ..FetchedPartition::default()
+        };
+        let stable = self.state.as_ref().map_or(Offset(0), |r| r.log.last_stable_offset());
+        match self.state {
+            Err(error) => {
+                out.epoch = error.details().epoch.unwrap_or_default();
+                (out.log_start, out.high_watermark) = error.details().log.unwrap_or_default();
+                out.error = Some(error);
+            }
+            // Other partitions used up the limit before this one was read.
+            Ok(Reading { log, found: None, .. }) => {
+                (out.epoch, out.log_start, out.high_watermark) =
+                    (log.epoch(), log.log_start(), log.high_watermark());
+            }
+            Ok(Reading { log, found: Some(found), .. }) => {
+                (out.epoch, out.log_start, out.high_watermark) =
+                    (log.epoch(), found.log_start, found.high_watermark);
+                // A batch that was cut off may begin before the requested offset.
+                out.next_offset = found.next_offset.max(out.next_offset);
+                (out.gap, out.batches) = (found.gap, found.batches);
+            }
+        }
+        out.last_stable_offset = stable.min(out.high_watermark);
+        out
+    }
+}
+
+fn open(broker: &Broker, ctx: &RequestContext, request: &FetchPartition) -> Result<Reading, RequestError> {
+    authorize(ctx, Permission::Read, Resource::Topic(&request.topic))?;
+    let topic = broker.topic(&request.topic)?.with_id(request.topic_id)?;
+    let id = topic.partition(request.partition)?;
+    if request.offset < Offset(0) {
+        return Err(RequestError::invalid("offset", request.offset, "0 or above"));
+    }
+    if request.max_bytes > limits::MAX_FETCH_BYTES {
+        let allowed = format!("0 to {}", limits::MAX_FETCH_BYTES);
+        return Err(RequestError::invalid("max_bytes", request.max_bytes, &allowed));
+    }
+    let log = broker.log(&topic, id, request.epoch)?;
+    Ok(Reading { topic, id, log, found: None })
+}

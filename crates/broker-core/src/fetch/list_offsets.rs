@@ -1,0 +1,59 @@
+//! Looks up the earliest offset, the latest one, or one by time.
+
+use futures::{StreamExt, stream};
+use tidemill_partition_log::OffsetSpec;
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{FoundOffset, OffsetQuery},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits,
+};
+
+/// Concurrent lookups; those by time read from bookies.
+const CONCURRENCY: usize = 32;
+
+impl Broker {
+    /// Looks up offsets in partitions that this broker owns, and returns one result for each query.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` or `DEADLINE_EXCEEDED`.
+    pub async fn list_offsets(
+        &self,
+        ctx: &RequestContext,
+        queries: Vec<OffsetQuery>,
+    ) -> Result<Vec<Result<FoundOffset, RequestError>>, RequestError> {
+        RequestError::check_count("partitions", queries.len(), 1, limits::MAX_LIST_OFFSETS)?;
+        let found = stream::iter(queries).map(|q| self.find_offset(ctx, q)).buffered(CONCURRENCY).collect();
+        ctx.deadline.bound(found).await.map_err(|_| RequestError::deadline())
+    }
+
+    async fn find_offset(
+        &self,
+        ctx: &RequestContext,
+        query: OffsetQuery,
+    ) -> Result<FoundOffset, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Topic(&query.topic))?;
+        let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
+        let id = topic.partition(query.partition)?;
+        if let OffsetSpec::Timestamp(ms @ ..0) = query.spec {
+            return Err(RequestError::invalid(
+                "timestamp_ms",
+                ms,
+                "milliseconds since the Unix epoch, 0 or above",
+            ));
+        }
+        let log = self.log(&topic, id, query.epoch)?;
+        let found = log
+            .list_offset_with(query.spec, query.isolation)
+            .await
+            .map_err(|e| self.read_error(&topic, id, &e))?;
+        Ok(FoundOffset {
+            epoch: log.epoch(),
+            offset: found.map(|f| f.offset),
+            timestamp_ms: found.map_or(-1, |f| f.timestamp_ms),
+        })
+    }
+}

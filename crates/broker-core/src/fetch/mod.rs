@@ -1,0 +1,10 @@
+//! Reading by partition and offset.
+
+mod items;
+mod list_offsets;
+mod poll;
+mod read;
+mod records;
+mod room;
+mod share;
+mod stream;

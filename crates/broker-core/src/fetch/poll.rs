@@ -1,0 +1,168 @@
+//! One fetch: many partitions, one size limit, and a long poll.
+
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
+
+use futures::{StreamExt, stream::FuturesUnordered};
+use prometheus_client::metrics::gauge::Gauge;
+use tidemill_record::Limits;
+
+use super::{items::Item, read, records, room::Room};
+use crate::{
+    api::{FetchRequest, FetchResponse},
+    broker::Broker,
+    budget::Charge,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    limits,
+    response_memory::ResponseCharge,
+};
+
+/// How often a long poll that already holds data checks whether others need its memory.
+const PRESSURE_CHECK: Duration = Duration::from_millis(500);
+
+impl Broker {
+    /// Reads partitions that this broker owns, and returns one result for each in the request's order. It waits for
+    /// `min_bytes` until `max_wait_ms` or the deadline passes, or the broker stops.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, or `DEADLINE_EXCEEDED` before anything was read. An error of one partition is part of its result.
+    pub async fn fetch(
+        &self,
+        ctx: &RequestContext,
+        request: FetchRequest,
+    ) -> Result<FetchResponse, RequestError> {
+        /// Each fetch starts at another partition, so that the size limit does not starve the last ones.
+        static TURN: AtomicUsize = AtomicUsize::new(0);
+        let (max_bytes, min_bytes) = size_limits(&request)?;
+        let wait = ctx.deadline.at_most(Duration::from_millis(request.max_wait_ms.into()));
+        let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
+        let mut items: Vec<Item> =
+            request.partitions.into_iter().map(|p| Item::new(self, ctx, p, request.isolation)).collect();
+        let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
+        let (partitions, room) = loop {
+            let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
+            let mut room = Room::new(max_bytes, workspace);
+            self.fill(ctx, &mut items, start, &mut room, (min_bytes, wait)).await?;
+            if !request.decode {
+                break (items.into_iter().map(Item::into_response).collect(), room);
+            }
+            let requests: Vec<_> = items.iter().map(|i| i.request.clone()).collect();
+            // The room goes along, because the work continues even if this future is dropped.
+            let work = move || (records::decode(items, start, max_bytes, inflate_limit), room);
+            let done = tidemill_runtime::work::blocking(work).await;
+            let (decoded, mut room) =
+                done.map_err(|e| RequestError::internal("decode records", &e.to_string()))?;
+            if let Some((partitions, bytes)) = decoded {
+                // Twice, because a front copies the records into its response.
+                self.response_memory.budget.try_resize(&mut room.charge, room.used + 2 * bytes);
+                break (partitions, room);
+            }
+            // Start again with nothing held, so that two such fetches cannot wait for each other's memory.
+            items = requests.into_iter().map(|p| Item::new(self, ctx, p, request.isolation)).collect();
+            inflate_limit = Limits::DEFAULT.inflated;
+        };
+        self.metrics.fetch_calls.inc();
+        self.metrics.fetch_bytes.inc_by(room.used as u64);
+        let charge = if room.used == 0 {
+            ResponseCharge::default()
+        } else {
+            self.response_memory.hand_over(ctx, room.charge)
+        };
+        Ok(FetchResponse { partitions, charge })
+    }
+
+    /// Reads into `items` until they have `min_bytes` or `wait` passes.
+    async fn fill(
+        &self,
+        ctx: &RequestContext,
+        items: &mut [Item],
+        start: usize,
+        room: &mut Room,
+        (min_bytes, wait): (usize, Deadline),
+    ) -> Result<(), RequestError> {
+        loop {
+            if ctx.deadline.bound(read::round(self, items, start, room)).await.is_err() && room.used == 0 {
+                return Err(RequestError::deadline());
+            }
+            if let Some(bytes) = room.take_shortfall() {
+                let charge = ctx.deadline.bound(self.response_memory.wait_for(bytes)).await;
+                let why = "the broker has no memory for more fetch responses";
+                room.prepay(charge.map_err(|_| RequestError::overloaded(why))?);
+                continue;
+            }
+            if room.used >= min_bytes
+                || room.full
+                || items.iter().any(Item::is_urgent)
+                || wait.passed()
+                || self.stopping.is_cancelled()
+                // A response that waits for more data must not keep others from their memory.
+                || (room.used > 0 && self.response_memory.budget.is_exhausted())
+            {
+                return Ok(());
+            }
+            let _waiting = Waiting::new(&self.metrics.fetch_waiting);
+            if room.used == 0 {
+                room.charge = Charge::default();
+            }
+            let until = if room.used == 0 { wait } else { wait.at_most(PRESSURE_CHECK) };
+            if !self.wait_for_data(items, until).await || wait.passed() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Waits until a partition changes or `wait` passes. Returns false if there is nothing to wait for, or the broker stops.
+    async fn wait_for_data(&self, items: &[Item], wait: Deadline) -> bool {
+        let changes: FuturesUnordered<_> = items
+            .iter()
+            .filter(|i| i.is_waiting())
+            .filter_map(|i| Some(i.state.as_ref().ok()?.log.wait_for_visible(i.request.offset, i.isolation)))
+            .collect();
+        if changes.is_empty() {
+            // Every partition has returned data, and none is read twice.
+            return false;
+        }
+        tokio::pin!(changes);
+        tokio::select! {
+            _ = changes.next() => true,
+            () = wait.wait() => true,
+            () = self.stopping.cancelled() => false,
+        }
+    }
+}
+
+/// Counts a fetch as waiting until it is dropped.
+struct Waiting<'a>(&'a Gauge);
+
+impl<'a> Waiting<'a> {
+    fn new(gauge: &'a Gauge) -> Self {
+        gauge.inc();
+        Self(gauge)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
+/// Validates the request, and returns the largest and the smallest size of its response.
+fn size_limits(r: &FetchRequest) -> Result<(usize, usize), RequestError> {
+    RequestError::check_count("partitions", r.partitions.len(), 1, limits::MAX_FETCH_PARTITIONS)?;
+    for (field, value, max) in [
+        ("max_bytes", r.max_bytes, limits::MAX_FETCH_BYTES),
+        ("max_wait_ms", r.max_wait_ms, limits::MAX_FETCH_WAIT_MS),
+    ] {
+        if value > max {
+            return Err(RequestError::invalid(field, value, &format!("0 to {max}")));
+        }
+    }
+    let max = if r.max_bytes == 0 { limits::DEFAULT_FETCH_BYTES } else { r.max_bytes };
+    let size = |n: u32| usize::try_from(n).unwrap_or(usize::MAX);
+    Ok((size(max), size(r.min_bytes.clamp(1, max))))
+}

@@ -1,0 +1,106 @@
+//! Saves committed offsets for the bucket's catalog, and stores them again after a restore.
+
+use std::time::Duration;
+
+use tidemill_group::{Committed, Effects, Reset};
+use tidemill_types::{
+    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId,
+    restore::{GroupOffsets, SavedOffset},
+};
+
+use super::machine::GroupMachine;
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+    route::{Topic, name_of},
+};
+
+/// Longest wait for a coordinator.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Broker {
+    /// The committed offsets of all groups in one partition of the offsets topic. The request is forwarded to its owner.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC` before the first group exists, `UNKNOWN_PARTITION`, or the coordinator is unavailable.
+    pub async fn export_offsets(
+        &self,
+        ctx: &RequestContext,
+        partition: u32,
+    ) -> Result<Vec<GroupOffsets>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+        let topic = self.topic(OFFSETS_TOPIC)?;
+        let id = topic.partition(partition)?;
+        if let Some(owner) = self.forward_to(ctx, id) {
+            return self.peers.export_offsets(ctx, &owner, partition).await;
+        }
+        self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
+    }
+
+    /// Stores a group's restored offsets, if this broker coordinates it. A group that already has offsets or members keeps them.
+    pub(crate) async fn store_restored_offsets(&self, saved: &GroupOffsets) -> Result<(), RequestError> {
+        let deadline = Deadline::within(TIMEOUT);
+        let (topic, id) = self.offsets_partition(&saved.group, deadline).await?;
+        let committed = |o: &SavedOffset| {
+            (
+                o.partition,
+                Committed { offset: o.offset.0, metadata: o.metadata.clone(), ..Committed::default() },
+            )
+        };
+        let set = saved.offsets.iter().map(committed).collect();
+        let reset = Reset { group: saved.group.clone(), once: None, set, forget: Vec::new(), evict: false };
+        let coordinator = self.local_coordinator(&topic, id, deadline).await?;
+        let applied = coordinator.apply(deadline, |machine, now| {
+            if machine
+                .groups
+                .group(&reset.group)
+                .is_some_and(|g| !g.offsets.is_empty() || !g.members.is_empty())
+            {
+                return (Effects::default(), None);
+            }
+            let outcome = machine.groups.reset(reset, now);
+            (outcome.effects, outcome.answer.err())
+        });
+        // A refusal would be repeated for ever, and would keep the group from being served.
+        if let Some(error) = applied.await? {
+            tracing::error!(group = %saved.group, %error, "the group's committed offsets cannot be restored");
+        }
+        Ok(())
+    }
+
+    /// Fails while a group's restored offsets are not stored yet.
+    pub(super) fn check_restored(&self, group: &GroupName) -> Result<(), RequestError> {
+        if self.bucket.as_ref().is_some_and(|bucket| bucket.pending_groups.lock().contains(group)) {
+            return Err(RequestError::not_ready("the group's committed offsets are being restored"));
+        }
+        Ok(())
+    }
+
+    async fn local_coordinator(
+        &self,
+        topic: &Topic,
+        id: PartitionId,
+        deadline: Deadline,
+    ) -> Result<Handle<GroupMachine>, RequestError> {
+        let log = self.ready_log(topic, id, Epoch(0), deadline).await?;
+        self.groups.coordinators.get(&log, &name_of(topic, id), deadline).await
+    }
+}
+
+fn saved_offsets(machine: &GroupMachine) -> Vec<GroupOffsets> {
+    let saved = |(partition, c): (&PartitionId, &Committed)| SavedOffset {
+        partition: *partition,
+        offset: Offset(c.offset),
+        metadata: c.metadata.clone(),
+    };
+    let groups = machine.groups.list().filter(|summary| summary.offsets > 0).filter_map(|summary| {
+        let offsets = machine.groups.group(&summary.name)?.offsets.iter().map(saved).collect();
+        Some(GroupOffsets { group: summary.name, offsets })
+    });
+    groups.collect()
+}

@@ -1,0 +1,230 @@
+//! Groups whose members use Kafka's protocols. Each operation runs on the group's coordinator.
+//!
+//! The outer error of a result is about reaching the coordinator, and the inner one is the group's refusal.
+
+use tidemill_group::{
+    Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId, Now,
+    Outcome, Poll,
+    classic::{ClassicGroup, ClassicJoin, Identity, Joined, Phase, SyncRequest, Synced},
+};
+use tidemill_types::{Assignor, GroupName, PartitionId};
+
+use super::machine::GroupMachine;
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    coordinator::handle::Handle,
+    error::RequestError,
+};
+
+type GroupResult<T> = Result<Result<T, GroupError>, RequestError>;
+
+/// The state of any group in the terms of the classic protocol.
+#[derive(Clone, Debug)]
+pub struct GroupStatus {
+    /// Its name.
+    pub name: GroupName,
+    /// Its epoch, or generation.
+    pub epoch: u64,
+    /// Its configured assignor, which classic members do not use.
+    pub assignor: Assignor,
+    /// A group without classic members is `Preparing` until all have their target assignment.
+    pub phase: Phase,
+    /// Set if its members, or its last ones, use the classic protocol.
+    pub classic: Option<ClassicGroup>,
+}
+
+impl GroupStatus {
+    fn of(name: &GroupName, group: &Group) -> Self {
+        let phase = match &group.state.classic {
+            Some(classic) => classic.phase,
+            None if group.state.members.is_empty() => Phase::Empty,
+            None if group.is_settled() => Phase::Stable,
+            None => Phase::Preparing,
+        };
+        Self {
+            name: name.clone(),
+            epoch: group.state.epoch,
+            assignor: group.assignor(),
+            phase,
+            classic: group.state.classic.clone(),
+        }
+    }
+}
+
+async fn apply<T: Send + 'static>(
+    coordinator: &Handle<GroupMachine>,
+    ctx: &RequestContext,
+    operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+) -> GroupResult<T> {
+    let apply = |machine: &mut GroupMachine, now| {
+        let Outcome { effects, answer } = operation(&mut machine.groups, now);
+        (effects, answer)
+    };
+    coordinator.apply(ctx.deadline, apply).await
+}
+
+impl Broker {
+    async fn classic_coordinator(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        group: &GroupName,
+    ) -> Result<Handle<GroupMachine>, RequestError> {
+        authorize(ctx, permission, Resource::Group(group.as_str()))?;
+        self.coordinator(group, ctx.deadline).await
+    }
+
+    /// Joins a group, and waits for the other members. The group's timeouts bound that wait, not the deadline. Also returns
+    /// the id of the static member that was replaced, if any.
+    ///
+    /// # Errors
+    /// Another broker coordinates the group, or the coordinator moved.
+    pub async fn join_classic_group(
+        &self,
+        ctx: &RequestContext,
+        join: ClassicJoin,
+    ) -> GroupResult<(Joined, Option<MemberId>)> {
+        let who = join.who.clone();
+        // Classic records need the same feature level as listeners.
+        self.listeners_advertised(ctx.deadline).await?;
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        let replaced = match apply(&coordinator, ctx, |c, now| c.classic_join(join, now)).await? {
+            Ok(replaced) => replaced,
+            Err(refused) => return Ok(Err(refused)),
+        };
+        let key = (who.group.clone(), who.member.clone());
+        let joined = coordinator.park(key, move |m| m.groups.joined(&who)).await?;
+        Ok(joined.map(|joined| (joined, replaced)))
+    }
+
+    /// Returns a member's assignment once the group's leader has sent it.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn sync_classic_group(&self, ctx: &RequestContext, sync: SyncRequest) -> GroupResult<Synced> {
+        let (who, generation) = (sync.who.clone(), sync.generation);
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        if let Err(refused) = apply(&coordinator, ctx, |c, now| c.classic_sync(sync, now)).await? {
+            return Ok(Err(refused));
+        }
+        let key = (who.group.clone(), who.member.clone());
+        coordinator.park(key, move |m| m.groups.synced(&who, generation)).await
+    }
+
+    /// Keeps a member's session alive.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn classic_heartbeat(
+        &self,
+        ctx: &RequestContext,
+        who: Identity,
+        generation: u64,
+    ) -> GroupResult<()> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        apply(&coordinator, ctx, move |c, now| c.classic_heartbeat(&who, generation, now)).await
+    }
+
+    /// Removes a member.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn leave_classic_group(&self, ctx: &RequestContext, who: Identity) -> GroupResult<()> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        apply(&coordinator, ctx, |c, now| c.classic_leave(who, now)).await
+    }
+
+    /// Applies a heartbeat of a member that uses the consumer protocol.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn poll_group(&self, ctx: &RequestContext, poll: Poll) -> GroupResult<Assignment> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &poll.group).await?;
+        apply(&coordinator, ctx, |c, now| c.poll(poll, now)).await
+    }
+
+    /// Removes a member that uses the consumer protocol, whose request has no epoch.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn leave_at_any_epoch(&self, ctx: &RequestContext, leave: Leave) -> GroupResult<()> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &leave.group).await?;
+        let leave = move |c: &mut Coordinator, now| {
+            let epoch =
+                c.group(&leave.group).and_then(|g| g.members.get(&leave.member)).map_or(0, |m| m.epoch);
+            c.leave(&Leave { epoch, ..leave }, now)
+        };
+        apply(&coordinator, ctx, leave).await
+    }
+
+    /// Commits offsets as a member, or without a generation for an empty group. An offset may be beyond its partition's end.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn commit_classic_offsets(
+        &self,
+        ctx: &RequestContext,
+        who: Identity,
+        generation: Option<u64>,
+        offsets: Vec<(PartitionId, Committed)>,
+    ) -> GroupResult<Vec<Result<CommitDone, GroupError>>> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        let commit = move |c: &mut Coordinator, now| match generation {
+            Some(generation) => c.classic_commit(who, generation, offsets, now),
+            None => c.commit(Commit { group: who.group, member: None, number: 0, offsets }, now),
+        };
+        apply(&coordinator, ctx, commit).await
+    }
+
+    /// See [`Coordinator::delete_offsets`].
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn delete_offsets(
+        &self,
+        ctx: &RequestContext,
+        group: GroupName,
+        partitions: Vec<PartitionId>,
+    ) -> GroupResult<Vec<bool>> {
+        let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
+        apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
+    }
+
+    /// A group with its members, if it exists.
+    ///
+    /// # Errors
+    /// As [`Self::join_classic_group`].
+    pub async fn group_members(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<Option<(GroupStatus, Vec<(MemberId, Member)>)>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+        let read = |c: &Coordinator, name: &GroupName| {
+            c.describe(name)
+                .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
+        };
+        self.query_group(ctx, group, read).await
+    }
+
+    /// The groups that this broker coordinates.
+    ///
+    /// # Errors
+    /// A coordinator is loading or moving.
+    pub async fn coordinated_groups(&self, ctx: &RequestContext) -> Result<Vec<GroupStatus>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let read = |m: &GroupMachine| -> Vec<GroupStatus> {
+            m.groups
+                .states()
+                .filter_map(|(name, _)| Some(GroupStatus::of(name, m.groups.describe(name)?)))
+                .collect()
+        };
+        let coordinators = self.groups.coordinators.all();
+        let lists =
+            futures::future::try_join_all(coordinators.iter().map(|(_, c)| c.query(ctx.deadline, read)))
+                .await?;
+        Ok(lists.into_iter().flatten().collect())
+    }
+}

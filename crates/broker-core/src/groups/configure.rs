@@ -1,0 +1,116 @@
+//! The configuration of a group, which is stored in the metadata quorum.
+
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupName, GroupRecord, Version,
+    meta::{Answer, Command, Query, Rejection, Reply},
+};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+impl Broker {
+    /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
+    /// removal. With `version`, it succeeds only if that is the current one.
+    ///
+    /// # Errors
+    /// `CONFLICT`, an invalid setting or a change of mode, or `UNKNOWN_GROUP` if there is nothing to remove.
+    pub async fn configure_group(
+        &self,
+        ctx: &RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        config: Option<GroupConfig>,
+    ) -> Result<Version, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+        if let Some(config) = &config {
+            self.check_group_config(ctx, &name, config).await?;
+        }
+        let action = format!("configure group {name}");
+        let command = match config {
+            Some(config) => Command::ConfigureGroup { name, version, config },
+            None => Command::RemoveGroup { name, version },
+        };
+        match self.try_propose(ctx, &action, command).await? {
+            Ok(Reply::Group(g)) => Ok(g.version),
+            Ok(Reply::Done) => Ok(Version(0)),
+            Ok(_) => Err(RequestError::unexpected_response(&action)),
+            Err(Rejection::NotFound { .. }) => {
+                Err(RequestError::new(ErrorCode::UnknownGroup, format!("{action}: it has no configuration")))
+            }
+            Err(r) => Err(RequestError::rejected(&action, &r)),
+        }
+    }
+
+    /// Returns a group's configuration, if it has one. The read is linearizable.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub async fn group_config(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<Option<GroupRecord>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
+        match self.read(ctx, Query::Group(name.clone())).await? {
+            Answer::Group(record) => Ok(record),
+            _ => Err(RequestError::unexpected_response(&format!("read group {name}"))),
+        }
+    }
+
+    /// Applies `desired`, keeping the timeouts, the retention, the last reset and the settings of SQS where it leaves them unset.
+    /// Returns the
+    /// version and whether anything changed. A concurrent change gives `CONFLICT`, which the caller can retry.
+    pub(super) async fn merge_group_config(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        mut desired: GroupConfig,
+    ) -> Result<(Version, bool), RequestError> {
+        let old = self.group_config(ctx, name).await?;
+        let current = old.as_ref().map(|g| g.config.clone()).unwrap_or_default();
+        for (key, value) in
+            current.settings.iter().filter(|(key, _)| key.starts_with(tidemill_queue::keys::SQS))
+        {
+            if desired.settings.get(key).is_none() {
+                desired.settings.set(key, Some(value.to_owned()));
+            }
+        }
+        let config = GroupConfig {
+            session_ms: desired.session_ms.or(current.session_ms),
+            rebalance_ms: desired.rebalance_ms.or(current.rebalance_ms),
+            offsets_retention_ms: desired.offsets_retention_ms.or(current.offsets_retention_ms),
+            last_reset: desired.last_reset.or(current.last_reset),
+            ..desired
+        };
+        let version = old.as_ref().map_or(Version(0), |g| g.version);
+        if old.is_some_and(|g| g.config == config) {
+            return Ok((version, false));
+        }
+        let action = format!("configure group {name}");
+        let command = Command::ConfigureGroup { name: name.clone(), version: Some(version), config };
+        match self.propose(ctx, &action, command).await? {
+            Reply::Group(g) => Ok((g.version, true)),
+            _ => Err(RequestError::unexpected_response(&action)),
+        }
+    }
+
+    /// Removes a group's configuration if it has one.
+    pub(super) async fn remove_group_config(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<(), RequestError> {
+        let action = format!("remove the configuration of group {name}");
+        match self
+            .try_propose(ctx, &action, Command::RemoveGroup { name: name.clone(), version: None })
+            .await?
+        {
+            Ok(_) | Err(Rejection::NotFound { .. }) => Ok(()),
+            Err(r) => Err(RequestError::rejected(&action, &r)),
+        }
+    }
+}

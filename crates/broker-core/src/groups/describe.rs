@@ -1,0 +1,86 @@
+//! Describes a group: its members, their partitions and its lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidemill_group::{GroupError, GroupState, MemberId, Summary};
+use tidemill_types::{GroupName, PartitionId, StartAt};
+
+use super::{find::group_error, lag::partition_lag, machine::GroupMachine};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{GroupDescription, PartitionProgress},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+impl Broker {
+    /// Describes a group that this broker coordinates.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, or another broker coordinates it.
+    pub async fn describe_group(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<GroupDescription, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+        let name = group.clone();
+        let read = move |m: &GroupMachine| {
+            let g = m.groups.describe(&name)?;
+            Some((g.state.clone(), g.is_settled(), g.assignor(), m.tracked_partitions(&name, &g.state)))
+        };
+        let found = self.coordinator(group, ctx.deadline).await?.query(ctx.deadline, read).await?;
+        let ((state, settled, assignor, tracked), start_at) = match found {
+            Some(found) => (found, self.start_of(group)),
+            // The mirror may lag, so only the quorum can say that there is no such group.
+            None => match self.group_config(ctx, group).await? {
+                Some(g) => {
+                    ((GroupState::default(), true, g.config.assignor, BTreeSet::new()), g.config.start_at)
+                }
+                None => return Err(group_error(group, &GroupError::UnknownGroup)),
+            },
+        };
+        let summary = Summary {
+            name: group.clone(),
+            epoch: state.epoch,
+            members: state.members.len(),
+            settled,
+            offsets: state.offsets.len(),
+            assignor,
+            claim: state.declared.claim.clone(),
+        };
+        let partitions = self.progress(ctx, &state, tracked, start_at).await;
+        Ok(GroupDescription { listing: self.listing(summary), state, partitions })
+    }
+
+    async fn progress(
+        &self,
+        ctx: &RequestContext,
+        state: &GroupState,
+        tracked: BTreeSet<PartitionId>,
+        start_at: Option<StartAt>,
+    ) -> Vec<PartitionProgress> {
+        let mut holders: BTreeMap<PartitionId, &MemberId> = BTreeMap::new();
+        for (id, member) in &state.members {
+            holders.extend(member.assigned.keys().chain(member.revoking.keys()).map(|p| (*p, id)));
+        }
+        let (ids, topics): (Vec<PartitionId>, Vec<String>) =
+            tracked.into_iter().filter_map(|p| Some((p, self.live_topic_name(p.topic)?))).unzip();
+        let ranges = self.partition_ranges(ctx, &ids).await;
+        let one = |((id, topic), range): ((PartitionId, String), Result<_, RequestError>)| {
+            let (committed, log) = (state.offsets.get(&id).cloned(), range.ok());
+            let offset = committed.as_ref().map(|c| c.offset);
+            let lag = log.map(|range| partition_lag(offset, start_at, range));
+            PartitionProgress {
+                id,
+                topic,
+                committed,
+                log,
+                lag,
+                member: holders.get(&id).map(|m| (*m).clone()),
+            }
+        };
+        ids.into_iter().zip(topics).zip(ranges).map(one).collect()
+    }
+}

@@ -1,0 +1,124 @@
+//! Finds the coordinator of a group, and runs operations on it.
+
+use std::time::Duration;
+
+use tidemill_group::{Coordinator, GroupError, Now, Outcome};
+use tidemill_types::{Epoch, GroupName, PartitionId};
+
+use super::{
+    machine::{GroupMachine, partition_index},
+    offsets_topic,
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::CoordinatorInfo,
+    broker::Broker,
+    context::RequestContext,
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+    names::address,
+    route::{Topic, live_owner, name_of},
+};
+
+/// Longest wait for a coordinator to be assigned or loaded.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Broker {
+    /// Returns the broker that coordinates a group.
+    ///
+    /// # Errors
+    /// `NO_OWNER` or `NOT_READY` while there is none.
+    pub async fn find_coordinator(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<CoordinatorInfo, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+        let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
+        let (topic, id) = self.offsets_partition(group, deadline).await?;
+        let find = || {
+            let table = self.mirror.table();
+            let partition = table.partition(id)?;
+            let owner = live_owner(partition, &table)?;
+            let (address, name) = (address(&owner.endpoint), owner.name.clone());
+            Some(CoordinatorInfo { address, name, partition: id.index, epoch: partition.epoch })
+        };
+        self.wait_until(deadline, || find().is_some()).await;
+        find().ok_or_else(|| RequestError::no_owner(&name_of(&topic, id)))
+    }
+
+    /// The offsets topic, which is created if necessary, and the partition of it that holds a group.
+    pub(crate) async fn offsets_partition(
+        &self,
+        group: &GroupName,
+        deadline: Deadline,
+    ) -> Result<(Topic, PartitionId), RequestError> {
+        let topic = offsets_topic::get_or_create(self, deadline).await?;
+        let id = PartitionId { topic: topic.id, index: partition_index(group, topic.count) };
+        Ok((topic, id))
+    }
+
+    /// The coordinator of a group, if it runs on this broker. After an error nothing was done.
+    pub(super) async fn coordinator(
+        &self,
+        group: &GroupName,
+        deadline: Deadline,
+    ) -> Result<Handle<GroupMachine>, RequestError> {
+        self.check_restored(group)?;
+        let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
+        let (topic, id) = self.offsets_partition(group, deadline).await?;
+        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
+        self.groups.coordinators.get(&log, &name_of(&topic, id), deadline).await
+    }
+
+    /// Runs an operation on a group that this broker coordinates.
+    pub(super) async fn update_group<T: Send + 'static>(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        self.coordinator(group, ctx.deadline).await?.update(group, ctx.deadline, operation).await
+    }
+
+    /// Reads the state of a group that this broker coordinates.
+    pub(super) async fn query_group<T: Send + 'static>(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        read: impl FnOnce(&Coordinator, &GroupName) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let name = group.clone();
+        self.coordinator(group, ctx.deadline)
+            .await?
+            .query(ctx.deadline, move |m| read(&m.groups, &name))
+            .await
+    }
+}
+
+impl Handle<GroupMachine> {
+    /// Runs an operation on `group`, and returns its result once it is durable.
+    pub(super) async fn update<T: Send + 'static>(
+        &self,
+        group: &GroupName,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Coordinator, Now) -> Outcome<T> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let applied = self.apply(deadline, |machine, now| {
+            let Outcome { effects, answer } = operation(&mut machine.groups, now);
+            (effects, answer)
+        });
+        applied.await?.map_err(|e| group_error(group, &e))
+    }
+}
+
+/// Translates an error of the group coordinator.
+pub(super) fn group_error(group: &GroupName, e: &GroupError) -> RequestError {
+    let error = RequestError::new(e.code(), format!("group {group}: {e}"));
+    match e {
+        GroupError::Invalid { field, why } => error.with_field(field, why),
+        GroupError::Fenced { epoch, .. } => error.with("member_epoch", epoch.to_string()),
+        _ => error,
+    }
+}

@@ -1,0 +1,136 @@
+//! Consumer group lag, and the metric that exports it for each group, topic and partition.
+//!
+//! `group-lag-series` limits the number of series. Groups are taken in order of name, so that the choice is stable, and the
+//! partitions that are left out are counted.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tidemill_partition_log::OFFSETS_GIVEN_UP;
+use tidemill_types::{GroupName, Offset, PartitionId, StartAt};
+
+use super::machine::GroupMachine;
+use crate::{
+    broker::Broker,
+    context::{Listener, RequestContext},
+    deadline::Deadline,
+    metrics::lag::LagLabels,
+};
+
+/// How often the metric is updated.
+const INTERVAL: Duration = Duration::from_secs(15);
+/// Timeout for one coordinator, and for the end offsets of all partitions.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A partition of a group.
+type Key = (GroupName, PartitionId);
+
+/// Updates the metric for the groups that this broker coordinates, until it stops.
+pub(crate) async fn watch(broker: Arc<Broker>) {
+    let mut ticks = tokio::time::interval(INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        update(&broker).await;
+    }
+}
+
+async fn update(broker: &Broker) {
+    let most = usize::try_from(broker.config.group_lag_series).unwrap_or(usize::MAX);
+    if most == 0 {
+        return;
+    }
+    let mut committed: BTreeMap<Key, Option<i64>> = BTreeMap::new();
+    let mut omitted = 0;
+    for (_, handle) in broker.groups.coordinators.all().into_iter().filter(|(_, h)| h.is_serving()) {
+        let found = handle.query(Deadline::within(TIMEOUT), move |m| first_offsets(m, most)).await;
+        // The coordinator is moving. Its new owner exports these groups.
+        let Ok((offsets, more)) = found else { continue };
+        omitted += more;
+        committed.extend(offsets);
+        while committed.len() > most {
+            committed.pop_last();
+            omitted += 1;
+        }
+    }
+    let ids: Vec<PartitionId> =
+        committed.keys().map(|(_, p)| *p).collect::<BTreeSet<_>>().into_iter().collect();
+    let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::within(TIMEOUT));
+    let found = broker.partition_ranges(&ctx, &ids).await;
+    let ranges: BTreeMap<_, _> =
+        ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();
+    // A partition whose owner did not respond has no series: a wrong figure is worse than none.
+    let series = committed.into_iter().filter_map(|((group, p), offset)| {
+        let (range, topic) = (ranges.get(&p)?, broker.topic_name_of(p.topic)?);
+        Some((
+            LagLabels { group: group.to_string(), topic, partition: p.index },
+            partition_lag(offset, broker.start_of(&group), *range),
+        ))
+    });
+    broker.metrics.lag.replace(series.collect(), omitted);
+}
+
+impl Broker {
+    /// Where a group is configured to start in a partition without a commit.
+    pub(super) fn start_of(&self, group: &GroupName) -> Option<StartAt> {
+        self.mirror.table().group(group).and_then(|g| g.config.start_at)
+    }
+}
+
+/// A group's unread records in a partition. Without a commit that is the whole log, unless the group starts at its end.
+pub(super) fn partition_lag(
+    committed: Option<i64>,
+    start_at: Option<StartAt>,
+    (start, end): (Offset, Offset),
+) -> i64 {
+    match committed {
+        None if start_at == Some(StartAt::Latest) => 0,
+        _ => lag(committed.unwrap_or(start.0), start.0, end.0),
+    }
+}
+
+/// The number of records after a committed offset, in a log from `start` to `end`. Trimmed records do not count, and neither do
+/// the offsets that a forced close skips. That gap always has the same size, larger than any partition, so it is recognised
+/// without reading the chain. If the group had read some of the lost records, its lag is understated by that many.
+fn lag(committed: i64, start: i64, end: i64) -> i64 {
+    let offsets = (end - committed.max(start)).max(0);
+    let given_up = offsets.saturating_add(OFFSETS_GIVEN_UP / 2) / OFFSETS_GIVEN_UP;
+    (offsets - given_up * OFFSETS_GIVEN_UP).max(0)
+}
+
+/// The first `most` tracked partitions in order of group, each with its committed offset, and how many more there are.
+fn first_offsets(machine: &GroupMachine, most: usize) -> (Vec<(Key, Option<i64>)>, usize) {
+    let mut all = machine.groups.states().flat_map(|(name, state)| {
+        let committed = |p| ((name.clone(), p), state.offsets.get(&p).map(|c| c.offset));
+        machine.tracked_partitions(name, state).into_iter().map(committed)
+    });
+    (all.by_ref().take(most).collect(), all.count())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_trimmed_is_not_behind() {
+        assert_eq!(lag(5, 0, 9), 4);
+        assert_eq!(lag(5, 7, 9), 2);
+        assert_eq!(lag(9, 0, 9), 0);
+        assert_eq!(lag(12, 0, 9), 0);
+    }
+
+    #[test]
+    fn what_was_given_up_is_not_behind() {
+        let gap = OFFSETS_GIVEN_UP;
+        assert_eq!(lag(5, 0, 9 + gap), 4);
+        assert_eq!(lag(5, 0, 9 + 3 * gap), 4);
+        assert_eq!(lag(9, 0, 9 + gap), 0, "at the gap");
+        assert_eq!(lag(9 + gap, 0, 12 + gap), 3, "behind it");
+        // It had read ten records that are lost, and thirty follow.
+        assert_eq!(lag(19, 0, 9 + gap + 30), 20);
+        assert_eq!(lag(19, 0, 9 + gap), 0);
+    }
+}

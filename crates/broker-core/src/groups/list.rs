@@ -1,0 +1,67 @@
+//! Lists the groups of all coordinators in the cluster.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::future::join_all;
+use tidemill_group::Summary;
+use tidemill_types::{MemberRole, OFFSETS_TOPIC};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{GroupList, GroupListing},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    names::address,
+};
+
+/// Timeout for all coordinators together.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Broker {
+    /// Lists all groups, or only this broker's if the request was forwarded. Coordinators that do not respond are named in
+    /// [`GroupList::missing`].
+    ///
+    /// # Errors
+    /// The request is not authorized.
+    pub async fn list_groups(&self, ctx: &RequestContext) -> Result<GroupList, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+        // The offsets topic is created with the first group.
+        let Ok(topic) = self.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
+        let mut missing: BTreeSet<u32> = (0..topic.count.get()).collect();
+        let mut groups = Vec::new();
+        for (index, handle) in self.groups.coordinators.all() {
+            let Ok(own) = handle.query(ctx.deadline, |m| m.groups.list().collect::<Vec<_>>()).await else {
+                continue;
+            };
+            missing.remove(&index);
+            groups.extend(own.into_iter().map(|summary| self.listing(summary)));
+        }
+        let others = if ctx.forwarded { Vec::new() } else { self.other_brokers() };
+        for list in
+            join_all(others.iter().map(|o| self.peers.list_groups(ctx, o))).await.into_iter().flatten()
+        {
+            let lacks: BTreeSet<u32> = list.missing.into_iter().collect();
+            missing.retain(|index| lacks.contains(index));
+            groups.extend(list.groups);
+        }
+        groups.sort_by(|a, b| a.summary.name.cmp(&b.summary.name));
+        groups.dedup_by(|a, b| a.summary.name == b.summary.name);
+        Ok(GroupList { groups, missing: missing.into_iter().collect() })
+    }
+
+    pub(crate) fn other_brokers(&self) -> Vec<String> {
+        let table = self.mirror.table();
+        let live =
+            table.members_of(MemberRole::Broker).filter(|m| m.session.is_some() && m.id != self.member);
+        live.map(|m| address(&m.endpoint)).collect()
+    }
+
+    /// A group that this broker coordinates.
+    pub(super) fn listing(&self, summary: Summary) -> GroupListing {
+        let coordinator =
+            self.mirror.table().member(self.member).map(|m| address(&m.endpoint)).unwrap_or_default();
+        GroupListing { summary, coordinator }
+    }
+}

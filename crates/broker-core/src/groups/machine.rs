@@ -1,0 +1,175 @@
+//! Connects the pure group coordinator to the runner.
+
+use std::{collections::BTreeSet, num::NonZeroU32, sync::Arc, time::Duration};
+
+use tidemill_group::{Coordinator, Effects, GroupState, Now, Settings, log::Key};
+use tidemill_meta_client::MetaMirror;
+use tidemill_partition_log::{LogContext, StoredBatch};
+use tidemill_record::partition_for_key;
+use tidemill_runtime::defaults;
+use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
+use tokio::sync::watch;
+
+use super::{records, view::View};
+use crate::{coordinator::machine::StateMachine, limits::MAX_GROUP_PARTITIONS, metrics::BrokerMetrics};
+
+/// How often committed offsets are checked for expiry. They are kept for days.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the gauges are updated.
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The index of a group's partition in an offsets topic with `partitions` partitions.
+pub(super) fn partition_index(group: &GroupName, partitions: NonZeroU32) -> u32 {
+    partition_for_key(group.as_str().as_bytes(), partitions)
+}
+
+/// What all group coordinators of a broker use.
+#[derive(Clone)]
+pub(super) struct Environment {
+    pub(super) view: watch::Receiver<View>,
+    pub(super) mirror: MetaMirror,
+    pub(super) logs: Arc<LogContext>,
+    pub(super) metrics: BrokerMetrics,
+}
+
+/// The groups of one partition of the offsets topic.
+pub(crate) struct GroupMachine {
+    pub(super) groups: Coordinator,
+    partition: PartitionId,
+    partitions: NonZeroU32,
+    env: Environment,
+    next_expiry: Duration,
+    next_gauges: Duration,
+}
+
+impl GroupMachine {
+    pub(super) fn new(env: Environment, partition: PartitionId, partitions: NonZeroU32) -> Self {
+        let groups = Coordinator::new(Settings {
+            session: defaults::GROUP_SESSION,
+            rebalance: defaults::GROUP_REBALANCE,
+            offsets_retention: defaults::OFFSETS_RETENTION,
+            ..Settings::default()
+        });
+        Self { groups, partition, partitions, env, next_expiry: Duration::ZERO, next_gauges: Duration::ZERO }
+    }
+
+    /// The partitions that count towards a group's lag: all partitions of every topic that it has a commit or an assignment
+    /// in, or declares. Those without a commit are left out beyond [`MAX_GROUP_PARTITIONS`].
+    pub(super) fn tracked_partitions(&self, name: &GroupName, state: &GroupState) -> BTreeSet<PartitionId> {
+        // A queue commits no offsets, so its lag would only grow.
+        if self.groups.config_of(name).is_some_and(|config| config.mode != tidemill_types::GroupMode::Stream)
+        {
+            return BTreeSet::new();
+        }
+        let held = state.members.values().flat_map(|m| m.assigned.keys().chain(m.revoking.keys()));
+        let mut all: BTreeSet<PartitionId> = state.offsets.keys().chain(held).copied().collect();
+        let table = self.env.mirror.table();
+        let declared = state.declared.topics.iter().filter_map(|name| Some(table.topic_by_name(name)?.id));
+        let topics: BTreeSet<TopicId> = all.iter().map(|p| p.topic).chain(declared).collect();
+        for topic in topics.into_iter().filter(|id| !table.is_tombstone(*id)).filter_map(|id| table.topic(id))
+        {
+            let mut partitions = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
+            while all.len() < MAX_GROUP_PARTITIONS
+                && let Some(id) = partitions.next()
+            {
+                all.insert(id);
+            }
+        }
+        all
+    }
+}
+
+impl StateMachine for GroupMachine {
+    type Effects = Effects;
+    type Cursor = Key;
+
+    fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
+        for record in &records::read(batch, from.0)? {
+            self.groups.replay(record);
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, now: Now) -> Effects {
+        self.groups.loaded(now);
+        self.next_expiry = now.mono + EXPIRY_INTERVAL;
+        self.apply_input(now)
+    }
+
+    async fn input_changed(&mut self) -> bool {
+        self.env.view.changed().await.is_ok()
+    }
+
+    fn apply_input(&mut self, now: Now) -> Effects {
+        let view = self.env.view.borrow_and_update().clone();
+        let mut effects = Effects::default();
+        let removed: Vec<GroupName> =
+            self.groups.configured().filter(|name| !view.configs.contains_key(*name)).cloned().collect();
+        for name in removed {
+            effects.merge(self.groups.set_config(&name, None, now));
+        }
+        for (name, config) in view.configs.iter() {
+            if partition_index(name, self.partitions) == self.partition.index
+                && self.groups.config_of(name) != Some(config)
+            {
+                effects.merge(self.groups.set_config(name, Some(config.clone()), now));
+            }
+        }
+        effects.merge(self.groups.set_topics(view.topics, now));
+        effects
+    }
+
+    fn tick(&mut self, now: Now, stalled: bool) -> Effects {
+        if stalled {
+            self.groups.loaded(now);
+        }
+        let metrics = &self.env.metrics;
+        if now.mono >= self.next_gauges {
+            self.next_gauges = now.mono + GAUGE_INTERVAL;
+            let members = self.groups.list().map(|g| g.members).sum();
+            metrics.groups_of(self.partition.index, self.groups.len(), members);
+        }
+        let mut effects = Effects::default();
+        if self.groups.next_deadline().is_some_and(|at| at <= now.mono) {
+            effects = self.groups.expire_members(now);
+            metrics.group_members_removed.inc_by(effects.changed.len() as u64);
+        }
+        if now.mono >= self.next_expiry {
+            self.next_expiry = now.mono + EXPIRY_INTERVAL;
+            // Offsets expire only once both the quorum's clock and this broker's say so.
+            if let Some(quorum_ms) = self.env.logs.meta.quorum_time_ms() {
+                effects.merge(self.groups.expire_offsets(quorum_ms.min(now.wall_ms)));
+            }
+        }
+        effects
+    }
+
+    fn durable(&mut self, effects: &Effects) {
+        for record in effects.records.iter().filter(|r| r.value.is_some()) {
+            if matches!(record.key, Key::Group(_)) {
+                self.env.metrics.group_rebalances.inc();
+            } else if matches!(record.key, Key::Offset(..)) {
+                self.env.metrics.group_commits.inc();
+            }
+        }
+    }
+
+    fn snapshot_size(&self) -> Option<u64> {
+        let table = self.env.mirror.table();
+        let compacted = table.topic(self.partition.topic).is_some_and(|t| t.config.cleanup.policy.compacts());
+        drop(table);
+        (!compacted)
+            .then(|| self.groups.list().map(|g| (200 + g.offsets * 96 + g.members * 512) as u64).sum())
+    }
+
+    fn snapshot_part(&self, after: Option<&Key>, max_bytes: usize) -> (Effects, Option<Key>) {
+        let (records, next) = self.groups.snapshot(after, max_bytes);
+        (Effects { records, ..Effects::default() }, next)
+    }
+}
+
+impl Drop for GroupMachine {
+    fn drop(&mut self) {
+        self.env.metrics.groups_of(self.partition.index, 0, 0);
+    }
+}

@@ -1,0 +1,65 @@
+//! Group membership through single requests.
+
+use tidemill_group::{Assignment, Heartbeat, Join, Leave};
+use tidemill_runtime::defaults;
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+/// A client's description of itself is cut after this many characters.
+const MAX_CLIENT_CHARS: usize = 200;
+
+/// Authorizes a join, generates a missing member id, and adds the caller's address to the client description.
+pub(super) fn prepare_join(ctx: &RequestContext, mut join: Join) -> Result<Join, RequestError> {
+    authorize(ctx, Permission::Read, Resource::Group(join.group.as_str()))?;
+    if join.member.is_empty() {
+        join.member = uuid::Uuid::new_v4().to_string().into();
+    }
+    let client: String = join.client.chars().take(MAX_CLIENT_CHARS).collect();
+    join.client = match ctx.remote {
+        None => client,
+        Some(remote) if client.is_empty() => remote.to_string(),
+        Some(remote) => format!("{client} {remote}"),
+    };
+    Ok(join)
+}
+
+/// How often a member should send heartbeats, ms: at least three times per session timeout.
+#[must_use]
+pub fn heartbeat_interval_ms(assignment: &Assignment) -> u32 {
+    let usual = u32::try_from(defaults::GROUP_HEARTBEAT.as_millis()).unwrap_or(u32::MAX);
+    usual.min(assignment.session_ms / 3).max(1)
+}
+
+impl Broker {
+    /// Adds a member to a group that this broker coordinates. An empty member id gets a generated one.
+    ///
+    /// # Errors
+    /// The group rejects the member, or another broker coordinates it.
+    pub async fn join_group(&self, ctx: &RequestContext, join: Join) -> Result<Assignment, RequestError> {
+        let join = prepare_join(ctx, join)?;
+        self.update_group(ctx, &join.group.clone(), |c, now| c.join(join, now)).await
+    }
+
+    /// Keeps a member's session alive, and returns its current assignment.
+    ///
+    /// # Errors
+    /// The member is unknown or fenced, or another broker coordinates the group.
+    pub async fn heartbeat(&self, ctx: &RequestContext, beat: Heartbeat) -> Result<Assignment, RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(beat.group.as_str()))?;
+        self.update_group(ctx, &beat.group.clone(), |c, now| c.heartbeat(beat, now)).await
+    }
+
+    /// Removes a member from its group.
+    ///
+    /// # Errors
+    /// Like [`Self::heartbeat`].
+    pub async fn leave_group(&self, ctx: &RequestContext, leave: Leave) -> Result<(), RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(leave.group.as_str()))?;
+        self.update_group(ctx, &leave.group.clone(), move |c, now| c.leave(&leave, now)).await
+    }
+}

@@ -1,0 +1,185 @@
+//! Moves the committed offsets of a group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
+use tidemill_partition_log::OffsetSpec;
+use tidemill_types::{ErrorCode, Offset, PartitionId};
+
+use super::find::group_error;
+use crate::{
+    access::{Permission, Resource},
+    api::{OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits::MAX_GROUP_PARTITIONS,
+};
+
+type Offsets = BTreeMap<PartitionId, Committed>;
+/// The new offset of each partition; `None` deletes it.
+type Plan = BTreeMap<PartitionId, Option<Committed>>;
+
+impl Broker {
+    /// Plans a reset of a group that this broker coordinates, and applies it if the request says so.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `UNKNOWN_GROUP`, the group has members, or another broker coordinates it.
+    pub async fn reset_offsets(
+        &self,
+        ctx: &RequestContext,
+        r: ResetRequest,
+    ) -> Result<ResetResult, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(r.group.as_str())).await?;
+        let id = r.once.as_ref().map(|(id, _)| id.clone());
+        let current = self.query_group(ctx, &r.group, move |c, name| {
+            let applied = id.is_some_and(|id| c.reset_done(name, &id));
+            c.group(name).map(|g| (applied, g.members.len(), g.offsets.clone()))
+        });
+        let current = current.await?;
+        let exists = current.is_some();
+        let (applied, members, before) = current.unwrap_or_default();
+        if applied {
+            return Ok(ResetResult { already: true, ..ResetResult::default() });
+        }
+        // A dry run fails too, because the members would make its plan obsolete.
+        if members > 0 && !r.evict {
+            return Err(group_error(&r.group, &GroupError::NotEmpty { members }));
+        }
+        let plan = self.plan_reset(ctx, &r, &before).await?;
+        if plan.is_empty() && r.once.is_none() {
+            if !exists {
+                return Err(group_error(&r.group, &GroupError::UnknownGroup));
+            }
+            if !matches!(r.target, ResetTarget::Remove) {
+                let why = "no topic is named, and the group has committed nothing";
+                return Err(RequestError::field(
+                    ErrorCode::InvalidArgument,
+                    "topics",
+                    why,
+                    "the topics to reset",
+                ));
+            }
+        }
+        let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
+            topic: self.live_topic_name(p.topic).unwrap_or_default(),
+            partition: p.index,
+            from: before.get(p).map(|c| c.offset),
+            to: new.as_ref().map(|c| c.offset),
+        };
+        let changes = plan.iter().map(change).collect();
+        let mut already = false;
+        if r.execute {
+            let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
+            let set = plan.into_iter().filter_map(|(p, c)| Some((p, c?))).collect();
+            let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
+            already = self.update_group(ctx, &r.group, move |c, now| c.reset(reset, now)).await?
+                == ResetOutcome::Already;
+        }
+        Ok(ResetResult { changes, executed: r.execute && !already, already })
+    }
+
+    async fn plan_reset(
+        &self,
+        ctx: &RequestContext,
+        r: &ResetRequest,
+        before: &Offsets,
+    ) -> Result<Plan, RequestError> {
+        let spec = match r.target {
+            ResetTarget::Exact(ref offsets) => return self.plan_exact(ctx, offsets).await,
+            ResetTarget::Remove => {
+                let ids = self.reset_partitions(r, before)?.into_iter();
+                return Ok(ids.filter(|p| before.contains_key(p)).map(|p| (p, None)).collect());
+            }
+            ResetTarget::Offset(offset @ ..0) => {
+                return Err(RequestError::invalid("offset", offset, "0 or above"));
+            }
+            ResetTarget::Timestamp(ms @ ..0) => {
+                return Err(RequestError::invalid(
+                    "timestamp_ms",
+                    ms,
+                    "milliseconds since the Unix epoch, 0 or above",
+                ));
+            }
+            ResetTarget::Offset(offset) => {
+                let ids = self.reset_partitions(r, before)?;
+                let ranges = self.partition_ranges(ctx, &ids).await.into_iter();
+                return plan(
+                    ids,
+                    ranges.map(|range| range.map(|(start, end)| Offset(offset).max(start).min(end))),
+                );
+            }
+            ResetTarget::Earliest => OffsetSpec::Earliest,
+            ResetTarget::Latest => OffsetSpec::Latest,
+            ResetTarget::Timestamp(ms) => OffsetSpec::Timestamp(ms),
+        };
+        let ids = self.reset_partitions(r, before)?;
+        let queries: Vec<_> = ids.iter().map(|id| (*id, spec)).collect();
+        plan(ids, self.partition_offsets(ctx, &queries).await.into_iter())
+    }
+
+    async fn plan_exact(
+        &self,
+        ctx: &RequestContext,
+        offsets: &[(PartitionRef, Committed)],
+    ) -> Result<Plan, RequestError> {
+        RequestError::check_count("exact.offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
+        let mut plan = Plan::new();
+        for (id, (p, committed)) in self.check_offsets(ctx, offsets).await.into_iter().zip(offsets) {
+            if plan.insert(id?, Some(committed.clone())).is_some() {
+                let why = format!("{}/{} is listed twice", p.topic, p.partition);
+                return Err(RequestError::field(
+                    ErrorCode::InvalidArgument,
+                    "exact.offsets",
+                    &why,
+                    "each partition once",
+                ));
+            }
+        }
+        Ok(plan)
+    }
+
+    /// The partitions that the request selects.
+    fn reset_partitions(&self, r: &ResetRequest, before: &Offsets) -> Result<Vec<PartitionId>, RequestError> {
+        if r.topics.is_empty() {
+            if !r.partitions.is_empty() {
+                let why = "partitions are named without a topic";
+                return Err(RequestError::field(
+                    ErrorCode::InvalidArgument,
+                    "partitions",
+                    why,
+                    "topics as well",
+                ));
+            }
+            return Ok(before.keys().filter(|p| self.live_topic_name(p.topic).is_some()).copied().collect());
+        }
+        let mut selected = BTreeSet::new();
+        for name in &r.topics {
+            let topic = self.topic(name)?;
+            if r.partitions.is_empty() {
+                selected.extend(topic.partitions());
+            }
+            for index in &r.partitions {
+                selected.insert(topic.partition(*index)?);
+            }
+            if selected.len() > MAX_GROUP_PARTITIONS {
+                let allowed = format!("at most {MAX_GROUP_PARTITIONS} partitions in one reset");
+                return Err(RequestError::field(
+                    ErrorCode::InvalidArgument,
+                    "topics",
+                    "too many partitions",
+                    &allowed,
+                ));
+            }
+        }
+        Ok(selected.into_iter().collect())
+    }
+}
+
+fn plan(
+    ids: Vec<PartitionId>,
+    offsets: impl Iterator<Item = Result<Offset, RequestError>>,
+) -> Result<Plan, RequestError> {
+    let committed = |offset: Offset| Some(Committed { offset: offset.0, ..Committed::default() });
+    ids.into_iter().zip(offsets).map(|(id, offset)| Ok((id, committed(offset?)))).collect()
+}

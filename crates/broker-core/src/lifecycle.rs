@@ -1,0 +1,351 @@
+//! Startup, sessions with the quorum, and shutdown.
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, atomic::AtomicU32, atomic::Ordering},
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use tidemill_ledger::{LedgerClient, LedgerConfig};
+use tidemill_meta_client::{MetaClient, MetaClientConfig, RenewalReport, Session};
+use tidemill_partition_log::{LogContext, PartitionLogConfig};
+use tidemill_runtime::{Clock, Metrics, Supervisor};
+use tidemill_types::{
+    ClusterId, Endpoint, Incarnation, MemberRole, Revision,
+    meta::{Answer, MemberSpec, Query},
+};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use crate::{
+    broker::{Broker, BrokerSlot},
+    bucket::{self, Bucket, open::OpenError},
+    config::BrokerConfig,
+    groups::{self, state::Groups},
+    identity::member_id,
+    messages::state::Messages,
+    metrics::BrokerMetrics,
+    ownership::{
+        manager::{self, Ended},
+        table::OwnedTable,
+    },
+    peers::Peers,
+    produce::ids::ProducerIds,
+    quorum::{CurrentSession, QuorumAccess},
+    response_memory::ResponseMemory,
+};
+
+/// Delay between attempts to reach the quorum.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Delay between attempts to restore from a bucket.
+const RESTORE_DELAY: Duration = Duration::from_secs(1);
+/// Time allowed for closing the session, and then again for requests in progress to finish.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one request to the quorum. It is short, so that the health endpoint soon names the reason.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The stages of a shutdown, in order.
+#[derive(Clone, Debug, Default)]
+pub struct StopTokens {
+    /// Cancel it to hand all partitions over and stop.
+    pub drain: CancellationToken,
+    /// All partitions are handed over. Long polls and streams end, and new requests are rejected.
+    pub stopping: CancellationToken,
+    /// Fronts stop accepting connections and finish their requests.
+    pub close_server: CancellationToken,
+    /// The broker has stopped.
+    pub stopped: CancellationToken,
+}
+
+/// The servers in front of the core, as its lifecycle sees them.
+pub trait Frontend: Send + Sync + 'static {
+    /// Reports to clients' health checks whether the broker serves.
+    fn set_serving(&self, serving: bool) -> BoxFuture<'_, ()>;
+
+    /// Resolves when the servers have finished after [`StopTokens::close_server`].
+    fn closed(&self) -> BoxFuture<'_, ()>;
+}
+
+/// Finds the quorum, creates the [`Broker`], keeps a session open and owns partitions until it is stopped.
+pub struct Lifecycle {
+    config: BrokerConfig,
+    clock: Arc<dyn Clock>,
+    endpoint: Endpoint,
+    tasks: Supervisor,
+    metrics: BrokerMetrics,
+    peers: Arc<dyn Peers>,
+    slot: BrokerSlot,
+    tokens: StopTokens,
+}
+
+impl Lifecycle {
+    /// Prepares a broker whose gRPC server is `bound` to an address. Its tasks run under `tasks`, which it stops at its end.
+    #[must_use]
+    pub fn new(
+        config: BrokerConfig,
+        bound: SocketAddr,
+        clock: Arc<dyn Clock>,
+        peers: Arc<dyn Peers>,
+        tasks: Supervisor,
+    ) -> Self {
+        let tokens = StopTokens::default();
+        let slot = BrokerSlot::new(tokens.stopping.clone());
+        let endpoint = config.endpoint(bound);
+        Self { config, clock, endpoint, tasks, metrics: BrokerMetrics::new(), peers, slot, tokens }
+    }
+
+    /// Where fronts find the broker.
+    #[must_use]
+    pub fn slot(&self) -> BrokerSlot {
+        self.slot.clone()
+    }
+
+    /// The stages of its shutdown.
+    #[must_use]
+    pub fn tokens(&self) -> StopTokens {
+        self.tokens.clone()
+    }
+
+    /// Registers the metrics and reports "not ready" at once. The future runs until the broker is drained, or until its
+    /// supervisor stops it without a handover.
+    pub fn start<F: Frontend>(self, front: F, metrics: &Metrics) -> impl Future<Output = ()> + Send + use<F> {
+        self.metrics.register(metrics, &self.config.name);
+        self.waits_for("quorum", "the metadata quorum has not responded yet");
+        self.waits_for("session", "no session with the metadata quorum yet");
+        async move {
+            tokio::select! {
+                () = self.tasks.token().cancelled() => {}
+                () = self.serve(&front) => {}
+            }
+            self.tokens.stopping.cancel();
+            if let Some(broker) = self.slot.peek() {
+                broker.owned.abandon_all();
+            }
+            front.set_serving(false).await;
+            self.tokens.close_server.cancel();
+            self.tasks.stop().await;
+            for what in ["quorum", "session", "drain"] {
+                self.tasks.health().has(&self.key(what));
+            }
+            self.tokens.stopped.cancel();
+        }
+    }
+
+    fn key(&self, what: &str) -> String {
+        format!("{}/{what}", self.config.name)
+    }
+
+    fn waits_for(&self, what: &str, why: &str) {
+        self.tasks.health().waits_for(&self.key(what), why);
+    }
+
+    async fn serve(&self, front: &impl Frontend) {
+        let drain = &self.tokens.drain;
+        let broker = tokio::select! {
+            broker = self.find_quorum() => broker,
+            () = drain.cancelled() => return,
+        };
+        self.peers.set_cluster(broker.cluster);
+        // The configuration was checked before the start.
+        if let Some(addresses) = self.config.listener_addresses().ok().filter(|all| !all.is_empty()) {
+            self.tasks.spawn_until_stop(
+                "listener addresses",
+                crate::listeners::advertise(broker.clone(), addresses),
+            );
+        }
+        self.slot.set(broker.clone());
+        self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.clone()));
+        self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.clone()));
+        self.tasks.spawn_until_stop("queues", crate::queues::host::run(broker.clone()));
+        self.tasks.spawn_until_stop("lag of consumer groups", groups::lag::watch(broker.clone()));
+        self.tasks.spawn_until_stop("bucket", bucket::monitor::run(broker.clone()));
+        self.tasks.spawn_until_stop("bucket cleaner", bucket::cleaner::run(broker.clone()));
+        self.tasks.spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.clone()));
+        self.tasks.health().has(&self.key("quorum"));
+        let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);
+        while !drain.is_cancelled() {
+            let session = tokio::select! {
+                session = self.open_session(&broker, incarnation) => session,
+                () = drain.cancelled() => break,
+            };
+            self.tasks.health().has(&self.key("session"));
+            front.set_serving(true).await;
+            tracing::info!(member = %broker.member, name = self.config.name, session = %session.id(), "the broker is serving");
+            let ended = self.own(&broker, &session, front).await;
+            match ended {
+                Ended::SessionLost => {
+                    broker.metrics.sessions_lost.inc();
+                    self.waits_for("session", "the session with the metadata quorum expired");
+                    front.set_serving(false).await;
+                }
+                Ended::Drained => {
+                    // What was not handed over in time is free at once instead of after the TTL.
+                    if let Ok(Err(error)) | Err(error) = tokio::time::timeout(CLOSE_TIMEOUT, session.close())
+                        .await
+                        .map_err(|_| tidemill_meta_client::MetaError::Unavailable { why: "timed out".into() })
+                    {
+                        tracing::warn!(%error, "cannot close the session; it will expire");
+                    }
+                    break;
+                }
+            }
+        }
+        self.close_servers(front).await;
+    }
+
+    /// Owns partitions until the end of the session; reports a drain immediately.
+    async fn own(&self, broker: &Arc<Broker>, session: &Session, front: &impl Frontend) -> Ended {
+        let owning = manager::run(broker, session, &self.tokens.drain);
+        tokio::pin!(owning);
+        tokio::select! {
+            ended = &mut owning => return ended,
+            () = self.tokens.drain.cancelled() => {}
+        }
+        self.waits_for("drain", "the broker is handing its partitions over");
+        front.set_serving(false).await;
+        owning.await
+    }
+
+    async fn close_servers(&self, front: &impl Frontend) {
+        self.tokens.stopping.cancel();
+        self.tokens.close_server.cancel();
+        if tokio::time::timeout(CLOSE_TIMEOUT, front.closed()).await.is_err() {
+            tracing::info!("closing connections that are still open");
+        }
+    }
+
+    /// Waits until a quorum with a cluster id answers, then builds all that rests on it.
+    async fn find_quorum(&self) -> Arc<Broker> {
+        let mut config = MetaClientConfig::new(self.config.meta.clone());
+        config.give_up_after = QUORUM_TIMEOUT;
+        config.clock = self.clock.clone();
+        config.time_settle = Duration::from_millis(self.config.time_settle_ms);
+        let client = MetaClient::connect(config, &self.tasks);
+        let cluster = loop {
+            match client.read(&Query::Cluster).await {
+                Ok((Answer::Cluster(info), _)) => match info.cluster {
+                    Some(cluster) => break cluster,
+                    None => self.waits_for("quorum", "the cluster is not initialised"),
+                },
+                Ok(_) => self.waits_for("quorum", "unexpected response from the metadata quorum"),
+                Err(e) => self.waits_for("quorum", &e.to_string()),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        };
+        let bucket = self.open_bucket(&client, cluster).await;
+        let mirror = client.view();
+        mirror.at_least(Revision(0)).await;
+        self.build(client, cluster, bucket)
+    }
+
+    /// Retries until the bucket is open. A wrong configuration ends the process.
+    async fn open_bucket(&self, client: &MetaClient, cluster: ClusterId) -> Option<Bucket> {
+        loop {
+            match bucket::open::open(&self.config, client, cluster).await {
+                Ok(bucket) => return bucket,
+                Err(OpenError::Retry(why)) => {
+                    tracing::warn!(error = why, "cannot open or restore the cluster's data yet; retrying");
+                    self.waits_for("quorum", &why);
+                }
+                Err(OpenError::Fatal(why)) => self.tasks.fatal(&why),
+            }
+            tokio::time::sleep(RESTORE_DELAY).await;
+        }
+    }
+
+    fn build(&self, client: MetaClient, cluster: ClusterId, bucket: Option<Bucket>) -> Arc<Broker> {
+        let config = self.config.clone();
+        let clock = client.clock();
+        let access = QuorumAccess::start(&client, &self.tasks);
+        let ledgers = LedgerClient::new(access.clone(), ledger_config(&config, cluster));
+        let session = Arc::new(CurrentSession(client.clone()));
+        let mut log_config = log_config(&config);
+        if bucket.is_some() && config.offload_cache_bytes == 0 {
+            log_config.tail_cache_bytes /= 2;
+        }
+        let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
+        let logs = LogContext::with_bucket(ledgers, access, clock.clone(), session, log_config, tier);
+        Arc::new(Broker {
+            cluster,
+            member: member_id(cluster, &config.name),
+            mirror: client.view(),
+            client,
+            logs,
+            listeners: crate::listeners::Directory::default(),
+            owned: OwnedTable::new(),
+            metrics: self.metrics.clone(),
+            clock,
+            peers: self.peers.clone(),
+            request_memory: ResponseMemory::new(config.request_bytes()),
+            response_memory: ResponseMemory::new(config.fetch_response_bytes()),
+            producer_ids: ProducerIds::default(),
+            groups: Groups::default(),
+            transactions: Default::default(),
+            messages: Messages::new(&config),
+            queues: crate::queues::state::Queues::new(&config),
+            bucket,
+            degraded: Arc::default(),
+            stopping: self.tokens.stopping.clone(),
+            config,
+        })
+    }
+
+    /// Opens a session, retrying. The member of an earlier process may have to expire first.
+    async fn open_session(&self, broker: &Broker, incarnation: Incarnation) -> Session {
+        loop {
+            let spec = MemberSpec {
+                cluster: Some(broker.cluster),
+                id: broker.member,
+                role: MemberRole::Broker,
+                name: self.config.name.clone(),
+                incarnation,
+                endpoint: self.endpoint.clone(),
+                zone: self.config.zone.clone(),
+                free_bytes: 0,
+                read_only: false,
+            };
+            match broker.client.open_session(spec, report(broker.degraded.clone())).await {
+                Ok(session) => return session,
+                Err(error) => {
+                    tracing::warn!(%error, name = self.config.name, "cannot open a session with the metadata quorum; retrying");
+                    self.waits_for("session", &error.to_string());
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+            }
+        }
+    }
+}
+
+fn report(degraded: Arc<AtomicU32>) -> tidemill_meta_client::ReportSource {
+    Arc::new(move || RenewalReport {
+        degraded_ledgers: degraded.load(Ordering::Relaxed),
+        ..RenewalReport::default()
+    })
+}
+
+fn ledger_config(c: &BrokerConfig, cluster: ClusterId) -> LedgerConfig {
+    LedgerConfig {
+        ensemble_change_delay: Duration::from_millis(c.ensemble_change_delay_ms),
+        restart_delay: Duration::from_millis(c.ensemble_change_delay_restart_ms),
+        ..LedgerConfig::new(cluster)
+    }
+}
+
+fn log_config(c: &BrokerConfig) -> PartitionLogConfig {
+    let shares = PartitionLogConfig::with_memory(c.memory_bytes);
+    PartitionLogConfig {
+        tail_cache_bytes: shares.tail_cache_bytes - c.messages_bytes() - c.fetch_response_bytes(),
+        produce_wait: c.produce_wait(),
+        roll_bytes: c.roll_bytes,
+        roll_age: Duration::from_millis(c.roll_ms),
+        idle_close: Duration::from_millis(c.idle_close_ms),
+        retention: Duration::from_millis(c.retention_ms),
+        max_message_bytes: c.max_message_bytes,
+        max_entry_bytes: crate::limits::MAX_PRODUCE_BYTES,
+        compacted_ledger_bytes: c.compacted_ledger_bytes,
+        compaction_keys_bytes: c.compaction_keys_bytes,
+        compaction_bytes_per_second: c.compaction_bytes_per_second,
+        ..shares
+    }
+}

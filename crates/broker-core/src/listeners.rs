@@ -1,0 +1,145 @@
+//! The addresses of the brokers' named listeners: this broker publishes its own in the quorum, and reads those of the others.
+//!
+//! They are not part of the watch. A record is valid for one session, so the mirror's members show when the cache is outdated.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use tidemill_types::{
+    BrokerListeners, ClusterId, Endpoint, MemberId, MemberRole,
+    meta::{ControlAction, ControlAnswer, ControlQuery},
+};
+use tokio::{sync::Mutex, time::Instant};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    broker::Broker,
+    context::{Listener, RequestContext},
+    deadline::Deadline,
+    error::RequestError,
+};
+
+/// Delay between attempts to publish the addresses.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Minimum time between two reads of the addresses. A live broker without listeners keeps the cache incomplete.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout of one request to the quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A live broker as the clients of one listener reach it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerAddress {
+    /// Its numeric id, which never changes.
+    pub id: u32,
+    /// Its name.
+    pub name: String,
+    /// Its failure zone; empty if unknown.
+    pub zone: String,
+    /// Its address on this listener.
+    pub endpoint: Endpoint,
+}
+
+#[derive(Default)]
+pub(crate) struct Directory {
+    /// Cancelled once this broker has published its addresses, which also proves the feature level.
+    advertised: CancellationToken,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    records: HashMap<MemberId, BrokerListeners>,
+    read_at: Option<Instant>,
+}
+
+/// Publishes `addresses` in each of the broker's sessions.
+pub(crate) async fn advertise(broker: Arc<Broker>, addresses: BTreeMap<String, Endpoint>) {
+    let (mut published, mut last_error) = (None, None);
+    let current = || broker.mirror.table().member(broker.member).and_then(|m| m.session);
+    // The mirror can still show the session of an earlier process.
+    let own = || current().filter(|id| broker.client.session().is_some_and(|s| s.id() == *id));
+    loop {
+        let Some(session) = own().filter(|session| Some(*session) != published) else {
+            let wait = if published.is_some() && current() == published {
+                RETRY_DELAY
+            } else {
+                REFRESH_INTERVAL / 5
+            };
+            tokio::time::sleep(wait).await;
+            continue;
+        };
+        let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::within(QUORUM_TIMEOUT));
+        let action = ControlAction::AdvertiseListeners { session, addresses: addresses.clone() };
+        match broker.control(&ctx, "advertise the Kafka listeners", action).await {
+            Ok(_) => {
+                (published, last_error) = (Some(session), None);
+                broker.listeners.cache.lock().await.read_at = None;
+                broker.listeners.advertised.cancel();
+            }
+            Err(error) => {
+                if last_error.replace(error.code()) != Some(error.code()) {
+                    tracing::warn!(%error, "Kafka clients cannot find this broker yet; retrying");
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+}
+
+impl Broker {
+    /// The id of the cluster.
+    #[must_use]
+    pub fn cluster_id(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// Waits until this broker has published the addresses of its listeners.
+    ///
+    /// # Errors
+    /// `NOT_READY` at the deadline, for example because the feature level is too low.
+    pub async fn listeners_advertised(&self, deadline: Deadline) -> Result<(), RequestError> {
+        let advertised = deadline.bound(self.listeners.advertised.cancelled()).await;
+        advertised.map_err(|_| RequestError::not_ready("it has not advertised its listeners"))
+    }
+
+    /// The live brokers that have the request's listener, in order of id.
+    pub async fn listener_addresses(&self, ctx: &RequestContext) -> Vec<ListenerAddress> {
+        let mut cache = self.listeners.cache.lock().await;
+        let (addresses, is_complete) = self.addresses_in(&cache, ctx.listener);
+        if is_complete || cache.read_at.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) {
+            return addresses;
+        }
+        let ctx = &ctx.with_deadline(Deadline::within(QUORUM_TIMEOUT));
+        match self.control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners).await {
+            Ok((ControlAnswer::Listeners(records), _)) => {
+                cache.records = records.into_iter().map(|record| (record.member, record)).collect();
+            }
+            other => tracing::debug!(?other, "cannot read the brokers' addresses; using the cached ones"),
+        }
+        cache.read_at = Some(Instant::now());
+        self.addresses_in(&cache, ctx.listener).0
+    }
+
+    /// Also returns whether every live broker has a current record.
+    fn addresses_in(&self, cache: &Cache, listener: Listener) -> (Vec<ListenerAddress>, bool) {
+        let (mut addresses, mut is_complete) = (Vec::new(), true);
+        for member in self.mirror.table().members_of(MemberRole::Broker).filter(|m| m.session.is_some()) {
+            let Some(record) = cache.records.get(&member.id).filter(|r| Some(r.session) == member.session)
+            else {
+                is_complete = false;
+                continue;
+            };
+            addresses.extend(record.addresses.get(listener.0).map(|endpoint| ListenerAddress {
+                id: record.broker_id,
+                name: member.name.clone(),
+                zone: member.zone.clone(),
+                endpoint: endpoint.clone(),
+            }));
+        }
+        addresses.sort_by_key(|address| address.id);
+        (addresses, is_complete)
+    }
+}

@@ -1,0 +1,67 @@
+//! Commits a token through any broker.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_types::ErrorCode;
+
+use super::{forward, token::Token};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::RefusedPartition,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+impl Broker {
+    /// Commits the offsets in a token from [`Broker::consume`], and returns the partitions for which it is stale.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` for a token that this cluster did not issue; a retryable error if the coordinator stays unavailable.
+    pub async fn commit_token(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        token: &[u8],
+    ) -> Result<Vec<RefusedPartition>, RequestError> {
+        let token = Token::decode(token, self.cluster)?;
+        authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
+        let ctx = forward::with_retry_deadline(ctx);
+        let mut retry = forward::BACKOFF.start();
+        let results = loop {
+            let error = match forward::commit(self, &ctx, &token).await {
+                Ok(results) => {
+                    let retryable = results.iter().flatten().find(|e| e.code().retryable()).cloned();
+                    let Some(error) = retryable else { break results };
+                    error
+                }
+                Err(e) if forward::ends_membership(&e) => break vec![Some(e); token.offsets.len()],
+                Err(e) if e.code().retryable() => e,
+                Err(e) => return Err(e),
+            };
+            let delay = retry.next_delay();
+            if self.stopping.is_cancelled() || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay {
+                return Err(error);
+            }
+            tokio::time::sleep(delay).await;
+        };
+        let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {
+            let topic = self.live_topic_name(id.topic).unwrap_or_default();
+            Some(RefusedPartition { topic, partition: id.index, error: stale(&error?) })
+        });
+        Ok(refused.collect())
+    }
+}
+
+fn stale(cause: &RequestError) -> RequestError {
+    let (code, why) = match cause.code() {
+        ErrorCode::UnknownMember | ErrorCode::UnknownGroup => {
+            (ErrorCode::UnknownMember, "it is stale because its stream has left the group".to_owned())
+        }
+        ErrorCode::FencedMember => (cause.code(), "it is stale because the partition was revoked".to_owned()),
+        ErrorCode::UnknownTopic | ErrorCode::TopicTombstoned => {
+            (ErrorCode::UnknownTopic, "it is stale because the topic was deleted".to_owned())
+        }
+        code => (code, cause.to_string()),
+    };
+    RequestError::field(code, "token", &why, "a token from the partition's current consumer")
+}

@@ -1,0 +1,65 @@
+//! Commits a transaction together with the offsets of a token.
+
+use std::sync::Arc;
+
+use tidemill_group::Committed;
+
+use super::{forward, token::Token};
+use crate::{
+    api::{Decision, EndTransaction, Producer, TransactionOffsets, TransactionOutcome},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+impl Broker {
+    /// Adds the offsets in a token from [`Broker::consume`] to a transaction, and ends it. The request can be repeated.
+    ///
+    /// # Errors
+    /// As [`Broker::end_transaction`]. `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
+    /// If the group refuses the offsets, the transaction is aborted, because another member processes the same records.
+    pub async fn end_transaction_with_token(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        end: EndTransaction,
+        token: &[u8],
+    ) -> Result<Producer, RequestError> {
+        let token = Token::decode(token, self.cluster)?;
+        let named = forward::name_all(self, ctx, token.offsets.iter().map(|(id, _)| *id).collect()).await?;
+        // A deleted topic has no offsets to commit.
+        let offsets: Vec<_> = named
+            .into_iter()
+            .zip(&token.offsets)
+            .filter_map(|(partition, (_, offset))| {
+                Some((partition?, Committed { offset: offset.0, ..Committed::default() }))
+            })
+            .collect();
+        if offsets.is_empty() {
+            return self.end_transaction(ctx, end).await;
+        }
+        let member = Some((token.member.as_str().into(), token.epoch));
+        let offsets = TransactionOffsets {
+            id: end.id.clone(),
+            producer: end.producer,
+            group: token.group,
+            member,
+            offsets,
+        };
+        let refusal = match self.commit_transaction_offsets(ctx, offsets).await {
+            Ok(()) => return self.end_transaction(ctx, end).await,
+            Err(e) if e.code().retryable() => return Err(e),
+            Err(e) => e,
+        };
+        let abort = EndTransaction { decision: Decision::Abort, wait_for_markers: false, ..end.clone() };
+        if let Err(e) = self.end_transaction(ctx, abort).await
+            && e.code().retryable()
+        {
+            return Err(e);
+        }
+        // The offsets are also refused if an earlier attempt of this request has committed the transaction.
+        match self.transaction_outcome(ctx, &end.id, end.producer).await? {
+            TransactionOutcome::Committed => self.end_transaction(ctx, end).await,
+            _ => Err(refusal),
+        }
+    }
+}

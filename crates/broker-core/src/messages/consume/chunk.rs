@@ -1,0 +1,238 @@
+//! Fetched data of one partition, and how responses are cut from it. No I/O happens here.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use tidemill_partition_log::{Gap, StoredBatch};
+use tidemill_record::{BatchError, Limits, Records};
+use tidemill_types::{ErrorCode, Offset, PartitionId};
+
+use crate::{
+    api::{ConsumedPartition, Header, Record},
+    error::RequestError,
+};
+
+/// What a record or a gap counts for besides its contents. More than its fields take in any encoding of a response.
+const RECORD_OVERHEAD: usize = 64;
+/// The same for a header.
+const HEADER_OVERHEAD: usize = 16;
+
+/// Opened batches of one partition. Records are decoded only when they go into a response.
+pub(super) struct Chunk {
+    pub(super) id: PartitionId,
+    topic: Arc<str>,
+    /// Everything before this offset has been taken.
+    pub(super) next: Offset,
+    /// Where the partition continues after this chunk.
+    end: Offset,
+    gap: Option<Gap>,
+    batches: VecDeque<(Offset, Records)>,
+    /// A record that did not fit into the previous response.
+    held_back: Option<(Offset, Record)>,
+    /// Reported after the records that precede it.
+    error: Option<RequestError>,
+}
+
+/// What still fits into a response.
+pub(super) struct Room {
+    pub(super) records: usize,
+    pub(super) bytes: usize,
+    /// The first record goes into a response whatever its size.
+    pub(super) is_empty: bool,
+}
+
+/// Why [`Chunk::take`] stopped.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    ResponseFull,
+    ChunkEmpty,
+    Unreadable(RequestError),
+}
+
+impl Chunk {
+    pub(super) fn new(id: PartitionId, topic: Arc<str>, from: Offset, end: Offset, gap: Option<Gap>) -> Self {
+        Self { id, topic, next: from, end, gap, batches: VecDeque::new(), held_back: None, error: None }
+    }
+
+    /// Opens batches while their decompressed size fits into `allowance`, and ends the chunk before the first that does not.
+    /// Returns false if it did so.
+    pub(super) fn open(&mut self, batches: &[StoredBatch], allowance: &mut usize) -> bool {
+        for batch in batches {
+            let limits = Limits { batch: usize::MAX, inflated: *allowance, ..Limits::DEFAULT };
+            let opened = if is_compressed(batch) { &limits } else { &Limits::DEFAULT };
+            match tidemill_record::records(&batch.bytes, opened) {
+                Ok(records) => {
+                    if is_compressed(batch) {
+                        *allowance = allowance.saturating_sub(records.inflated_bytes());
+                    }
+                    if !records.header().attributes.is_control() {
+                        self.batches.push_back((batch.base_offset, records));
+                    }
+                }
+                Err(e) => {
+                    self.end = batch.base_offset.max(self.next);
+                    // Under a reduced allowance, the record count and the size can fail for a valid batch.
+                    if *allowance < Limits::DEFAULT.inflated && is_compressed(batch) {
+                        return false;
+                    }
+                    self.error = Some(self.unreadable(batch.base_offset, &e));
+                    break;
+                }
+            }
+        }
+        true
+    }
+
+    /// Takes records while they fit. Returns them with their size for flow control.
+    pub(super) fn take(&mut self, room: &mut Room) -> (ConsumedPartition, usize, Stop) {
+        let mut part = ConsumedPartition {
+            topic: self.topic.clone(),
+            partition: self.id.index,
+            gap: None,
+            records: Vec::new(),
+        };
+        let mut bytes = 0;
+        if let Some(gap) = self.gap {
+            if !room.admit(RECORD_OVERHEAD + self.topic.len()) {
+                return (part, bytes, Stop::ResponseFull);
+            }
+            part.gap = self.gap.take();
+            self.next = self.next.max(gap.to);
+            bytes += RECORD_OVERHEAD;
+        }
+        while let Some((offset, record)) = self.held_back.take().or_else(|| self.decode()) {
+            let size = size_of(&record);
+            // Every record of a response repeats the topic's name.
+            if !room.admit(size + self.topic.len()) {
+                self.held_back = Some((offset, record));
+                return (part, bytes, Stop::ResponseFull);
+            }
+            bytes += size;
+            self.next = Offset(offset.0 + 1);
+            part.records.push((offset, record));
+        }
+        if let Some(error) = &self.error {
+            return (part, bytes, Stop::Unreadable(error.clone()));
+        }
+        self.next = self.next.max(self.end);
+        (part, bytes, Stop::ChunkEmpty)
+    }
+
+    fn decode(&mut self) -> Option<(Offset, Record)> {
+        loop {
+            let (base, records) = self.batches.front_mut()?;
+            let base = *base;
+            match records.next() {
+                None => drop(self.batches.pop_front()),
+                Some(Err(e)) => {
+                    self.error = Some(self.unreadable(base, &e));
+                    self.batches.clear();
+                }
+                Some(Ok(r)) => {
+                    let offset = Offset(base.0 + i64::from(r.offset_delta));
+                    if offset >= self.next {
+                        let header = |h: tidemill_record::Header| Header {
+                            key: h.key_str().into_owned(),
+                            value: h.value,
+                        };
+                        let headers = r.headers.into_iter().map(header).collect();
+                        return Some((
+                            offset,
+                            Record { key: r.key, value: r.value, headers, timestamp_ms: r.timestamp },
+                        ));
+                    }
+                }
+            }
+        }
+    }
+
+    fn unreadable(&self, base: Offset, e: &BatchError) -> RequestError {
+        let at = format!("{}/{} at offset {}", self.topic, self.id.index, base.0);
+        let message = format!("cannot decode the batch in {at}: {e}; continue at an offset after it");
+        RequestError::new(ErrorCode::InvalidBatch, message).with("batch_error", e.code())
+    }
+}
+
+impl Room {
+    fn admit(&mut self, bytes: usize) -> bool {
+        if !self.is_empty && (self.records == 0 || bytes > self.bytes) {
+            return false;
+        }
+        self.records = self.records.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+        self.is_empty = false;
+        true
+    }
+}
+
+pub(super) fn is_compressed(batch: &StoredBatch) -> bool {
+    let codec = tidemill_record::BatchHeader::parse(&batch.bytes).and_then(|h| h.attributes.compression());
+    codec.is_ok_and(|codec| codec != tidemill_record::Compression::None)
+}
+
+fn size_of(r: &Record) -> usize {
+    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers: usize = r.headers.iter().map(|h| HEADER_OVERHEAD + h.key.len() + len(&h.value)).sum();
+    RECORD_OVERHEAD + len(&r.key) + len(&r.value) + headers
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_record::{BatchBuilder, Compression};
+    use tidemill_types::TopicId;
+
+    use super::*;
+
+    /// Three records of 1 000 bytes.
+    fn batch(base: i64, compression: Compression) -> StoredBatch {
+        let mut b = BatchBuilder::new(Limits::DEFAULT);
+        for _ in 0..3 {
+            b.append(5, None, Some(&[7; 1_000]), &[]).unwrap();
+        }
+        StoredBatch {
+            base_offset: Offset(base),
+            append_time_ms: 0,
+            bytes: b.finish(compression, None).unwrap(),
+        }
+    }
+
+    fn chunk(from: i64) -> Chunk {
+        Chunk::new(PartitionId { topic: TopicId(1), index: 0 }, "t".into(), Offset(from), Offset(6), None)
+    }
+
+    fn take(chunk: &mut Chunk, records: usize, bytes: usize) -> (Vec<i64>, Stop) {
+        let (part, _, stop) = chunk.take(&mut Room { records, bytes, is_empty: true });
+        (part.records.iter().map(|(offset, _)| offset.0).collect(), stop)
+    }
+
+    #[test]
+    fn responses_continue_inside_a_batch() {
+        let mut c = chunk(1);
+        assert!(c.open(&[batch(0, Compression::None), batch(3, Compression::Zstd)], &mut 10_000));
+        assert_eq!(take(&mut c, 9, 1), (vec![1], Stop::ResponseFull));
+        assert_eq!(take(&mut c, 9, 2_500), (vec![2, 3], Stop::ResponseFull));
+        assert_eq!(take(&mut c, 1, 9_000), (vec![4], Stop::ResponseFull));
+        assert_eq!(take(&mut c, 9, 9_000), (vec![5], Stop::ChunkEmpty));
+    }
+
+    #[test]
+    fn decompression_stops_at_the_allowance_and_skips_nothing() {
+        let mut c = chunk(0);
+        assert!(!c.open(&[batch(0, Compression::Gzip), batch(3, Compression::Gzip)], &mut 4_000));
+        assert_eq!(take(&mut c, 9, 9_000), (vec![0, 1, 2], Stop::ChunkEmpty));
+        assert_eq!(c.next, Offset(3));
+    }
+
+    #[test]
+    fn an_unreadable_batch_is_reported_after_the_records_before_it() {
+        let mut bad = batch(3, Compression::Gzip);
+        let mut bytes = bad.bytes.to_vec();
+        bytes[tidemill_record::HEADER_BYTES] ^= 0xff;
+        bad.bytes = bytes.into();
+        let (mut c, mut allowance) = (chunk(0), Limits::DEFAULT.inflated);
+        assert!(c.open(&[batch(0, Compression::None), bad], &mut allowance));
+        let (offsets, stop) = take(&mut c, 9, 9_000);
+        assert_eq!((offsets, c.next), (vec![0, 1, 2], Offset(3)));
+        assert!(matches!(stop, Stop::Unreadable(e) if e.to_string().contains("t/0 at offset 3")));
+    }
+}

@@ -1,0 +1,153 @@
+//! One fetch from one owner, charged to the memory budget.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_partition_log::{Gap, GapKind, StoredBatch};
+use tidemill_record::Limits;
+use tidemill_types::{ErrorCode, Offset, PartitionId};
+
+use super::chunk::{Chunk, is_compressed};
+use crate::{
+    api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
+    broker::Broker,
+    budget::Charge,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    messages::forward::{self, Target},
+};
+
+const MAX_BYTES: u32 = 1 << 20;
+/// A partition that a stream gains waits this long at most for the running fetch from its owner.
+const MAX_WAIT_MS: u32 = 500;
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How much one fetch decompresses, unless a single batch needs more.
+const DECOMPRESS_BYTES: usize = 8 << 20;
+
+/// A partition to read, with its topic's name and the first offset.
+pub(super) type Wanted = (PartitionId, Arc<str>, Offset);
+
+#[derive(Default)]
+pub(super) struct Fetched {
+    pub(super) chunks: Vec<Chunk>,
+    /// Covers `chunks` and the responses that are made from them.
+    pub(super) charge: Arc<Charge>,
+    /// Partitions to try again later.
+    pub(super) failed: Vec<PartitionId>,
+}
+
+/// # Errors
+/// A partition cannot be read, and a retry would not help.
+pub(super) async fn fetch(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    target: &Target,
+    wanted: &[Wanted],
+    isolation: Isolation,
+) -> Result<Fetched, RequestError> {
+    let budget = &broker.messages.consume_budget;
+    let mut charge = Charge::default();
+    let mut allowance = DECOMPRESS_BYTES;
+    // A long poll holds no memory. If there is no room for what it returns, the data is dropped and fetched again.
+    loop {
+        let (parts, failed) = read(broker, ctx, target, wanted, isolation).await?;
+        let batches = || parts.iter().flat_map(|(_, batches)| batches);
+        // Twice: a front copies the records into its response.
+        let raw = 2 * batches().map(|b| b.bytes.len()).sum::<usize>();
+        let compressed = batches().any(is_compressed);
+        let needed = if compressed { raw + 2 * allowance } else { raw };
+        if !budget.try_resize(&mut charge, needed) {
+            drop((parts, charge));
+            charge = budget.charge(needed).await;
+            continue;
+        }
+        let (chunks, used) = if compressed {
+            let opened = tidemill_runtime::work::blocking(move || open(parts, allowance)).await;
+            opened.map_err(|e| RequestError::internal("decompress records", &e.to_string()))?
+        } else {
+            open(parts, allowance)
+        };
+        let Some(used) = used else {
+            allowance = Limits::DEFAULT.inflated;
+            continue;
+        };
+        budget.try_resize(&mut charge, raw + 2 * used);
+        return Ok(Fetched { chunks, charge: Arc::new(charge), failed });
+    }
+}
+
+/// Returns the chunks and the decompressed bytes, or `None` for those if not even the first compressed batch fits.
+fn open(parts: Vec<(Chunk, Vec<StoredBatch>)>, allowance: usize) -> (Vec<Chunk>, Option<usize>) {
+    let mut left = allowance;
+    let mut chunks = Vec::with_capacity(parts.len());
+    for (mut chunk, batches) in parts {
+        if !chunk.open(&batches, &mut left) && left == allowance {
+            return (Vec::new(), None);
+        }
+        chunks.push(chunk);
+    }
+    (chunks, Some(allowance - left))
+}
+
+type Parts = Vec<(Chunk, Vec<StoredBatch>)>;
+
+async fn read(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    target: &Target,
+    wanted: &[Wanted],
+    isolation: Isolation,
+) -> Result<(Parts, Vec<PartitionId>), RequestError> {
+    let partition = |(id, topic, offset): &Wanted| FetchPartition {
+        topic: topic.to_string(),
+        topic_id: Some(id.topic),
+        partition: id.index,
+        offset: *offset,
+        ..FetchPartition::default()
+    };
+    let partitions = wanted.iter().map(partition).collect();
+    let request = FetchRequest {
+        partitions,
+        max_bytes: MAX_BYTES,
+        max_wait_ms: MAX_WAIT_MS,
+        isolation,
+        ..FetchRequest::default()
+    };
+    let ctx = ctx.with_deadline(Deadline::within(TIMEOUT));
+    let found = match forward::fetch(broker, &ctx, target, request).await {
+        Ok(found) => found,
+        Err(e) if e.code().retryable() => return Ok((Vec::new(), wanted.iter().map(|w| w.0).collect())),
+        Err(e) => return Err(e),
+    };
+    let (mut parts, mut failed) = (Vec::new(), Vec::new());
+    for ((id, topic, from), found) in wanted.iter().zip(found) {
+        let FetchedPartition { error, batches, next_offset, gap, log_start, .. } = found;
+        let chunk = |end, gap| Chunk::new(*id, topic.clone(), *from, end, gap);
+        match error {
+            None if next_offset <= *from && gap.is_none() && batches.is_empty() => {}
+            None => parts.push((chunk(next_offset, gap), batches)),
+            Some(e) if e.code() == ErrorCode::Trimmed && log_start > *from => {
+                let gap = Gap { kind: GapKind::Trimmed, from: *from, to: log_start };
+                parts.push((chunk(log_start, Some(gap)), Vec::new()));
+            }
+            Some(e) if is_permanent(broker, &ctx, *id, &e).await => return Err(e),
+            Some(_) => failed.push(*id),
+        }
+    }
+    Ok((parts, failed))
+}
+
+/// A deleted topic is not an error: the stream waits for a topic of that name to return.
+async fn is_permanent(broker: &Arc<Broker>, ctx: &RequestContext, id: PartitionId, e: &RequestError) -> bool {
+    match e.code() {
+        ErrorCode::UnknownTopic
+        | ErrorCode::TopicTombstoned
+        | ErrorCode::UnknownPartition
+        | ErrorCode::Trimmed => false,
+        // The owner may already serve a new topic of the same name.
+        ErrorCode::OffsetOutOfRange => {
+            forward::refresh_metadata(broker, ctx).await.is_ok() && broker.live_topic_name(id.topic).is_some()
+        }
+        code => !code.retryable(),
+    }
+}

@@ -1,0 +1,147 @@
+//! Keeps a stream's membership alive through coordinator failovers.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use futures::StreamExt;
+use tidemill_group::{Assignment, Heartbeat, Join, Leave};
+use tidemill_types::{ErrorCode, PartitionId};
+use tokio::{
+    sync::{mpsc, watch},
+    time::{Instant, sleep_until},
+};
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::{
+    api::MemberRequest, broker::Broker, context::RequestContext, deadline::Deadline, error::RequestError,
+    messages::forward,
+};
+
+const HEARTBEAT: Duration = Duration::from_secs(1);
+/// A coordinator that does not respond for this long is dialled again.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Without a coordinator for this long, the stream ends so that its client can try another broker.
+const GIVE_UP: Duration = Duration::from_secs(30);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What the coordinator has assigned.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Membership {
+    /// Counts the joins. Nothing carries over from one to the next.
+    pub(super) generation: u64,
+    /// `None` while the member is not in the group.
+    pub(super) assignment: Option<Assignment>,
+}
+
+/// What the stream has made of an assignment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Held {
+    pub(super) generation: u64,
+    pub(super) revision: u64,
+    pub(super) partitions: BTreeSet<PartitionId>,
+}
+
+pub(super) struct Member {
+    pub(super) broker: Arc<Broker>,
+    pub(super) ctx: RequestContext,
+    pub(super) join: Join,
+    pub(super) membership: watch::Sender<Membership>,
+    pub(super) held: watch::Receiver<Held>,
+}
+
+impl Member {
+    /// Runs until the member cannot stay in the group, and returns the reason.
+    pub(super) async fn run(&mut self) -> RequestError {
+        let mut retry = forward::BACKOFF.start();
+        let mut last_response = Instant::now();
+        loop {
+            let before = last_response;
+            let error = self.connect(&mut last_response).await;
+            if last_response > before {
+                retry.reset();
+            }
+            if error.code() == ErrorCode::FencedMember && self.join.instance.is_some() {
+                let why = "another stream has joined the group with the same name";
+                return RequestError::field(
+                    error.code(),
+                    "instance",
+                    why,
+                    "a name that only one consumer uses",
+                );
+            }
+            if forward::ends_membership(&error) {
+                self.membership
+                    .send_modify(|m| *m = Membership { generation: m.generation + 1, assignment: None });
+            } else if !error.code().retryable() || last_response.elapsed() > GIVE_UP {
+                return error;
+            }
+            tracing::debug!(group = %self.join.group, member = %self.join.member, %error, "reconnecting to the coordinator");
+            tokio::time::sleep(retry.next_delay()).await;
+        }
+    }
+
+    /// Serves one stream to the coordinator until it fails.
+    async fn connect(&mut self, last_response: &mut Instant) -> RequestError {
+        let (requests, outgoing) = mpsc::channel(1);
+        let outgoing = futures::stream::iter([self.request()]).chain(ReceiverStream::new(outgoing));
+        let mut assignments = forward::subscribe(&self.broker, &self.ctx, &self.join.group, outgoing.boxed());
+        let mut sent = Instant::now();
+        let mut awaiting = true;
+        let mut interval = HEARTBEAT;
+        let lost =
+            |why: &str| RequestError::new(ErrorCode::NotReady, format!("the group's coordinator {why}"));
+        loop {
+            tokio::select! {
+                biased;
+                response = assignments.next() => {
+                    let assignment = match response {
+                        Some(Ok(assignment)) => assignment,
+                        Some(Err(error)) => return error,
+                        None => return lost("closed the stream"),
+                    };
+                    (*last_response, awaiting) = (Instant::now(), false);
+                    interval = HEARTBEAT.min(Duration::from_millis(assignment.session_ms.into()) / 3);
+                    self.membership.send_if_modified(|m| m.assignment.replace(assignment) != m.assignment);
+                    continue;
+                }
+                () = sleep_until(sent + RESPONSE_TIMEOUT), if awaiting => return lost("does not respond"),
+                Ok(()) = self.held.changed(), if !awaiting => {}
+                () = sleep_until(sent + interval), if !awaiting => {}
+            }
+            // If the previous heartbeat is still queued, the next interval sends this one.
+            awaiting = requests.try_send(self.request()).is_ok();
+            sent = Instant::now();
+        }
+    }
+
+    /// A heartbeat, or a join while the member is not in the group.
+    fn request(&mut self) -> MemberRequest {
+        let membership = self.membership.borrow();
+        let Some(assignment) = &membership.assignment else {
+            return MemberRequest::Join(Join { attempt: membership.generation + 1, ..self.join.clone() });
+        };
+        let held = self.held.borrow_and_update();
+        MemberRequest::Heartbeat(Heartbeat {
+            group: assignment.group.clone(),
+            member: assignment.member.clone(),
+            epoch: assignment.epoch,
+            revision: held.revision,
+            owned: (held.generation == membership.generation).then(|| held.partitions.clone()),
+            subscription: None,
+        })
+    }
+
+    /// Frees the member's partitions now, or reserves them for a static member. If this fails, the coordinator's timeouts apply.
+    pub(super) async fn leave(self) {
+        let Some(a) = self.membership.borrow().assignment.clone() else { return };
+        let leave = Leave {
+            group: a.group,
+            member: a.member,
+            epoch: a.epoch,
+            comes_back: self.join.instance.is_some(),
+        };
+        let ctx = self.ctx.with_deadline(Deadline::within(LEAVE_TIMEOUT));
+        if let Err(error) = forward::leave(&self.broker, &ctx, leave).await {
+            tracing::debug!(group = %self.join.group, member = %self.join.member, %error, "cannot leave the group");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Consuming: one task per stream runs the group membership, fetches from the owners and builds responses on demand.
+
+mod chunk;
+mod fetch;
+mod member;
+mod options;
+mod positions;
+mod reader;
+mod start;
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{StreamExt, stream::BoxStream};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use self::{
+    member::{Held, Member, Membership},
+    options::Options,
+    reader::{Demand, Reader},
+};
+use super::forward;
+use crate::{
+    api::{ConsumeRequest, Consumed},
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+};
+
+/// Partitions of one stream: as many as one fetch and one commit accept.
+pub(super) const MAX_PARTITIONS: usize = 10_000;
+/// How long the request waits for the stream to find its start offsets.
+const START_WAIT: Duration = Duration::from_secs(2);
+
+impl Broker {
+    /// Streams the records of topics, wherever their partitions are, alone or as a member of a group. The stream ends only
+    /// with an error. Dropping it leaves the group. A response stays charged to the memory budget until the next is requested.
+    ///
+    /// # Errors
+    /// The request is invalid or names a topic that does not exist.
+    pub async fn consume(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        request: ConsumeRequest,
+    ) -> Result<BoxStream<'static, Result<Consumed, RequestError>>, RequestError> {
+        let options = Options::new(self, &forward::with_retry_deadline(ctx), request).await?;
+        let (demands, incoming) = mpsc::channel(1);
+        let (started, has_started) = oneshot::channel();
+        let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started));
+        // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
+        let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
+        let responses = futures::stream::unfold(Some((demands, task)), |state| async move {
+            let (demands, task) = state?;
+            let (demand, response) = oneshot::channel();
+            if demands.send(demand).await.is_ok()
+                && let Ok(response) = response.await
+            {
+                return Some((Ok(response), Some((demands, task))));
+            }
+            let error = task.await.unwrap_or_else(|e| RequestError::internal("consume", &e.to_string()));
+            Some((Err(error), None))
+        });
+        Ok(responses.boxed())
+    }
+}
+
+/// Serves one stream and returns why it ended.
+async fn run(
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    options: Options,
+    demands: mpsc::Receiver<Demand>,
+    started: oneshot::Sender<()>,
+) -> RequestError {
+    let (deadline, ctx) = (ctx.deadline, ctx.with_deadline(Deadline::NONE));
+    let (membership, assignments) = watch::channel(Membership::default());
+    let (holding, held) = watch::channel(Held::default());
+    let mut member = options.join.clone().map(|join| Member {
+        broker: broker.clone(),
+        ctx: ctx.clone(),
+        join,
+        membership,
+        held,
+    });
+    let reader = Reader::new(broker.clone(), ctx, options, holding, started);
+    let error = tokio::select! {
+        biased;
+        () = broker.stopping.cancelled() => RequestError::stopping(),
+        () = deadline.wait() => RequestError::deadline(),
+        Some(error) = async { Some(member.as_mut()?.run().await) } => error,
+        error = reader.run(demands, assignments) => error,
+    };
+    if let Some(member) = member {
+        member.leave().await;
+    }
+    error
+}

@@ -1,0 +1,392 @@
+//! The event loop of one stream.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{FutureExt, StreamExt, future::BoxFuture, stream::FuturesUnordered};
+use tidemill_runtime::retry::{Backoff, Retry};
+use tidemill_types::{ErrorCode, Offset, PartitionId, TopicId};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::{Instant, MissedTickBehavior, interval, sleep_until},
+};
+
+use super::{
+    chunk::{Chunk, Room, Stop},
+    fetch::{Fetched, Wanted, fetch},
+    member::{Held, Membership},
+    options::{Options, check_partitions},
+    positions::{Grant, Positions},
+    start,
+};
+use crate::{
+    api::Consumed,
+    broker::Broker,
+    budget::Charge,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    messages::{
+        forward::{self, Target},
+        token::Token,
+    },
+};
+
+/// Records in one response. With the largest token, it stays under 3 MiB, and so under gRPC's default limit of 4 MiB.
+const RESPONSE_BYTES: usize = 2 << 20;
+/// How often failed partitions are retried and timeouts are checked.
+const TICK: Duration = Duration::from_millis(250);
+/// Commits go through any broker, so the stream polls the coordinator: this often while nothing waits for them.
+const COMMIT_POLL: Duration = Duration::from_secs(1);
+/// The same while the stream is about to pause, or a revocation is waiting.
+const URGENT_COMMIT_POLL: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(200));
+const COMMIT_POLL_TIMEOUT: Duration = Duration::from_secs(5);
+/// A client that has not read a response for this long is disconnected.
+const STALL: Duration = Duration::from_secs(300);
+/// The same while other streams are waiting for memory.
+const STALL_UNDER_PRESSURE: Duration = Duration::from_secs(10);
+
+/// The front's request for the next response.
+pub(super) type Demand = oneshot::Sender<Consumed>;
+
+enum Event {
+    Fetched(Target, Result<Fetched, RequestError>),
+    Started(u64, Vec<(Grant, Offset)>),
+    Committed(u64, Vec<(PartitionId, Offset)>),
+}
+
+pub(super) struct Reader {
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    options: Arc<Options>,
+    positions: Positions,
+    membership: Membership,
+    holding: watch::Sender<Held>,
+    /// Without a group: the topics and partition counts that are being read.
+    topics: BTreeMap<TopicId, u32>,
+    started: Option<oneshot::Sender<()>>,
+
+    demand: Option<Demand>,
+    chunks: VecDeque<(Chunk, Arc<Charge>)>,
+    /// The memory of the latest response.
+    sent: Vec<Arc<Charge>>,
+    sent_at: Instant,
+    responses: u64,
+
+    requests: FuturesUnordered<BoxFuture<'static, Event>>,
+    fetching: BTreeSet<Target>,
+    fetches: usize,
+    /// Partitions that are not fetched again before the next tick.
+    failed: BTreeSet<PartitionId>,
+    starting: bool,
+    polling: bool,
+    polled_at: Instant,
+    poll_delay: Duration,
+    poll_backoff: Retry,
+}
+
+impl Reader {
+    pub(super) fn new(
+        broker: Arc<Broker>,
+        ctx: RequestContext,
+        options: Options,
+        holding: watch::Sender<Held>,
+        started: oneshot::Sender<()>,
+    ) -> Self {
+        Self {
+            broker,
+            ctx,
+            options: Arc::new(options),
+            positions: Positions::default(),
+            membership: Membership::default(),
+            holding,
+            topics: BTreeMap::new(),
+            started: Some(started),
+            demand: None,
+            chunks: VecDeque::new(),
+            sent: Vec::new(),
+            sent_at: Instant::now(),
+            responses: 0,
+            requests: FuturesUnordered::new(),
+            fetching: BTreeSet::new(),
+            fetches: 0,
+            failed: BTreeSet::new(),
+            starting: false,
+            polling: false,
+            polled_at: Instant::now(),
+            poll_delay: Duration::ZERO,
+            poll_backoff: URGENT_COMMIT_POLL.start(),
+        }
+    }
+
+    /// Runs until the stream must end, and returns the reason.
+    pub(super) async fn run(
+        mut self,
+        mut demands: mpsc::Receiver<Demand>,
+        mut assignments: watch::Receiver<Membership>,
+    ) -> RequestError {
+        let mut tick = interval(TICK);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let poll_at = self.next_commit_poll();
+            let handled = tokio::select! {
+                biased;
+                Ok(()) = assignments.changed() => {
+                    let membership = assignments.borrow_and_update().clone();
+                    self.on_assignment(membership)
+                }
+                _ = tick.tick() => self.on_tick(),
+                () = sleep_until(poll_at.unwrap_or(self.polled_at)), if poll_at.is_some() => {
+                    self.poll_commits();
+                    Ok(())
+                }
+                Some(event) = self.requests.next() => self.on_event(event),
+                demand = demands.recv() => {
+                    self.sent.clear();
+                    self.demand = demand;
+                    let closed = || RequestError::new(ErrorCode::NotReady, "the client closed the stream");
+                    self.demand.as_ref().map(drop).ok_or_else(closed)
+                }
+            };
+            if let Err(error) = handled.and_then(|()| self.respond()) {
+                return error;
+            }
+            if self.wants_records() {
+                self.start_fetches();
+            }
+        }
+    }
+
+    fn on_assignment(&mut self, membership: Membership) -> Result<(), RequestError> {
+        if membership.generation != self.membership.generation {
+            self.positions = Positions::default();
+        }
+        if let Some(a) = &membership.assignment {
+            check_partitions(a.assigned.len() + a.revoking.len())?;
+            self.positions.assign(&a.assigned, &a.revoking, Instant::now() + self.options.revoke_timeout);
+        }
+        self.membership = membership;
+        self.hurry_commit_poll();
+        self.positions.release(Instant::now());
+        self.report_held();
+        self.find_starts();
+        Ok(())
+    }
+
+    fn on_tick(&mut self) -> Result<(), RequestError> {
+        self.failed.clear();
+        if self.options.join.is_none() {
+            self.follow_topics()?;
+        }
+        if self.positions.release(Instant::now()) {
+            self.report_held();
+        }
+        self.find_starts();
+        let pressure = self.broker.messages.consume_budget.is_exhausted();
+        if pressure && self.sent_at.elapsed() > TICK {
+            // They are fetched again when the client is ready for them.
+            self.chunks.clear();
+        }
+        let patience = if pressure { STALL_UNDER_PRESSURE } else { STALL };
+        if self.demand.is_none() && self.sent_at.elapsed() > patience {
+            let seconds = patience.as_secs();
+            return Err(RequestError::overloaded(format!(
+                "the client has not read the stream for {seconds} s"
+            )));
+        }
+        Ok(())
+    }
+
+    fn on_event(&mut self, event: Event) -> Result<(), RequestError> {
+        match event {
+            Event::Fetched(target, fetched) => {
+                self.fetching.remove(&target);
+                let Fetched { chunks, charge, failed } = fetched?;
+                self.chunks.extend(chunks.into_iter().map(|chunk| (chunk, charge.clone())));
+                self.failed.extend(failed);
+            }
+            Event::Started(generation, starts) => {
+                self.starting = false;
+                if generation == self.membership.generation && !starts.is_empty() {
+                    starts.into_iter().for_each(|(grant, offset)| self.positions.start(grant, offset));
+                    self.find_starts();
+                }
+            }
+            Event::Committed(generation, offsets) => {
+                (self.polling, self.polled_at) = (false, Instant::now());
+                self.poll_delay = self.poll_backoff.next_delay();
+                for (id, offset) in offsets {
+                    if generation == self.membership.generation && self.positions.committed(id, offset) {
+                        self.hurry_commit_poll();
+                    }
+                }
+                if self.positions.release(Instant::now()) {
+                    self.report_held();
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Without a group, the stream reads every partition of the topics that have its names now.
+    fn follow_topics(&mut self) -> Result<(), RequestError> {
+        let existing = self.options.topics.iter().filter_map(|name| self.broker.topic(name.as_str()).ok());
+        let topics: BTreeMap<_, _> = existing.map(|t| (t.id, t.count.get())).collect();
+        if topics != self.topics {
+            check_partitions(topics.values().map(|count| *count as usize).sum())?;
+            let partitions =
+                |(&topic, &count)| (0..count).map(move |index| (PartitionId { topic, index }, 0));
+            // A deleted topic can be restored with its id, so its positions are kept until its name is reused or it is purged.
+            let restorable = self.topics.iter().filter(|(id, _)| self.broker.live_topic_name(**id).is_some());
+            let all: BTreeMap<_, _> = restorable.chain(&topics).collect();
+            let grants: Vec<Grant> =
+                all.iter().map(|(id, count)| (*id, *count)).flat_map(partitions).collect();
+            self.positions.assign(&grants, &[], Instant::now());
+            self.topics = all.into_iter().map(|(id, count)| (*id, *count)).collect();
+        }
+        Ok(())
+    }
+
+    /// Tells the coordinator what the stream still holds, which confirms revocations.
+    fn report_held(&self) {
+        let Some(a) = &self.membership.assignment else { return };
+        let generation = self.membership.generation;
+        self.holding.send_replace(Held {
+            generation,
+            revision: a.revision,
+            partitions: self.positions.held(),
+        });
+    }
+
+    fn find_starts(&mut self) {
+        let assignment = self.membership.assignment.clone();
+        if self.starting || (self.options.join.is_some() && assignment.is_none()) {
+            return;
+        }
+        let grants = self.positions.unstarted();
+        if grants.is_empty() {
+            // Dropping the sender is the signal.
+            self.started = None;
+            return;
+        }
+        self.starting = true;
+        let (broker, ctx, options) = (self.broker.clone(), self.ctx.clone(), self.options.clone());
+        let generation = self.membership.generation;
+        self.requests.push(Box::pin(async move {
+            let starts = start::find(&broker, &ctx, &options, assignment.as_ref(), grants).await;
+            let starts = starts.inspect_err(|error| tracing::debug!(%error, "cannot find start offsets yet"));
+            Event::Started(generation, starts.unwrap_or_default())
+        }));
+    }
+
+    fn wants_records(&self) -> bool {
+        self.demand.is_some() && self.positions.uncommitted_bytes() < self.options.max_uncommitted_bytes
+    }
+
+    /// Starts one fetch from each owner that has none running.
+    fn start_fetches(&mut self) {
+        let mut names: BTreeMap<TopicId, Option<Arc<str>>> = BTreeMap::new();
+        let mut by_owner: BTreeMap<Target, Vec<Wanted>> = BTreeMap::new();
+        for (id, offset) in self.positions.readable().filter(|(id, _)| !self.failed.contains(id)) {
+            let name = names
+                .entry(id.topic)
+                .or_insert_with(|| self.broker.live_topic_name(id.topic).map(Into::into));
+            if let (Some(name), Some(target)) = (name, Target::owner(&self.broker, id))
+                && !self.fetching.contains(&target)
+            {
+                by_owner.entry(target).or_default().push((id, name.clone(), offset));
+            }
+        }
+        for (target, mut wanted) in by_owner {
+            // Decompression favours the first partitions of a fetch, so they take turns.
+            self.fetches += 1;
+            let first = self.fetches % wanted.len();
+            wanted.rotate_left(first);
+            self.fetching.insert(target.clone());
+            let (broker, ctx) = (self.broker.clone(), self.ctx.clone());
+            let isolation = self.options.isolation;
+            self.requests.push(Box::pin(async move {
+                let fetched = fetch(&broker, &ctx, &target, &wanted, isolation).await;
+                Event::Fetched(target, fetched)
+            }));
+        }
+    }
+
+    /// Answers the pending demand if there is anything to deliver.
+    fn respond(&mut self) -> Result<(), RequestError> {
+        if self.chunks.is_empty() || !self.wants_records() {
+            return Ok(());
+        }
+        // Not the room that is left below the limit: that would cut ever smaller responses, each of which costs a commit.
+        let window = self.options.max_uncommitted_bytes / 4;
+        let bytes = if self.options.join.is_some() { RESPONSE_BYTES.min(window) } else { RESPONSE_BYTES };
+        let mut room = Room { records: self.options.max_records, bytes, is_empty: true };
+        let mut response = Consumed::default();
+        while let Some((mut chunk, charge)) = self.chunks.pop_front() {
+            // The partition may have been revoked, or read through another owner, since the fetch.
+            if self.positions.next(chunk.id) != Some(chunk.next) {
+                continue;
+            }
+            let (part, bytes, stop) = chunk.take(&mut room);
+            self.positions.advance(chunk.id, chunk.next, if self.options.join.is_some() { bytes } else { 0 });
+            if bytes > 0 {
+                response.partitions.push(part);
+                self.sent.push(charge.clone());
+            }
+            match stop {
+                Stop::ChunkEmpty => continue,
+                Stop::Unreadable(error) if room.is_empty => return Err(error),
+                Stop::Unreadable(_) | Stop::ResponseFull => self.chunks.push_front((chunk, charge)),
+            }
+            break;
+        }
+        let Some(demand) = self.demand.take_if(|_| !room.is_empty) else { return Ok(()) };
+        self.responses += 1;
+        if let Some(a) = &self.membership.assignment {
+            let (group, member, offsets) =
+                (a.group.clone(), a.member.to_string(), self.positions.uncommitted());
+            let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets };
+            response.token = token.encode(self.broker.cluster)?;
+        }
+        self.sent_at = Instant::now();
+        // If the client is gone, the loop finds the demand channel closed next.
+        drop(demand.send(response));
+        Ok(())
+    }
+
+    fn hurry_commit_poll(&mut self) {
+        self.poll_backoff.reset();
+        self.poll_delay = self.poll_backoff.next_delay();
+    }
+
+    fn next_commit_poll(&self) -> Option<Instant> {
+        let bytes = self.positions.uncommitted_bytes();
+        if self.polling || bytes == 0 {
+            return None;
+        }
+        let urgent = 2 * bytes >= self.options.max_uncommitted_bytes || self.positions.is_revoking();
+        Some(self.polled_at + if urgent { self.poll_delay } else { COMMIT_POLL })
+    }
+
+    fn poll_commits(&mut self) {
+        let Some(group) = self.options.join.as_ref().map(|join| join.group.clone()) else { return };
+        self.polling = true;
+        let ids: Vec<PartitionId> = self.positions.uncommitted().into_iter().map(|(id, _)| id).collect();
+        let (broker, generation) = (self.broker.clone(), self.membership.generation);
+        let ctx = self.ctx.with_deadline(Deadline::within(COMMIT_POLL_TIMEOUT));
+        let poll = async move {
+            let found = forward::committed(&broker, &ctx, &group, &ids).await;
+            let found = found
+                .inspect_err(|error| tracing::debug!(%group, %error, "cannot read committed offsets yet"));
+            // A partition fails only if its topic was deleted, and then the coordinator revokes it.
+            ids.into_iter()
+                .zip(found.unwrap_or_default())
+                .filter_map(|(id, offset)| Some((id, offset.ok()??)))
+                .collect()
+        };
+        self.requests.push(poll.map(move |offsets| Event::Committed(generation, offsets)).boxed());
+    }
+}

@@ -1,0 +1,167 @@
+//! Publishing all records of a request or none, in a transaction that this broker runs.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_types::ErrorCode;
+use tokio::{sync::Semaphore, time::Instant};
+
+use super::{
+    Routed,
+    transactional::{abort, write_all},
+};
+use crate::{
+    api::{
+        Decision, EndTransaction, Flow, InitTransactions, OpenTransaction, Producer, Published, Record,
+        TransactionalId,
+    },
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    messages::forward,
+};
+
+/// Atomic requests that a broker runs at the same time. Each needs its own transactional id.
+const SLOTS: usize = 64;
+/// If this broker dies, `read_committed` consumers wait this long for its open transactions to be aborted.
+const TIMEOUT_MS: u32 = 15_000;
+/// A producer that was idle for longer is initialised again, because its id may have expired.
+const IDLE: Duration = Duration::from_secs(600);
+
+/// The transactional ids of this broker. They are reused, so that a request rarely has to initialise one.
+pub(in crate::messages) struct AtomicProducers {
+    permits: Arc<Semaphore>,
+    /// One for each free permit. The last is used first.
+    free: Mutex<Vec<Slot>>,
+}
+
+struct Slot {
+    number: usize,
+    /// The producer for the next transaction, and when it was handed out.
+    next: Option<(Producer, Instant)>,
+}
+
+impl Default for AtomicProducers {
+    fn default() -> Self {
+        let free = (0..SLOTS).rev().map(|number| Slot { number, next: None }).collect();
+        Self { permits: Arc::new(Semaphore::new(SLOTS)), free: Mutex::new(free) }
+    }
+}
+
+impl Broker {
+    /// Like [`Broker::publish`], but `read_committed` consumers see all of the records or none.
+    ///
+    /// # Errors
+    /// After `OUTCOME_UNKNOWN`, either all records are committed or none. After any other error, none.
+    pub async fn publish_atomically(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        topic: &str,
+        records: Vec<Record>,
+    ) -> Result<Vec<Published>, RequestError> {
+        let routed = self.route_records(ctx, topic, records).await?;
+        let busy =
+            || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
+        let producers = &self.messages.atomic;
+        let permit = routed.ctx.deadline.bound(producers.permits.clone().acquire_owned()).await;
+        let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
+        let mut slot = producers.free.lock().pop().ok_or_else(busy)?;
+        let broker = self.clone();
+        // A task, so that the transaction ends even if the caller goes away.
+        let task = tokio::spawn(async move {
+            let result = transact(&broker, routed, &mut slot).await;
+            broker.messages.atomic.free.lock().push(slot);
+            drop(permit);
+            result
+        });
+        task.await
+            .map_err(|e| RequestError::outcome_unknown(format!("the transaction was interrupted: {e}")))?
+    }
+}
+
+async fn transact(
+    broker: &Arc<Broker>,
+    routed: Routed,
+    slot: &mut Slot,
+) -> Result<Vec<Published>, RequestError> {
+    let ctx = routed.ctx.clone();
+    let id = TransactionalId::new(&format!("__publish-{}-{}", broker.member, slot.number))
+        .map_err(|e| RequestError::internal("name a transaction", &e.to_string()))?;
+    let producer = match slot.next.take().filter(|(_, since)| since.elapsed() < IDLE) {
+        Some((producer, _)) => producer,
+        None => {
+            let init = InitTransactions {
+                id: id.clone(),
+                flow: Flow::Implicit,
+                timeout_ms: Some(TIMEOUT_MS),
+                current: None,
+            };
+            retried(broker, &ctx, || broker.init_transactions(&ctx, init.clone()))
+                .await
+                .map_err(not_written)?
+        }
+    };
+    let mut transaction = OpenTransaction { id: id.clone(), producer, sequences: BTreeMap::new() };
+    let results = match write_all(broker, routed, &mut transaction).await {
+        Ok(results) => results,
+        Err(cause) => {
+            if let Err(error) = abort(broker, &ctx, &transaction).await {
+                tracing::debug!(%id, %error, "cannot abort an atomic publish; its timeout will");
+            }
+            return Err(not_written(cause));
+        }
+    };
+    let end = EndTransaction { id, producer, decision: Decision::Commit, wait_for_markers: true };
+    match retried(broker, &ctx, || broker.end_transaction(&ctx, end.clone())).await {
+        Ok(next) => {
+            slot.next = Some((next, Instant::now()));
+            Ok(results)
+        }
+        Err(e) if e.code() == ErrorCode::TransactionAborted => Err(not_written(e)),
+        Err(e) => Err(RequestError::outcome_unknown(format!(
+            "either all records are written or none: {e} ({})",
+            e.code()
+        ))),
+    }
+}
+
+/// Repeats a request to the coordinator until shortly before the deadline.
+async fn retried<F: Future<Output = Result<Producer, RequestError>>>(
+    broker: &Broker,
+    ctx: &RequestContext,
+    request: impl Fn() -> F,
+) -> Result<Producer, RequestError> {
+    let mut retry = forward::BACKOFF.start();
+    loop {
+        let delay = retry.next_delay();
+        match request().await {
+            Err(e)
+                if e.code().retryable()
+                    && !broker.stopping.is_cancelled()
+                    && ctx.deadline.remaining().is_none_or(|left| left > delay) =>
+            {
+                tokio::time::sleep(delay).await;
+            }
+            done => return done,
+        }
+    }
+}
+
+/// The error of a transaction that never commits. Trouble with the broker's own producer is nothing that the caller can fix.
+fn not_written(cause: RequestError) -> RequestError {
+    use ErrorCode as C;
+    let code = cause.code();
+    let ours = matches!(
+        code,
+        C::TransactionAborted
+            | C::ProducerFenced
+            | C::UnknownTransaction
+            | C::InvalidTransactionState
+            | C::OutOfOrderSequence
+            | C::UnknownProducer
+    );
+    if ours || code.retryable() {
+        return RequestError::new(C::NotWritten, format!("no record was written: {cause} ({code})"));
+    }
+    cause
+}

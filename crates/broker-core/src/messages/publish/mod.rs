@@ -1,0 +1,180 @@
+//! Publishing: validate the whole request, split it by partition, and queue each part for that partition's sender.
+
+mod atomic;
+mod sender;
+mod transactional;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, partition_for_key};
+use tidemill_types::{ErrorCode, PartitionId};
+
+pub(super) use self::atomic::AtomicProducers;
+use super::{
+    forward,
+    submission::{Submission, header_refs},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{Published, Record},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits,
+    names::user_topic_name,
+    route::Topic,
+};
+
+/// Memory that a record or a header takes besides its bytes.
+const ITEM_OVERHEAD: usize = 192;
+/// How long writes in progress may take to finish when the broker stops.
+const STOP_GRACE: Duration = Duration::from_secs(2);
+
+/// Withdraws what has not been sent yet, also when the caller goes away.
+struct Submitted(BTreeMap<u32, Arc<Submission>>);
+
+impl Drop for Submitted {
+    fn drop(&mut self) {
+        self.0.values().for_each(|s| s.withdraw());
+    }
+}
+
+impl Broker {
+    /// Writes each record to the partition of its key, wherever that is, and retries until shortly before the deadline.
+    /// Returns one result per record. After a record fails, all later records for the same partition fail too.
+    ///
+    /// # Errors
+    /// The request is invalid, and nothing was written; or every record failed.
+    pub async fn publish(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        topic: &str,
+        records: Vec<Record>,
+    ) -> Result<Vec<Published>, RequestError> {
+        let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records).await?;
+        let submitted = Submitted(parts);
+        for (&index, submission) in &submitted.0 {
+            sender::submit(self, &ctx, PartitionId { topic: topic.id, index }, submission.clone());
+        }
+        tokio::select! {
+            biased;
+            () = async { for s in submitted.0.values() { s.finished().await; } } => {}
+            () = ctx.deadline.wait() => {}
+            () = async { self.stopping.cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
+        }
+
+        let results = results(routes, &submitted.0)?;
+        total_failure(&results).map_or(Ok(results), Err)
+    }
+
+    /// Authorizes and validates a request, reserves its memory, and splits it by partition.
+    async fn route_records(
+        &self,
+        ctx: &RequestContext,
+        topic: &str,
+        mut records: Vec<Record>,
+    ) -> Result<Routed, RequestError> {
+        authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+        user_topic_name("topic", topic)?;
+        RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
+        let ctx = forward::with_retry_deadline(ctx);
+        let topic = forward::existing_topic(self, &ctx, "topic", topic).await?;
+        let memory = validate(&topic, &mut records, self.clock.realtime_ms())?;
+        let charge = self.messages.publish_budget.charge(memory);
+        let charge = ctx.deadline.at_most(self.config.produce_wait()).bound(charge).await.map_err(|_| {
+            RequestError::overloaded(
+                "too many published records are waiting to be written; nothing was written",
+            )
+        })?;
+
+        let keyless = self.messages.queues.turn.fetch_add(1, Ordering::Relaxed) % topic.count;
+        let mut routes = Vec::with_capacity(records.len());
+        let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
+        for record in records {
+            let index = record.key.as_ref().map_or(keyless, |key| partition_for_key(key, topic.count));
+            routes.push(index);
+            parts.entry(index).or_default().push(record);
+        }
+        let charge = Arc::new(charge);
+        let submission = |(index, records)| (index, Arc::new(Submission::new(records, charge.clone())));
+        Ok(Routed { ctx, topic, routes, parts: parts.into_iter().map(submission).collect() })
+    }
+}
+
+/// A valid request, split by partition.
+struct Routed {
+    /// Its deadline is the end of all retries.
+    ctx: RequestContext,
+    topic: Topic,
+    /// The partition of each record.
+    routes: Vec<u32>,
+    parts: BTreeMap<u32, Arc<Submission>>,
+}
+
+/// Closes the submissions, and returns their outcomes in the order of the request.
+fn results(routes: Vec<u32>, parts: &BTreeMap<u32, Arc<Submission>>) -> Result<Vec<Published>, RequestError> {
+    let mut outcomes: BTreeMap<_, _> = parts.iter().map(|(i, s)| (*i, s.close().into_iter())).collect();
+    let result = |partition| Some(Published { partition, offset: outcomes.get_mut(&partition)?.next()? });
+    let results: Option<Vec<_>> = routes.into_iter().map(result).collect();
+    results.ok_or_else(|| RequestError::internal("publish", "a record has no result"))
+}
+
+/// The error for the whole request if no record was written. An unknown outcome must not be hidden by another error.
+fn total_failure(results: &[Published]) -> Option<RequestError> {
+    let errors: Vec<&RequestError> =
+        results.iter().map(|r| r.offset.as_ref().err()).collect::<Option<_>>()?;
+    errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())
+}
+
+/// Checks every record and fills in missing timestamps. Returns the memory that the records and their batches need.
+pub(crate) fn validate(topic: &Topic, records: &mut [Record], now_ms: i64) -> Result<usize, RequestError> {
+    let empty = BatchBuilder::new(Limits::DEFAULT);
+    let mut memory = 0;
+    for (i, r) in records.iter_mut().enumerate() {
+        if r.timestamp_ms < 0 {
+            let allowed = "milliseconds since the Unix epoch, or 0 for the broker's time";
+            return Err(RequestError::invalid(
+                &format!("records[{i}].timestamp_ms"),
+                r.timestamp_ms,
+                allowed,
+            ));
+        }
+        if r.timestamp_ms == 0 {
+            r.timestamp_ms = now_ms;
+        }
+        if r.headers.len() > limits::MAX_HEADERS {
+            RequestError::check_count(
+                &format!("records[{i}].headers"),
+                r.headers.len(),
+                0,
+                limits::MAX_HEADERS,
+            )?;
+        }
+        if topic.compacted && r.key.is_none() {
+            let field = format!("records[{i}].key");
+            return Err(RequestError::field(
+                ErrorCode::KeyRequired,
+                &field,
+                "the topic is compacted",
+                "a key",
+            ));
+        }
+        let size = empty.record_size(r.timestamp_ms, r.key.as_deref(), r.value.as_deref(), &header_refs(r));
+        if HEADER_BYTES + size > topic.max_batch {
+            let why = format!("the record takes {} bytes in a batch", HEADER_BYTES + size);
+            let allowed = format!("at most {} bytes, the topic's max.message.bytes", topic.max_batch);
+            return Err(RequestError::field(
+                ErrorCode::MessageTooLarge,
+                &format!("records[{i}]"),
+                &why,
+                &allowed,
+            ));
+        }
+        memory += 2 * size + ITEM_OVERHEAD * (1 + r.headers.len());
+    }
+    Ok(memory)
+}

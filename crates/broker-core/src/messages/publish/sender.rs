@@ -1,0 +1,179 @@
+//! One task per partition that is being published to. It is an idempotent producer with one batch in flight; requests that
+//! arrive meanwhile share the next batch.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use tidemill_record::ProducerFields;
+use tidemill_types::{ErrorCode, Offset, PartitionId};
+use tokio::sync::mpsc;
+
+use crate::{
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    messages::{
+        forward,
+        submission::{Batch, Submission},
+    },
+    route::Topic,
+};
+
+/// An idle sender ends after this time. Its successor needs a new producer id, which the partition remembers for a day.
+const IDLE: Duration = Duration::from_secs(600);
+/// Longer than an owner waits for memory or a takeover by default, so that its own error arrives.
+const ATTEMPT: Duration = Duration::from_secs(10);
+/// The highest epoch that a producer id may use.
+const LAST_EPOCH: i16 = i16::MAX - 1;
+
+/// Queues records for a partition, and starts its sender if necessary. The request must be authorized.
+pub(super) fn submit(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    id: PartitionId,
+    submission: Arc<Submission>,
+) {
+    let mut senders = broker.messages.queues.senders.lock();
+    if senders.get(&id).is_some_and(|queue| queue.send(submission.clone()).is_ok()) {
+        return;
+    }
+    let (queue, inbox) = mpsc::unbounded_channel();
+    senders.insert(id, queue);
+    let queue = VecDeque::from([submission]);
+    tokio::spawn(Sender { broker: broker.clone(), ctx: ctx.clone(), id, inbox, queue, producer: None }.run());
+}
+
+struct Sender {
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    id: PartitionId,
+    inbox: mpsc::UnboundedReceiver<Arc<Submission>>,
+    queue: VecDeque<Arc<Submission>>,
+    /// The identity and sequence number of the next batch.
+    producer: Option<ProducerFields>,
+}
+
+impl Sender {
+    async fn run(mut self) {
+        loop {
+            self.receive();
+            let topic = self.topic();
+            let max_bytes = topic.as_ref().map_or(usize::MAX, |t| t.max_batch);
+            let Some(batch) = Batch::fill(&mut self.queue, max_bytes) else {
+                if self.wait().await {
+                    continue;
+                }
+                return;
+            };
+            match self.write(&batch).await {
+                Ok(base) => batch.succeed(base),
+                Err(error) => {
+                    self.next_epoch();
+                    batch.fail(&error);
+                }
+            }
+        }
+    }
+
+    fn receive(&mut self) {
+        while let Ok(submission) = self.inbox.try_recv() {
+            self.queue.push_back(submission);
+        }
+    }
+
+    /// Waits for work. Returns false once the sender has unregistered.
+    async fn wait(&mut self) -> bool {
+        tokio::select! {
+            biased;
+            Some(submission) = self.inbox.recv() => {
+                self.queue.push_back(submission);
+                return true;
+            }
+            () = self.broker.stopping.cancelled() => {}
+            () = tokio::time::sleep(IDLE) => {}
+        }
+        // `submit` sends under this lock, so nothing can arrive between the check and the removal.
+        let mut senders = self.broker.messages.queues.senders.lock();
+        if self.inbox.is_empty() {
+            senders.remove(&self.id);
+            return false;
+        }
+        true
+    }
+
+    /// The partition's topic, unless it was deleted. A new topic of the same name does not count.
+    fn topic(&self) -> Result<Topic, RequestError> {
+        let topic =
+            self.broker.live_topic_name(self.id.topic).map(|name| self.broker.topic(&name)).transpose()?;
+        let deleted = || RequestError::new(ErrorCode::UnknownTopic, "the topic was deleted");
+        topic.filter(|t| t.id == self.id.topic).ok_or_else(deleted)
+    }
+
+    /// Sends the same batch until it is written, is refused for good, or nobody waits for it.
+    async fn write(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
+        let mut retry = forward::BACKOFF.start();
+        let mut in_doubt = false;
+        loop {
+            let error = match self.attempt(batch).await {
+                Ok(base) => return Ok(base),
+                Err(error) => error,
+            };
+            in_doubt |= matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
+            // The partition has lost this producer's state. Starting over is safe only if no attempt can have been written.
+            let forgotten =
+                matches!(error.code(), ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence);
+            let restart = forgotten && !in_doubt;
+            if !(restart || error.code().retryable())
+                || batch.is_abandoned()
+                || self.broker.stopping.is_cancelled()
+            {
+                let unknown = || format!("the record may have been written: {error} ({})", error.code());
+                return Err(if in_doubt { RequestError::outcome_unknown(unknown()) } else { error });
+            }
+            if restart {
+                self.next_epoch();
+            }
+            self.receive();
+            // Requests that gave up must not hold their memory for as long as the partition is unavailable.
+            self.queue.retain(|s| !s.is_withdrawn());
+            self.queue.iter().for_each(|s| s.note(&error));
+            batch.note(&error);
+            tokio::time::sleep(retry.next_delay()).await;
+        }
+    }
+
+    async fn attempt(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
+        let topic = self.topic()?;
+        let ctx = self.ctx.with_deadline(Deadline::within(ATTEMPT));
+        let producer = match self.producer {
+            Some(producer) => producer,
+            None => {
+                let id = self.broker.init_producer(&ctx, None).await.map_err(|e| not_written(&e))?.id;
+                *self.producer.insert(ProducerFields { id, epoch: 0, base_sequence: 0 })
+            }
+        };
+        let bytes =
+            batch.encode(producer).map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
+        let base = match forward::produce(&self.broker, &ctx, &topic.name, self.id, bytes).await {
+            Ok(base) => (base.0 >= 0).then_some(base),
+            Err(e) if e.code() == ErrorCode::DuplicateSequence => None,
+            Err(e) => return Err(e),
+        };
+        let last_delta = i32::try_from(batch.records() - 1).unwrap_or(i32::MAX);
+        self.producer =
+            Some(ProducerFields { base_sequence: producer.next_sequence(last_delta), ..producer });
+        Ok(base)
+    }
+
+    /// Starts a new sequence. The first batch of a new epoch fences the old one, so a batch that was given up cannot be
+    /// appended after it.
+    fn next_epoch(&mut self) {
+        let usable = self.producer.filter(|p| p.epoch < LAST_EPOCH);
+        self.producer = usable.map(|p| ProducerFields { id: p.id, epoch: p.epoch + 1, base_sequence: 0 });
+    }
+}
+
+/// An error before the batch was sent. Its own code could suggest that the outcome is unknown.
+fn not_written(cause: &RequestError) -> RequestError {
+    RequestError::new(ErrorCode::NotWritten, format!("cannot get a producer id: {cause} ({})", cause.code()))
+}

@@ -1,0 +1,169 @@
+//! Publishing in a transaction that the client controls.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use tidemill_record::{BatchOptions, ProducerFields};
+use tidemill_types::{ErrorCode, Offset, PartitionId};
+
+use super::{Routed, results};
+use crate::{
+    api::{Decision, EndTransaction, OpenTransaction, Published, Record},
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    messages::{
+        forward,
+        submission::{Batch, Submission},
+    },
+    route::Topic,
+};
+
+/// Partitions that one request writes to at the same time.
+const CONCURRENT_PARTITIONS: usize = 64;
+/// Longer than an owner waits for memory or a takeover by default, so that its own error arrives.
+const ATTEMPT: Duration = Duration::from_secs(10);
+/// How long a failed request tries to abort its transaction.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Broker {
+    /// Like [`Broker::publish`], but adds the records to a transaction and succeeds or fails as a whole. Returns the transaction
+    /// for the next request.
+    ///
+    /// # Errors
+    /// An invalid request changes nothing. Any later failure aborts the transaction if its coordinator can be reached.
+    pub async fn publish_in_transaction(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        topic: &str,
+        records: Vec<Record>,
+        mut transaction: OpenTransaction,
+    ) -> Result<(Vec<Published>, OpenTransaction), RequestError> {
+        let routed = self.route_records(ctx, topic, records).await?;
+        let cause = match write_all(self, routed, &mut transaction).await {
+            Ok(results) => return Ok((results, transaction)),
+            Err(cause) => cause,
+        };
+        // Some of the records may be written, and a commit would make those visible without the rest.
+        let aborted = abort(self, ctx, &transaction).await;
+        if !cause.code().retryable() {
+            return Err(cause);
+        }
+        let why = format!("{cause} ({})", cause.code());
+        Err(match aborted {
+            Ok(()) => RequestError::new(
+                ErrorCode::TransactionAborted,
+                format!("the transaction was aborted: {why}"),
+            ),
+            Err(_) => RequestError::outcome_unknown(format!(
+                "some records may be written, so abort the transaction: {why}"
+            )),
+        })
+    }
+}
+
+/// Has its own deadline, because that of the request has often just passed.
+pub(super) async fn abort(
+    broker: &Arc<Broker>,
+    ctx: &RequestContext,
+    transaction: &OpenTransaction,
+) -> Result<(), RequestError> {
+    let (id, producer) = (transaction.id.clone(), transaction.producer);
+    let end = EndTransaction { id, producer, decision: Decision::Abort, wait_for_markers: false };
+    broker.end_transaction(&ctx.with_deadline(Deadline::within(ABORT_TIMEOUT)), end).await.map(drop)
+}
+
+/// Writes every record and advances the transaction's sequence numbers, or stops at the first failure.
+pub(super) async fn write_all(
+    broker: &Broker,
+    Routed { ctx, topic, routes, parts }: Routed,
+    transaction: &mut OpenTransaction,
+) -> Result<Vec<Published>, RequestError> {
+    let mut writes = Vec::with_capacity(parts.len());
+    for (&index, submission) in &parts {
+        let id = PartitionId { topic: topic.id, index };
+        let base_sequence = transaction.sequences.get(&id).copied().unwrap_or(0);
+        let producer =
+            ProducerFields { id: transaction.producer.id, epoch: transaction.producer.epoch, base_sequence };
+        writes.push(write_partition(broker, &ctx, &topic, id, submission.clone(), producer).boxed());
+    }
+    let next: BTreeMap<_, _> =
+        stream::iter(writes).buffer_unordered(CONCURRENT_PARTITIONS).boxed().try_collect().await?;
+    transaction.sequences.extend(next);
+    results(routes, &parts)
+}
+
+/// Returns the partition's next sequence number.
+async fn write_partition(
+    broker: &Broker,
+    ctx: &RequestContext,
+    topic: &Topic,
+    id: PartitionId,
+    submission: Arc<Submission>,
+    mut producer: ProducerFields,
+) -> Result<(PartitionId, i32), RequestError> {
+    let mut queue = VecDeque::from([submission]);
+    while let Some(batch) = Batch::fill(&mut queue, topic.max_batch) {
+        let options =
+            BatchOptions { producer: Some(producer), transactional: true, ..BatchOptions::default() };
+        let bytes = batch
+            .encode_with(&options)
+            .map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
+        let base = write_batch(broker, ctx, &topic.name, id, bytes).await?;
+        producer.base_sequence =
+            producer.next_sequence(i32::try_from(batch.records() - 1).unwrap_or(i32::MAX));
+        batch.succeed(base);
+    }
+    Ok((id, producer.base_sequence))
+}
+
+/// Sends the same batch until it is written or refused, or the deadline is near.
+async fn write_batch(
+    broker: &Broker,
+    ctx: &RequestContext,
+    topic: &str,
+    id: PartitionId,
+    batch: Bytes,
+) -> Result<Option<Offset>, RequestError> {
+    let mut retry = forward::BACKOFF.start();
+    let mut in_doubt = false;
+    loop {
+        let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
+        // A duplicate is ours only if an earlier attempt may have arrived. Otherwise the partition would silently drop new
+        // records because the client reused old sequence numbers.
+        let error = match forward::append(broker, &attempt, topic, id, batch.clone()).await {
+            Ok(written) if written.duplicate && !in_doubt => return Err(reused()),
+            Ok(written) => return Ok((written.base_offset.0 >= 0).then_some(written.base_offset)),
+            Err(e) if e.code() == ErrorCode::DuplicateSequence && in_doubt => return Ok(None),
+            Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
+                return Err(reused());
+            }
+            Err(e) => e,
+        };
+        in_doubt |= matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
+        let delay = retry.next_delay();
+        if !error.code().retryable()
+            || broker.stopping.is_cancelled()
+            || ctx.deadline.remaining().is_some_and(|left| left <= delay)
+        {
+            return Err(error);
+        }
+        tokio::time::sleep(delay).await;
+    }
+}
+
+fn reused() -> RequestError {
+    let why = "it was already used for another Publish, so the transaction must be aborted";
+    RequestError::field(
+        ErrorCode::OutOfOrderSequence,
+        "transaction",
+        why,
+        "the value that the previous Publish returned",
+    )
+}

@@ -1,0 +1,260 @@
+//! The records of one request for one partition, and how batches are filled from a queue of them. No I/O happens here.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tidemill_record::{
+    BatchBuilder, BatchError, BatchOptions, HEADER_BYTES, HeaderRef, Limits, ProducerFields,
+};
+use tidemill_types::{ErrorCode, Offset};
+use tokio::sync::Notify;
+
+use crate::{api::Record, budget::Charge, error::RequestError};
+
+/// What became of one record.
+type Outcome = Result<Option<Offset>, RequestError>;
+
+/// Shared by the request and the partition's sender. Records are written strictly in order.
+pub(super) struct Submission {
+    records: Vec<Record>,
+    progress: Mutex<Progress>,
+    finished: Notify,
+    _charge: Arc<Charge>,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// One for each record so far.
+    outcomes: Vec<Outcome>,
+    /// How many records after those are in the batch that is being sent.
+    in_flight: usize,
+    /// Why the latest attempt to write to the partition failed.
+    cause: Option<RequestError>,
+    /// The request no longer waits, so no further record may be sent.
+    withdrawn: bool,
+}
+
+/// Records of one or more requests that are written together.
+pub(super) struct Batch {
+    /// Each submission with the range of its records.
+    parts: Vec<(Arc<Submission>, std::ops::Range<usize>)>,
+    /// An upper bound on the encoded size.
+    bytes: usize,
+}
+
+pub(crate) fn header_refs(record: &Record) -> Vec<HeaderRef<'_>> {
+    record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }).collect()
+}
+
+/// An upper bound on a record's size at any position in a batch.
+fn size_bound(r: &Record) -> usize {
+    // The longest varints: record length 5, attributes 1, timestamp 10, offset 5, key and value lengths 10, header count 5.
+    const FRAMING: usize = 36;
+    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    FRAMING
+        + len(&r.key)
+        + len(&r.value)
+        + r.headers.iter().map(|h| 10 + h.key.len() + len(&h.value)).sum::<usize>()
+}
+
+impl Submission {
+    pub(super) fn new(records: Vec<Record>, charge: Arc<Charge>) -> Self {
+        Self { records, progress: Mutex::default(), finished: Notify::new(), _charge: charge }
+    }
+
+    /// Resolves once every record has an outcome.
+    pub(super) async fn finished(&self) {
+        self.finished.notified().await;
+    }
+
+    pub(super) fn withdraw(&self) {
+        self.progress.lock().withdrawn = true;
+    }
+
+    pub(super) fn is_withdrawn(&self) -> bool {
+        self.progress.lock().withdrawn
+    }
+
+    /// Withdraws the submission and returns one outcome per record.
+    pub(super) fn close(&self) -> Vec<Outcome> {
+        let mut p = self.progress.lock();
+        p.withdrawn = true;
+        let mut outcomes = std::mem::take(&mut p.outcomes);
+        if outcomes.len() < self.records.len() {
+            let cause = p.cause.as_ref().map_or_else(String::new, |e| format!(": {e} ({})", e.code()));
+            let unknown = format!("the record was not acknowledged in time and may have been written{cause}");
+            outcomes.resize(outcomes.len() + p.in_flight, Err(RequestError::outcome_unknown(unknown)));
+            let unsent = format!("the record could not be sent in time and was not written{cause}");
+            outcomes.resize(self.records.len(), Err(RequestError::new(ErrorCode::NotWritten, unsent)));
+        }
+        outcomes
+    }
+
+    /// Records why the partition is not making progress, for the error at the deadline.
+    pub(super) fn note(&self, cause: &RequestError) {
+        self.progress.lock().cause = Some(cause.clone());
+    }
+}
+
+impl Batch {
+    /// Takes records from the front of `queue`, up to `max_bytes` but at least one. `None` if the queue has none to send.
+    pub(super) fn fill(queue: &mut VecDeque<Arc<Submission>>, max_bytes: usize) -> Option<Self> {
+        let mut batch = Self { parts: Vec::new(), bytes: HEADER_BYTES };
+        while let Some(submission) = queue.front().cloned() {
+            let mut p = submission.progress.lock();
+            let first = if p.withdrawn { submission.records.len() } else { p.outcomes.len() };
+            let mut end = first;
+            for size in submission.records[first..].iter().map(size_bound) {
+                if batch.bytes > HEADER_BYTES && batch.bytes + size > max_bytes {
+                    break;
+                }
+                batch.bytes += size;
+                end += 1;
+            }
+            p.in_flight = end - first;
+            if end > first {
+                batch.parts.push((submission.clone(), first..end));
+            }
+            if end < submission.records.len() {
+                break;
+            }
+            queue.pop_front();
+        }
+        (!batch.parts.is_empty()).then_some(batch)
+    }
+
+    pub(super) fn records(&self) -> usize {
+        self.parts.iter().map(|(_, range)| range.len()).sum()
+    }
+
+    pub(super) fn encode(&self, producer: ProducerFields) -> Result<Bytes, BatchError> {
+        self.encode_with(&BatchOptions { producer: Some(producer), ..BatchOptions::default() })
+    }
+
+    pub(super) fn encode_with(&self, options: &BatchOptions) -> Result<Bytes, BatchError> {
+        let mut builder = BatchBuilder::new(Limits { batch: self.bytes, ..Limits::DEFAULT });
+        builder.reserve(self.bytes);
+        for r in self.parts.iter().flat_map(|(s, range)| &s.records[range.clone()]) {
+            builder.append(r.timestamp_ms, r.key.as_deref(), r.value.as_deref(), &header_refs(r))?;
+        }
+        builder.finish_with(options)
+    }
+
+    /// Whether no request waits for this batch any more.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.parts.iter().all(|(s, _)| s.is_withdrawn())
+    }
+
+    pub(super) fn note(&self, cause: &RequestError) {
+        self.parts.iter().for_each(|(s, _)| s.note(cause));
+    }
+
+    /// The batch is durable. `base` is the offset of its first record, if known.
+    pub(super) fn succeed(self, base: Option<Offset>) {
+        let mut offsets = (0..).map(|i| Ok(base.map(|base| Offset(base.0 + i))));
+        for (submission, range) in self.parts {
+            let mut p = submission.progress.lock();
+            p.outcomes.extend(offsets.by_ref().take(range.len()));
+            p.in_flight = 0;
+            if range.end == submission.records.len() {
+                submission.finished.notify_one();
+            }
+        }
+    }
+
+    /// Fails the batch's records, and the later records of the same requests so that no key is reordered.
+    pub(super) fn fail(self, error: &RequestError) {
+        let mut later = error.clone();
+        if error.code() == ErrorCode::OutcomeUnknown {
+            later = RequestError::new(
+                ErrorCode::NotWritten,
+                "not written because an earlier record of the partition failed",
+            );
+        }
+        for (submission, range) in self.parts {
+            let mut p = submission.progress.lock();
+            p.outcomes.resize(range.end, Err(error.clone()));
+            p.outcomes.resize(submission.records.len(), Err(later.clone()));
+            p.in_flight = 0;
+            submission.finished.notify_one();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::api::Header;
+
+    const PRODUCER: ProducerFields = ProducerFields { id: 1, epoch: 0, base_sequence: 0 };
+    /// Room for three records.
+    const MAX: usize = 3_500;
+
+    fn queue(sizes: &[usize]) -> (Vec<Arc<Submission>>, VecDeque<Arc<Submission>>) {
+        let record = Record { value: Some(vec![7; 1_000].into()), timestamp_ms: 1, ..Record::default() };
+        let all: Vec<_> = sizes
+            .iter()
+            .map(|n| Arc::new(Submission::new(vec![record.clone(); *n], Arc::default())))
+            .collect();
+        (all.clone(), all.into())
+    }
+
+    fn outcomes(s: &Submission) -> Vec<Result<i64, ErrorCode>> {
+        s.close().into_iter().map(|o| o.map(|offset| offset.unwrap().0).map_err(|e| e.code())).collect()
+    }
+
+    #[test]
+    fn batches_combine_requests_and_split_them_by_size() {
+        let (all, mut queue) = queue(&[1, 3, 1]);
+        Batch::fill(&mut queue, MAX).unwrap().succeed(Some(Offset(10)));
+        assert!(all[0].finished().now_or_never().is_some());
+        assert!(all[1].finished().now_or_never().is_none());
+        Batch::fill(&mut queue, MAX).unwrap().succeed(Some(Offset(20)));
+        assert!(Batch::fill(&mut queue, MAX).is_none());
+        assert_eq!(outcomes(&all[0]), [Ok(10)]);
+        assert_eq!(outcomes(&all[1]), [Ok(11), Ok(12), Ok(20)]);
+        assert_eq!(outcomes(&all[2]), [Ok(21)]);
+    }
+
+    #[test]
+    fn a_failure_takes_the_rest_of_its_request_and_no_other() {
+        let (all, mut queue) = queue(&[7, 1]);
+        Batch::fill(&mut queue, MAX).unwrap().succeed(Some(Offset(0)));
+        Batch::fill(&mut queue, MAX).unwrap().fail(&RequestError::outcome_unknown("lost"));
+        Batch::fill(&mut queue, MAX).unwrap().succeed(Some(Offset(3)));
+        let unknown = Err(ErrorCode::OutcomeUnknown);
+        assert_eq!(
+            outcomes(&all[0]),
+            [Ok(0), Ok(1), Ok(2), unknown, unknown, unknown, Err(ErrorCode::NotWritten)]
+        );
+        assert_eq!(outcomes(&all[1]), [Ok(3)]);
+    }
+
+    #[test]
+    fn records_reported_as_not_written_are_never_sent() {
+        let (all, mut queue) = queue(&[4]);
+        let batch = Batch::fill(&mut queue, MAX).unwrap();
+        let unknown = Err(ErrorCode::OutcomeUnknown);
+        assert_eq!(outcomes(&all[0]), [unknown, unknown, unknown, Err(ErrorCode::NotWritten)]);
+        assert!(batch.is_abandoned());
+        batch.succeed(Some(Offset(0)));
+        assert!(Batch::fill(&mut queue, MAX).is_none());
+    }
+
+    #[test]
+    fn a_batch_stays_within_its_limit_with_the_longest_varints() {
+        let record = |timestamp_ms| Record {
+            key: Some(vec![1; 70].into()),
+            value: Some(vec![2; 70].into()),
+            headers: vec![Header { key: "h".repeat(70), value: Some(vec![3; 70].into()) }],
+            timestamp_ms,
+        };
+        let records = [1, i64::MAX].repeat(200).into_iter().map(record).collect();
+        let mut queue = VecDeque::from([Arc::new(Submission::new(records, Arc::default()))]);
+        let batch = Batch::fill(&mut queue, 50_000).unwrap();
+        assert!((45_000..=50_000).contains(&batch.encode(PRODUCER).unwrap().len()));
+    }
+}

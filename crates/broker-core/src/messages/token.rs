@@ -1,0 +1,100 @@
+//! The commit token: a version byte, the postcard encoding of [`Token`], and a tag.
+//!
+//! The tag is SHA-256 over the cluster id and the preceding bytes, cut to 16 bytes. It rejects tokens that were altered or
+//! come from another cluster. The cluster id is not secret, so the tag is no access control: a token is authorized like any
+//! other commit, and the coordinator checks it against the member's assignment.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
+
+use crate::error::RequestError;
+
+const VERSION: u8 = 1;
+const TAG_BYTES: usize = 16;
+/// Enough for the 10 000 partitions of a stream at 24 bytes each.
+const MAX_BYTES: usize = 256 << 10;
+
+/// What a group member has delivered and not yet seen committed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Token {
+    pub(super) group: GroupName,
+    pub(super) member: String,
+    /// The member's epoch. The coordinator refuses partitions that were assigned later, or revoked since.
+    pub(super) epoch: u64,
+    /// Counts the stream's responses, so that an old token cannot undo a newer one.
+    pub(super) number: u64,
+    pub(super) offsets: Vec<(PartitionId, Offset)>,
+}
+
+impl Token {
+    pub(super) fn encode(&self, cluster: ClusterId) -> Result<Bytes, RequestError> {
+        let mut bytes = postcard::to_extend(self, vec![VERSION])
+            .map_err(|e| RequestError::internal("encode a token", &e.to_string()))?;
+        let tag = tag(cluster, &bytes);
+        bytes.extend_from_slice(&tag);
+        Ok(bytes.into())
+    }
+
+    pub(super) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, RequestError> {
+        let allowed = "the unchanged token of a response to a consumer with a group";
+        let invalid = |why: &str| RequestError::field(ErrorCode::InvalidArgument, "token", why, allowed);
+        if bytes.is_empty() {
+            return Err(RequestError::missing("token", allowed));
+        }
+        if bytes.len() > MAX_BYTES {
+            return Err(invalid(&format!("it is longer than {MAX_BYTES} bytes")));
+        }
+        let body = match bytes.split_last_chunk::<TAG_BYTES>() {
+            Some((body, found)) if *found == tag(cluster, body) => body,
+            _ => return Err(invalid("it was altered or comes from another cluster")),
+        };
+        match body {
+            [VERSION, token @ ..] => postcard::from_bytes(token).map_err(|_| invalid("it is malformed")),
+            _ => Err(invalid("this version of Tidemill does not know its format")),
+        }
+    }
+}
+
+fn tag(cluster: ClusterId, body: &[u8]) -> [u8; TAG_BYTES] {
+    let digest = Sha256::new().chain_update(cluster.0.as_bytes()).chain_update(body).finalize();
+    std::array::from_fn(|i| digest[i])
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::TopicId;
+
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId(uuid::Uuid::from_u128(1));
+
+    fn token(partitions: usize) -> Token {
+        let largest = (PartitionId { topic: TopicId(u64::MAX), index: 99_999 }, Offset(i64::MAX));
+        let group = GroupName::new(&"g".repeat(249)).unwrap();
+        Token { group, member: "m".repeat(249), epoch: 3, number: 4, offsets: vec![largest; partitions] }
+    }
+
+    #[test]
+    fn the_largest_token_round_trips() {
+        let token = token(super::super::consume::MAX_PARTITIONS);
+        assert_eq!(Token::decode(&token.encode(CLUSTER).unwrap(), CLUSTER), Ok(token));
+    }
+
+    #[test]
+    fn every_change_is_rejected() {
+        let good = token(2).encode(CLUSTER).unwrap();
+        let rejected = |bytes: &[u8], cluster| {
+            assert_eq!(Token::decode(bytes, cluster).unwrap_err().violation().unwrap().0, "token");
+        };
+        for i in 0..good.len() {
+            let mut altered = good.to_vec();
+            altered[i] ^= 1;
+            rejected(&altered, CLUSTER);
+            rejected(&good[..i], CLUSTER);
+        }
+        rejected(&good, ClusterId(uuid::Uuid::from_u128(2)));
+        rejected(&token(20_000).encode(CLUSTER).unwrap(), CLUSTER);
+    }
+}

@@ -1,0 +1,141 @@
+//! Reads and commands of the metadata quorum on behalf of a request, within its deadline.
+
+use tidemill_types::{
+    Revision, TopicName, TopicRecord,
+    meta::{
+        Answer, Command, ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Query,
+        Rejection, Reply,
+    },
+};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+};
+
+impl Broker {
+    /// A linearizable read.
+    pub(crate) async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
+        let read =
+            ctx.deadline.bound(self.client.read(&query)).await.map_err(|_| RequestError::deadline())?;
+        read.map(|(answer, _)| answer).map_err(|e| RequestError::quorum("read the metadata", &e))
+    }
+
+    /// A topic as the quorum has it now. The local mirror may lag.
+    pub(crate) async fn current_topic(
+        &self,
+        ctx: &RequestContext,
+        name: &TopicName,
+    ) -> Result<Option<TopicRecord>, RequestError> {
+        match self.read(ctx, Query::TopicByName(name.clone())).await? {
+            Answer::Topic(topic) => Ok(topic.filter(|t| !t.deleting)),
+            _ => Err(RequestError::unexpected_response("read a topic")),
+        }
+    }
+
+    /// Proposes a command and leaves a rejection to the caller. `action` names it in errors.
+    pub(crate) async fn try_propose(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        command: Command,
+    ) -> Result<Result<Reply, Rejection>, RequestError> {
+        let reply = ctx.deadline.bound(self.client.propose(command)).await;
+        reply.map_err(|_| RequestError::deadline_unknown())?.map_err(|e| RequestError::quorum(action, &e))
+    }
+
+    /// Proposes a command; a rejection is an error.
+    pub(crate) async fn propose(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        command: Command,
+    ) -> Result<Reply, RequestError> {
+        self.try_propose(ctx, action, command).await?.map_err(|r| RequestError::rejected(action, &r))
+    }
+
+    /// Proposes a control command. The quorum checks the request's operator epoch when it applies the command.
+    pub(crate) async fn control(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        command: ControlAction,
+    ) -> Result<ControlReply, RequestError> {
+        let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action: command });
+        let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
+        reply.map_err(|e| RequestError::quorum(action, &e))?.map_err(|r| RequestError::rejected(action, &r))
+    }
+
+    /// [`Self::control`], or with `dry_run` the reply that it would get now.
+    pub(crate) async fn control_or_dry_run(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        command: ControlAction,
+        dry_run: bool,
+    ) -> Result<ControlReply, RequestError> {
+        if !dry_run {
+            return self.control(ctx, action, command).await;
+        }
+        let command = Box::new(ControlCommand { epoch: ctx.operator_epoch, action: command });
+        match self.control_query(ctx, action, ControlQuery::Try(command)).await? {
+            (ControlAnswer::Tried(reply), _) => reply.map_err(|r| RequestError::rejected(action, &r)),
+            _ => Err(RequestError::unexpected_response(action)),
+        }
+    }
+
+    /// A linearizable read of claims, tombstones or the operator epoch.
+    pub(crate) async fn control_query(
+        &self,
+        ctx: &RequestContext,
+        action: &str,
+        query: ControlQuery,
+    ) -> Result<(ControlAnswer, Revision), RequestError> {
+        let answer = ctx.deadline.bound(self.client.control_query(query)).await;
+        answer.map_err(|_| RequestError::deadline())?.map_err(|e| RequestError::quorum(action, &e))
+    }
+
+    /// Authorizes an administrative request, and rejects it if it carries an operator epoch that is not the current one.
+    pub(crate) async fn admit_admin(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        resource: Resource<'_>,
+    ) -> Result<(), RequestError> {
+        authorize(ctx, permission, resource)?;
+        let Some(epoch) = ctx.operator_epoch else { return Ok(()) };
+        let action = "check the operator epoch";
+        match self.control_query(ctx, action, ControlQuery::Operator).await? {
+            (ControlAnswer::Operator(now), _) if now.epoch == epoch => Ok(()),
+            (ControlAnswer::Operator(now), _) => {
+                let stale = Rejection::StaleOperatorEpoch { current: now.epoch, holder: now.holder };
+                Err(RequestError::rejected(action, &stale))
+            }
+            _ => Err(RequestError::unexpected_response(action)),
+        }
+    }
+
+    /// Waits until `condition` holds for the mirror and the owned partitions. Returns false if the wait ends first.
+    pub(crate) async fn wait_until(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
+        let mut view = self.mirror.changed();
+        let mut owned = self.owned.subscribe();
+        let wait = async {
+            loop {
+                view.mark_unchanged();
+                owned.mark_unchanged();
+                if condition() {
+                    return true;
+                }
+                tokio::select! {
+                    r = view.changed() => if r.is_err() { return false },
+                    r = owned.changed() => if r.is_err() { return false },
+                    () = self.stopping.cancelled() => return false,
+                }
+            }
+        };
+        deadline.bound(wait).await.unwrap_or(false)
+    }
+}

@@ -1,0 +1,89 @@
+//! The consumer group lag metrics.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, atomic::AtomicI64},
+};
+
+use parking_lot::Mutex;
+use prometheus_client::{
+    encoding::EncodeLabelSet,
+    metrics::{family::Family, gauge::Gauge},
+    registry::Registry,
+};
+
+/// Which partition of which group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, EncodeLabelSet)]
+pub(crate) struct LagLabels {
+    pub(crate) group: String,
+    pub(crate) topic: String,
+    pub(crate) partition: u32,
+}
+
+/// The metrics. Clones share the values.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LagMetrics {
+    lag: Family<LagLabels, Gauge<i64, AtomicI64>>,
+    omitted: Gauge,
+    exported: Arc<Mutex<BTreeSet<LagLabels>>>,
+}
+
+impl LagMetrics {
+    pub(crate) fn fill(&self, r: &mut Registry) {
+        r.register(
+            "group_lag",
+            "Records between a group's committed offset and the end of the partition",
+            self.lag.clone(),
+        );
+        r.register(
+            "group_lag_omitted",
+            "Group partitions left out of the lag metric because of the series limit",
+            self.omitted.clone(),
+        );
+    }
+
+    /// Replaces all series.
+    pub(crate) fn replace(&self, now: BTreeMap<LagLabels, i64>, omitted: usize) {
+        let mut exported = self.exported.lock();
+        for gone in exported.iter().filter(|l| !now.contains_key(*l)) {
+            self.lag.remove(gone);
+        }
+        for (labels, lag) in &now {
+            self.lag.get_or_create(labels).set(*lag);
+        }
+        *exported = now.into_keys().collect();
+        self.omitted.set(i64::try_from(omitted).unwrap_or(i64::MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn labels(group: &str, partition: u32) -> LagLabels {
+        LagLabels { group: group.into(), topic: "t".into(), partition }
+    }
+
+    #[test]
+    fn series_come_and_go_with_what_is_there() {
+        let m = LagMetrics::default();
+        let mut r = Registry::default();
+        m.fill(&mut r);
+        let text = |r: &Registry| {
+            let mut text = String::new();
+            prometheus_client::encoding::text::encode(&mut text, r).unwrap();
+            text
+        };
+        m.replace(BTreeMap::from([(labels("a", 0), 3), (labels("b", 7), 0)]), 2);
+        let first = text(&r);
+        assert!(first.contains(r#"group_lag{group="a",topic="t",partition="0"} 3"#), "{first}");
+        assert!(first.contains(r#"group_lag{group="b",topic="t",partition="7"} 0"#), "{first}");
+        assert!(first.contains("group_lag_omitted 2"), "{first}");
+        m.replace(BTreeMap::from([(labels(r#"b"\"#, 0), 1)]), 0);
+        assert!(text(&r).contains(r#"group_lag{group="b\"\\",topic="t""#), "{}", text(&r));
+        m.replace(BTreeMap::from([(labels("a", 0), 1)]), 0);
+        let second = text(&r);
+        assert!(second.contains(r#"group_lag{group="a",topic="t",partition="0"} 1"#), "{second}");
+        assert!(!second.contains(r#"group="b"#), "{second}");
+    }
+}

@@ -1,0 +1,54 @@
+//! Validation of names, and the text form of addresses.
+
+use tidemill_types::{Endpoint, ErrorCode, GroupName, MemberId, TopicName};
+
+use crate::error::{RequestError, quoted};
+
+/// Validates a topic name.
+///
+/// # Errors
+/// `INVALID_TOPIC_NAME`.
+pub fn topic_name(name: &str) -> Result<TopicName, RequestError> {
+    TopicName::new(name).map_err(|_| {
+        let allowed = "1 to 249 characters of a-z, A-Z, 0-9, '.', '_', '-', and not '.' or '..'";
+        let message = format!("invalid topic {}: expected {allowed}", quoted(name));
+        RequestError::new(ErrorCode::InvalidTopicName, message).with_field("topic", allowed)
+    })
+}
+
+/// Validates the name of a topic that a client may write to or change. `field` names it in the error.
+pub(crate) fn user_topic_name(field: &str, name: &str) -> Result<TopicName, RequestError> {
+    let name = topic_name(name)?;
+    if name.is_internal() {
+        let why = format!("{} is reserved for internal topics", quoted(name.as_str()));
+        let allowed = "a name that does not begin with two underscores";
+        return Err(RequestError::field(ErrorCode::InvalidTopicName, field, &why, allowed));
+    }
+    Ok(name)
+}
+
+/// Validates a group name.
+///
+/// # Errors
+/// `INVALID_GROUP_NAME`.
+pub fn group_name(name: &str) -> Result<GroupName, RequestError> {
+    GroupName::new(name).map_err(|_| {
+        let allowed = "1 to 249 printable ASCII characters without a space";
+        let message = format!("invalid group {}: expected {allowed}", quoted(name));
+        RequestError::new(ErrorCode::InvalidGroupName, message).with_field("group", allowed)
+    })
+}
+
+/// Parses the id of a broker, bookie or quorum member.
+///
+/// # Errors
+/// `INVALID_ARGUMENT`.
+pub fn member_uuid(text: &str) -> Result<MemberId, RequestError> {
+    text.parse().map_err(|_| RequestError::invalid("member", quoted(text), "the UUID of a member"))
+}
+
+/// `host:port`, with an IPv6 address in brackets.
+#[must_use]
+pub fn address(e: &Endpoint) -> String {
+    tidemill_runtime::net::host_port(&e.host, e.port)
+}

@@ -1,0 +1,88 @@
+//! Periodic maintenance of the owned logs, and their configuration.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::Ordering},
+};
+
+use tidemill_partition_log::LogState;
+use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
+
+use crate::broker::Broker;
+
+/// Runs each serving log's maintenance and updates the metrics. Returns the partitions whose logs were dropped.
+pub(super) fn maintain_logs(broker: &Broker) -> Vec<PartitionId> {
+    let now = broker.clock.boottime();
+    let (mut dropped, mut tiers) = (Vec::new(), Vec::new());
+    let (mut degraded, mut dirty, mut progress) = (0, 0, 0);
+    for log in broker.owned.logs() {
+        match log.state() {
+            LogState::Dropped => dropped.push(log.id()),
+            LogState::Serving => {
+                log.maintain(now);
+                tiers.extend(log.last_tier_status());
+                let described = log.describe();
+                degraded += u32::from(described.degraded);
+                let compaction = described.compaction.unwrap_or_default();
+                dirty = dirty.max(compaction.dirty_permille.unwrap_or(0));
+                progress = progress.max(compaction.progress_percent.unwrap_or(0));
+            }
+            _ => {}
+        }
+    }
+    broker.degraded.store(degraded, Ordering::Relaxed);
+    let m = &broker.metrics;
+    m.degraded_ledgers.set(degraded.into());
+    m.tail_cache_bytes.set(broker.logs.tail_cache_bytes());
+    let (hits, misses) = broker.logs.tail_cache_reads();
+    m.tail_cache_hits.inc_by(hits.saturating_sub(m.tail_cache_hits.get()));
+    m.tail_cache_misses.inc_by(misses.saturating_sub(m.tail_cache_misses.get()));
+    m.compaction.note(&broker.logs.compaction(), dirty, progress);
+    m.tier.note(broker.logs.tier.counters(), &tiers, broker.logs.meta.quorum_time_ms());
+    dropped
+}
+
+/// The configuration that logs use, shared by all partitions of a topic, with the metadata versions that it was built from.
+#[derive(Default)]
+pub(super) struct LogConfigs(HashMap<TopicId, ((Version, Version), Arc<TopicConfig>)>);
+
+impl LogConfigs {
+    pub(super) fn get(&mut self, broker: &Broker, topic: TopicId) -> Arc<TopicConfig> {
+        let table = broker.mirror.table();
+        let Some(record) = table.topic(topic).cloned() else { return Arc::default() };
+        let control = table.topic_control(topic).map(|c| c.version).unwrap_or_default();
+        let deleted = table.is_tombstone(topic);
+        drop(table);
+        let versions = (record.version, control);
+        if let Some((_, config)) = self.0.get(&topic).filter(|(known, _)| *known == versions) {
+            return config.clone();
+        }
+        let mut config = record.config.clone();
+        if record.name.is_internal() {
+            // The default retention of user topics does not apply to internal topics.
+            config.retention_ms = config.retention_ms.or(Some(i64::MAX));
+            // Coordinators must be able to load their state while the bucket is down.
+            config.settings.set("offload.enabled", Some(false.to_string()));
+        }
+        if deleted {
+            // A deleted topic keeps its data until it is purged, because it may be restored.
+            config.retention_ms = Some(i64::MAX);
+            config.retention_bytes = None;
+        }
+        let config = Arc::new(config);
+        self.0.insert(topic, (versions, config.clone()));
+        config
+    }
+
+    /// Gives the logs of a changed topic its new configuration.
+    pub(super) fn refresh(&mut self, broker: &Broker, topic: TopicId) {
+        if broker.mirror.table().topic(topic).is_none() {
+            self.0.remove(&topic);
+            return;
+        }
+        let config = self.get(broker, topic);
+        for log in broker.owned.logs().into_iter().filter(|l| l.id().topic == topic) {
+            log.set_config(config.clone());
+        }
+    }
+}

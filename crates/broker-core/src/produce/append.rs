@@ -1,0 +1,152 @@
+//! The steps of every write, unary or streamed: validate, reserve, submit and count.
+
+use std::{sync::Arc, time::Instant};
+
+use prometheus_client::metrics::gauge::Gauge;
+use tidemill_partition_log::{
+    PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation, producers::producer_of,
+};
+use tidemill_record::Batch;
+use tidemill_types::PartitionId;
+
+use super::{batches, encode};
+use crate::{
+    api::{Payload, Producer},
+    broker::Broker,
+    error::RequestError,
+    route::{Topic, name_of},
+};
+
+/// The size and arrival time of a write, for the metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Usage {
+    pub(super) bytes: u64,
+    pub(super) records: u64,
+    pub(super) arrived: Instant,
+}
+
+/// A validated write.
+pub(super) struct Append {
+    batches: Vec<Batch>,
+    pub(super) usage: Usage,
+}
+
+impl Append {
+    /// Checks a payload against the topic's rules.
+    pub(super) fn validate(
+        broker: &Broker,
+        topic: &Topic,
+        payload: Payload,
+        arrived: Instant,
+    ) -> Result<Self, RequestError> {
+        let mut batches = match payload {
+            Payload::Batches(bytes) => batches::split(bytes, topic.max_batch, topic.compacted)?,
+            Payload::Records(records, compression) => {
+                if let Some(i) = records.iter().position(|r| topic.compacted && r.key.is_none()) {
+                    return Err(batches::no_key(&format!("records[{i}]")));
+                }
+                vec![encode::batch(&records, compression, broker.clock.realtime_ms(), topic.max_batch)?]
+            }
+        };
+        if topic.stamps {
+            batches::stamp(&mut batches, broker.clock.realtime_ms())?;
+        }
+        let bytes = batches.iter().map(|b| b.bytes.len() as u64).sum();
+        Ok(Self { usage: Usage { bytes, records: batches::count(&batches), arrived }, batches })
+    }
+
+    /// The producer of the write's transaction, if it has one.
+    #[inline]
+    pub(super) fn transaction(&self) -> Option<Producer> {
+        let header = &self.batches.first()?.header;
+        header.attributes.is_transactional().then(|| producer_of(header))
+    }
+
+    /// The time that replaced the records' timestamps, if the topic asks for that.
+    pub(super) fn stamped_ms(&self) -> Option<i64> {
+        let header = &self.batches.first()?.header;
+        (header.attributes.timestamp_type() == tidemill_record::TimestampType::Append)
+            .then_some(header.max_timestamp)
+    }
+
+    /// Waits for room in the broker's memory budget.
+    pub(super) fn reserve(
+        &self,
+        log: &Arc<PartitionLog>,
+    ) -> impl Future<Output = Result<Reservation, ProduceError>> + Send + use<> {
+        let (log, bytes) = (log.clone(), usize::try_from(self.usage.bytes).unwrap_or(usize::MAX));
+        async move { log.reserve(bytes).await }
+    }
+
+    /// Hands the write to the log, where it continues even if the handle is dropped.
+    pub(super) fn submit(self, log: &Arc<PartitionLog>, room: Reservation) -> ProduceHandle {
+        log.submit(self.batches, room)
+    }
+}
+
+/// Bytes that one caller has waiting for acknowledgement. What is left is taken off the gauge on drop.
+pub(super) struct InFlight {
+    gauge: Gauge,
+    bytes: u64,
+}
+
+impl InFlight {
+    pub(super) fn new(broker: &Broker) -> Self {
+        Self { gauge: broker.metrics.in_flight_bytes.clone(), bytes: 0 }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn add(&mut self, bytes: u64) {
+        self.bytes += bytes;
+        self.gauge.inc_by(bytes.cast_signed());
+    }
+
+    pub(super) fn remove(&mut self, bytes: u64) {
+        self.bytes -= bytes;
+        self.gauge.dec_by(bytes.cast_signed());
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.remove(self.bytes);
+    }
+}
+
+impl Broker {
+    /// Counts a finished write; `None` is one that failed.
+    pub(super) fn count_append(&self, written: Option<(Usage, &ProduceOutcome)>) {
+        let m = &self.metrics;
+        m.produce_calls.inc();
+        let Some((usage, outcome)) = written else {
+            m.produce_failed.inc();
+            return;
+        };
+        m.produce_latency.observe(usage.arrived.elapsed().as_secs_f64());
+        m.produce_records.inc_by(usage.records);
+        m.produce_bytes.inc_by(usage.bytes);
+        m.produce_duplicates.inc_by(outcome.duplicate.into());
+    }
+
+    /// Translates an error of the log.
+    pub(crate) fn append_error(&self, topic: &Topic, id: PartitionId, e: &ProduceError) -> RequestError {
+        let error = || RequestError::new(e.code(), format!("append to {}: {e}", name_of(topic, id)));
+        match e {
+            ProduceError::NotOwner => self.not_here(topic, id),
+            ProduceError::OutOfOrder { expected, .. } => error().with_expected_sequence(*expected),
+            ProduceError::TooLarge { max, .. } => {
+                error().with_field("batches", &format!("at most {max} bytes"))
+            }
+            ProduceError::Overloaded { retry_after } => {
+                self.metrics.overloaded.inc();
+                error().with_retry(*retry_after)
+            }
+            ProduceError::DiskFull { retry_after, .. } => error().with_retry(*retry_after),
+            ProduceError::Empty => RequestError::missing("batches", "one or more record batches"),
+            _ => error(),
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Operations of idempotent producers: getting an id, and finding out whether a batch was written.
+
+use std::time::Duration;
+
+use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
+use tidemill_types::Epoch;
+
+use super::ids;
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{OutcomeQuery, ProducerId},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+/// Longest wait for an outcome.
+const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Broker {
+    /// Returns the next epoch of the producer `previous`, or a new producer id.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, or the quorum is unavailable.
+    pub async fn init_producer(
+        &self,
+        ctx: &RequestContext,
+        previous: Option<ProducerId>,
+    ) -> Result<ProducerId, RequestError> {
+        authorize(ctx, Permission::Write, Resource::Cluster)?;
+        if let Some(next) = previous.map(ids::next_epoch).transpose()?.flatten() {
+            return Ok(next);
+        }
+        let id = ctx.deadline.bound(self.producer_ids.next(&self.client)).await;
+        Ok(ProducerId { id: id.map_err(|_| RequestError::deadline())??, epoch: 0 })
+    }
+
+    /// Returns whether a batch was written, and the partition's ownership epoch.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, or this broker does not serve the partition.
+    pub async fn producer_outcome(
+        &self,
+        ctx: &RequestContext,
+        query: &OutcomeQuery,
+    ) -> Result<(BatchOutcome, Epoch), RequestError> {
+        authorize(ctx, Permission::Write, Resource::Topic(&query.topic))?;
+        let deadline = ctx.deadline.at_most(OUTCOME_TIMEOUT);
+        let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
+        let id = topic.partition(query.partition)?;
+        let batch = sequenced(query)?;
+        let log = self.ready_log(&topic, id, query.epoch, deadline).await?;
+        let found = deadline.bound(log.batch_outcome(batch, query.close)).await;
+        let found = found.map_err(|_| RequestError::deadline())?;
+        Ok((found.map_err(|e| self.read_error(&topic, id, &e))?, log.epoch()))
+    }
+}
+
+fn sequenced(query: &OutcomeQuery) -> Result<Sequenced, RequestError> {
+    let ProducerId { id, epoch } = query.producer;
+    if id < 0 {
+        return Err(RequestError::invalid("producer_id", id, "0 or above"));
+    }
+    let Some(epoch) = i16::try_from(epoch).ok().filter(|e| *e >= 0) else {
+        return Err(RequestError::invalid("producer_epoch", epoch, "0 to 32767"));
+    };
+    for (field, value) in [("first_sequence", query.first_sequence), ("last_sequence", query.last_sequence)] {
+        if value < 0 {
+            return Err(RequestError::invalid(field, value, "0 or above"));
+        }
+    }
+    Ok(Sequenced { id, epoch, first: query.first_sequence, last: query.last_sequence })
+}

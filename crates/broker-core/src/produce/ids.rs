@@ -1,0 +1,81 @@
+//! Producer ids. The quorum allocates them in ranges, and the broker hands them out one by one.
+
+use std::num::NonZeroU32;
+
+use tidemill_meta_client::MetaClient;
+use tidemill_types::meta::{Command, Reply};
+
+use crate::{api::ProducerId, error::RequestError};
+
+/// Ids in one range. Those that a broker has not handed out when it stops are never used.
+const RANGE: u32 = 1_000;
+/// The last epoch of an id. After it the producer gets a new id, so 32 767 is never handed out.
+const LAST_EPOCH: i32 = 32_766;
+
+/// The rest of the current range.
+#[derive(Debug, Default)]
+pub(crate) struct ProducerIds(tokio::sync::Mutex<std::ops::Range<i64>>);
+
+impl ProducerIds {
+    /// An id that was never used. If the quorum's response is lost, only a range is wasted.
+    pub(super) async fn next(&self, client: &MetaClient) -> Result<i64, RequestError> {
+        self.next_of(client, 0, NonZeroU32::MIN).await
+    }
+
+    /// An unused id that leaves the remainder `index` when divided by `count`. The ids before it are skipped.
+    pub(crate) async fn next_of(
+        &self,
+        client: &MetaClient,
+        index: u32,
+        count: NonZeroU32,
+    ) -> Result<i64, RequestError> {
+        let fits = |id: &i64| id % i64::from(count.get()) == i64::from(index);
+        let mut range = self.0.lock().await;
+        if let Some(id) = range.find(fits) {
+            return Ok(id);
+        }
+        let action = "allocate producer ids";
+        let reply = client
+            .propose(Command::AllocateProducerIds { count: RANGE.max(count.get()) })
+            .await
+            .map_err(|e| RequestError::quorum(action, &e))?
+            .map_err(|r| RequestError::rejected(action, &r))?;
+        let Reply::ProducerIds { first, count } = reply else {
+            return Err(RequestError::unexpected_response(action));
+        };
+        *range = first..first.saturating_add(count.into());
+        range.find(fits).ok_or_else(|| RequestError::unexpected_response(action))
+    }
+}
+
+/// The producer's next epoch; `None` if its epochs are used up.
+pub(super) fn next_epoch(ProducerId { id, epoch }: ProducerId) -> Result<Option<ProducerId>, RequestError> {
+    if id < 0 {
+        let allowed = "an id that the cluster issued, or none for a new producer";
+        return Err(RequestError::invalid("producer_id", id, allowed));
+    }
+    if !(0..=LAST_EPOCH).contains(&epoch) {
+        return Err(RequestError::invalid(
+            "epoch",
+            epoch,
+            &format!("the last epoch used, 0 to {LAST_EPOCH}"),
+        ));
+    }
+    Ok((epoch < LAST_EPOCH).then_some(ProducerId { id, epoch: epoch + 1 }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn epochs_go_up_and_at_their_end_a_new_id_begins() {
+        let next = |id, epoch| next_epoch(ProducerId { id, epoch }).map(|p| p.map(|p| (p.id, p.epoch)));
+        assert_eq!(next(7, 0), Ok(Some((7, 1))));
+        assert_eq!(next(7, 32_765), Ok(Some((7, 32_766))));
+        assert_eq!(next(7, 32_766), Ok(None), "a new id, never 32 767 (KAFKA-19367)");
+        for (id, epoch) in [(-1, 0), (7, -1), (7, 32_767)] {
+            assert!(next(id, epoch).is_err(), "{id} {epoch}");
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! One request, one write.
+
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::{Duration, Instant},
+};
+
+use tidemill_partition_log::{LogState, ProduceHandle};
+use tidemill_record::partition_for_key;
+use tidemill_types::{Epoch, PartitionId};
+
+use super::append::{Append, InFlight, Usage};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{Payload, ProduceRequest, Produced},
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    route::Topic,
+};
+
+/// Longest wait for this broker to finish taking the partition over.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A write that its partition has accepted and not acknowledged yet.
+pub struct PendingWrite {
+    /// The time that replaced the records' timestamps, in a topic with `LogAppendTime`.
+    pub stamped_ms: Option<i64>,
+    handle: ProduceHandle,
+    topic: Topic,
+    id: PartitionId,
+    epoch: Epoch,
+    usage: Usage,
+    deadline: Deadline,
+    in_flight: InFlight,
+}
+
+impl Broker {
+    /// Writes to one partition that this broker owns, and returns once the write is durable.
+    ///
+    /// # Errors
+    /// `OUTCOME_UNKNOWN`, and `DEADLINE_EXCEEDED` with an unknown outcome, mean that the write may still succeed. After any
+    /// other error, this request has written nothing.
+    pub async fn produce(
+        &self,
+        ctx: &RequestContext,
+        request: ProduceRequest,
+    ) -> Result<Produced, RequestError> {
+        self.finish_produce(self.submit_produce(ctx, request).await?).await
+    }
+
+    /// The first half of [`Self::produce`]. It returns once the write has its place in the partition's order, so that a
+    /// caller can keep several in flight. The write continues even if the result is dropped.
+    ///
+    /// # Errors
+    /// As [`Self::produce`]. Nothing was written.
+    pub async fn submit_produce(
+        &self,
+        ctx: &RequestContext,
+        request: ProduceRequest,
+    ) -> Result<PendingWrite, RequestError> {
+        self.write(ctx, request).await.inspect_err(|_| self.count_append(None))
+    }
+
+    /// Waits until a submitted write is durable.
+    ///
+    /// # Errors
+    /// As [`Self::produce`].
+    pub async fn finish_produce(&self, write: PendingWrite) -> Result<Produced, RequestError> {
+        let PendingWrite { handle, topic, id, epoch, usage, deadline, in_flight: _in_flight, .. } = write;
+        let outcome = match deadline.bound(handle).await {
+            Ok(outcome) => outcome.map_err(|e| self.append_error(&topic, id, &e)),
+            Err(_) => Err(RequestError::deadline_unknown()),
+        };
+        self.count_append(outcome.as_ref().ok().map(|outcome| (usage, outcome)));
+        Ok(Produced { partition: id.index, epoch, records: usage.records, outcome: outcome? })
+    }
+
+    async fn write(
+        &self,
+        ctx: &RequestContext,
+        request: ProduceRequest,
+    ) -> Result<PendingWrite, RequestError> {
+        let (arrived, deadline) = (Instant::now(), ctx.deadline);
+        authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
+        let topic = self.client_topic(&request.topic)?.with_id(request.topic_id)?;
+        let partition = match request.partition {
+            Some(index) => index,
+            None => self.choose_partition(&topic, &request.payload)?,
+        };
+        let id = topic.partition(partition)?;
+        let append = Append::validate(self, &topic, request.payload, arrived)?;
+        let usage = append.usage;
+        let mut in_flight = InFlight::new(self);
+        in_flight.add(usage.bytes);
+        if deadline.passed() {
+            return Err(RequestError::deadline_not_written());
+        }
+        let log = self.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
+        if let Some(producer) = append.transaction().filter(|producer| !log.admits(*producer)) {
+            Box::pin(self.enrol_partition(ctx, &log, producer)).await?;
+        }
+        let room =
+            deadline.bound(append.reserve(&log)).await.map_err(|_| RequestError::deadline_not_written())?;
+        let room = room.map_err(|e| self.append_error(&topic, id, &e))?;
+        if deadline.passed() {
+            return Err(RequestError::deadline_not_written());
+        }
+        let stamped_ms = append.stamped_ms();
+        let handle = append.submit(&log, room);
+        Ok(PendingWrite { stamped_ms, handle, topic, id, epoch: log.epoch(), usage, deadline, in_flight })
+    }
+
+    /// By the first record's key, as Kafka does. Without a key, this broker's own partitions take turns.
+    fn choose_partition(&self, topic: &Topic, payload: &Payload) -> Result<u32, RequestError> {
+        static TURN: AtomicUsize = AtomicUsize::new(0);
+        let Payload::Records(records, _) = payload else {
+            return Err(RequestError::missing("partition", "a partition for encoded batches"));
+        };
+        if let Some(key) = records.first().and_then(|r| r.key.as_ref()) {
+            return Ok(partition_for_key(key, topic.count));
+        }
+        let serving = |index: &u32| {
+            let log = self.owned.log(PartitionId { topic: topic.id, index: *index });
+            log.is_some_and(|l| l.state() == LogState::Serving)
+        };
+        let turn = TURN.fetch_add(1, Ordering::Relaxed);
+        let own: Vec<u32> = (0..topic.count.get()).filter(serving).collect();
+        if own.is_empty() {
+            // The write fails, and its error names this partition's owner.
+            return Ok(u32::try_from(turn % topic.count.get() as usize).unwrap_or(0));
+        }
+        Ok(own[turn % own.len()])
+    }
+}

@@ -1,0 +1,126 @@
+//! What the requests and tasks of one queue share at its coordinator. It exists only while one of them runs.
+
+use std::{
+    sync::{Arc, Weak, atomic::AtomicUsize},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemill_queue::{Now, PartitionQueue, Store};
+use tidemill_types::{Epoch, GroupName, PartitionId};
+
+use super::{
+    feed::Feeds,
+    machine::{Changes, QueueMachine, queue_time},
+    mover::Producer,
+    state_topic,
+};
+use crate::{
+    broker::Broker,
+    context::{Listener, RequestContext},
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::RequestError,
+    route::name_of,
+};
+
+/// Longest wait for a coordinator to be assigned or loaded.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for one step of a background task.
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) struct Activity {
+    pub(super) name: GroupName,
+    pub(super) handle: Handle<QueueMachine>,
+    pub(super) feeds: Mutex<Feeds>,
+    /// Only the holder parks at the coordinator, so that a message does not wake every waiting request.
+    pub(super) waiting: tokio::sync::Mutex<()>,
+    /// Only the holder fetches bodies, because others probably need the same records.
+    pub(super) reading: tokio::sync::Mutex<()>,
+    /// Held by the task that moves messages.
+    pub(super) mover: Arc<tokio::sync::Mutex<Option<Producer>>>,
+    /// The average size of the messages that were delivered last, or 0.
+    pub(super) message_bytes: AtomicUsize,
+}
+
+/// The context of one step of a background task.
+pub(super) fn step_context() -> RequestContext {
+    RequestContext::anonymous(Listener::GRPC, Deadline::within(STEP_TIMEOUT))
+}
+
+impl Activity {
+    /// Runs an operation on the queue, and returns once it and everything before it is durable.
+    pub(super) async fn update<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let name = self.name.clone();
+        let applied = self.handle.apply(deadline, move |machine, now| {
+            let value = operation(&mut machine.store, &name, queue_time(now));
+            (Changes { records: machine.store.drain(&name), touched: vec![name] }, value)
+        });
+        applied.await
+    }
+
+    /// [`Self::update`] for one partition. `None` if that is not open.
+    pub(super) async fn update_partition<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        id: PartitionId,
+        operation: impl FnOnce(&mut PartitionQueue, Now) -> T + Send + 'static,
+    ) -> Result<Option<T>, RequestError> {
+        self.update(deadline, move |store, name, now| {
+            store.partition_mut(name, id).map(|p| operation(p, now))
+        })
+        .await
+    }
+}
+
+impl Broker {
+    /// The activity of a queue that this broker coordinates. After an error nothing was done.
+    pub(super) async fn activity(
+        &self,
+        name: &GroupName,
+        deadline: Deadline,
+    ) -> Result<Arc<Activity>, RequestError> {
+        let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
+        let topic = self.topic(state_topic::NAME).map_err(|e| RequestError::not_ready(&e.to_string()))?;
+        let id = state_topic::partition_of(&topic, name);
+        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
+        let handle = self.queues.coordinators.get(&log, &name_of(&topic, id), deadline).await?;
+        Ok(self.activity_at(&handle, name))
+    }
+
+    pub(super) fn activity_at(&self, handle: &Handle<QueueMachine>, name: &GroupName) -> Arc<Activity> {
+        let mut active = self.queues.active.lock();
+        if let Some(activity) = active.get(name).and_then(Weak::upgrade).filter(|a| a.handle.is_same(handle))
+        {
+            return activity;
+        }
+        let activity = Arc::new(Activity {
+            name: name.clone(),
+            handle: handle.clone(),
+            feeds: Mutex::default(),
+            waiting: tokio::sync::Mutex::default(),
+            reading: tokio::sync::Mutex::default(),
+            mover: Arc::default(),
+            message_bytes: AtomicUsize::new(0),
+        });
+        active.insert(name.clone(), Arc::downgrade(&activity));
+        activity
+    }
+
+    /// Runs a task of a queue until it ends or the coordinator stops.
+    pub(super) fn spawn_for(&self, activity: &Activity, task: impl Future<Output = ()> + Send + 'static) {
+        let (handle, stopping, task) = (activity.handle.clone(), self.stopping.clone(), Box::pin(task));
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = stopping.cancelled() => {}
+                () = handle.stopped() => {}
+                () = task => {}
+            }
+        });
+    }
+}

@@ -1,0 +1,380 @@
+//! Creates, changes, lists and deletes queues through any broker.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use tidemill_queue::{Options, keys};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, OFFSETS_TOPIC, SETTINGS_LEVEL, Settings, Version,
+    meta::Rejection,
+};
+
+use super::{
+    definition::{self, Definition, is_queue, topic_names, unknown_queue},
+    trim::DELETE_ON_ACK,
+    wire::{self, Operation, QueueOperation, Response},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{QueueInfo, QueueSpec, QueueStats},
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+    messages::forward,
+    names::group_name,
+};
+
+/// A body of 1 MiB, as SQS allows, with its headers.
+const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
+/// Small, because space comes back by whole ledgers.
+const ROLL_BYTES: u64 = 64 << 20;
+/// Attempts to change a queue that others change at the same time.
+const ATTEMPTS: u32 = 10;
+/// How long a response waits for the coordinator to learn of a change.
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The configuration of a topic that is created for a queue. Only settling removes its messages.
+fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
+    let defaults = [
+        (DELETE_ON_ACK, true.to_string()),
+        ("retention.ms", "-1".to_owned()),
+        ("max.message.bytes", MAX_MESSAGE_BYTES.to_string()),
+        ("roll.bytes", ROLL_BYTES.to_string()),
+    ];
+    defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(overrides.clone()).collect()
+}
+
+fn exists(name: &GroupName, what: &str) -> RequestError {
+    RequestError::new(
+        ErrorCode::QueueExists,
+        format!("cannot create queue {}: {what}", quoted(name.as_str())),
+    )
+}
+
+impl Broker {
+    /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
+    /// queue reads that. Repeating the request completes one that failed halfway.
+    ///
+    /// # Errors
+    /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, or an invalid name or setting.
+    pub async fn create_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        spec: QueueSpec,
+    ) -> Result<QueueInfo, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
+        let name = group_name(&spec.name)?;
+        let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
+        let (settings, start_at) = (spec.settings.clone(), spec.start_at);
+        let config = GroupConfig { mode, settings, start_at, ..GroupConfig::default() };
+        let options = definition::validate(&name, &config)?;
+        let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
+        if options.topics.is_empty() {
+            self.validate_topic(&spec.name, partitions, &topic_config)?;
+        } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
+            let (why, allowed) =
+                ("the queue reads existing topics", "no partitions and no topic configuration");
+            return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
+        }
+        forward::refresh_metadata(self, ctx).await?;
+        let old = self.mirror.table().group(&name).cloned();
+        match &old {
+            Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
+            Some(old) if old.config.mode != mode || old.config.settings != config.settings => {
+                return Err(exists(&name, "it exists with other settings"));
+            }
+            Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
+            Some(_) => {}
+            None if self.name_usage(ctx, &name).await? != (false, false) => {
+                return Err(exists(&name, "a consumer group has this name"));
+            }
+            None => {}
+        }
+        self.check_queue_level(ctx, &config).await?;
+        options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
+        if let Some(dead) =
+            options.dead_letter_topic.as_ref().filter(|dead| self.any_topic(dead.as_str()).is_err())
+            && spec.create_dead_letter_queue
+        {
+            let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
+            let dead = QueueSpec {
+                name,
+                fifo: spec.fifo,
+                topic_config,
+                if_not_exists: true,
+                ..QueueSpec::default()
+            };
+            self.create_boxed(ctx, dead).await?;
+        }
+        self.check_dead_letter_topic(&options)?;
+        if options.topics.is_empty() {
+            match Box::pin(self.create_topic(ctx, &spec.name, partitions, &topic_config, false)).await {
+                Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
+                _ => {}
+            }
+        }
+        if old.is_none() {
+            match Box::pin(self.configure_group(ctx, name.clone(), Some(Version(0)), Some(config.clone())))
+                .await
+            {
+                Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
+                // Another request was faster.
+                Err(e) => match self.group_config(ctx, &name).await? {
+                    Some(other) if spec.if_not_exists && other.config == config => {}
+                    Some(_) => return Err(exists(&name, "it exists")),
+                    None => return Err(e),
+                },
+                Ok(_) => {}
+            }
+        }
+        forward::refresh_metadata(self, ctx).await?;
+        if start_at.is_some() {
+            // The start must be fixed before the caller sends anything.
+            self.call_queue(ctx, &name, QueueOperation::Describe).await?;
+        }
+        Ok(self.definition(&name)?.info(self))
+    }
+
+    fn create_boxed<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        spec: QueueSpec,
+    ) -> futures::future::BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(self.create_queue(ctx, spec))
+    }
+
+    /// Sets the given settings of a queue, and removes those whose value is `None`. A changed filter or delay applies to
+    /// messages that the queue reads from then on.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, or an invalid setting.
+    pub async fn configure_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+        changes: &[(String, Option<String>)],
+    ) -> Result<QueueInfo, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+        RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
+        let (name, mut attempts) = (group_name(name)?, 0);
+        loop {
+            attempts += 1;
+            forward::refresh_metadata(self, ctx).await?;
+            let old = self.definition(&name)?;
+            let mut config = old.record.config.clone();
+            for (key, value) in changes {
+                config.settings.set(key, value.clone());
+            }
+            let options = definition::validate(&name, &config)?;
+            if options.dead_letter_topic != old.options.dead_letter_topic {
+                self.check_dead_letter_topic(&options)?;
+            }
+            if options.topics != old.options.topics {
+                topic_names(&name, &options).try_for_each(|topic| self.check_topic(keys::TOPICS, topic))?;
+            }
+            match Box::pin(self.configure_group(ctx, name.clone(), Some(old.record.version), Some(config)))
+                .await
+            {
+                Ok(_) => break,
+                Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
+                Err(e) => return Err(e),
+            }
+        }
+        forward::refresh_metadata(self, ctx).await?;
+        Ok(self.definition(&name)?.info(self))
+    }
+
+    /// A queue's definition from this broker's view of the metadata, which may lag by a moment.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, after the quorum has confirmed it.
+    pub async fn queue_info(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<QueueInfo, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(name))?;
+        Ok(self.find_queue(ctx, name).await?.info(self))
+    }
+
+    /// All queues in order of name.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub async fn list_queues(self: &Arc<Self>, ctx: &RequestContext) -> Result<Vec<QueueInfo>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        forward::refresh_metadata(self, ctx).await?;
+        Ok(self.queue_records().into_iter().map(|record| Definition::of(self, record).info(self)).collect())
+    }
+
+    /// A queue's current definition and counts.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
+    pub async fn describe_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<(QueueInfo, QueueStats), RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(name))?;
+        let name = group_name(name)?;
+        forward::refresh_metadata(self, ctx).await?;
+        let queue = self.definition(&name)?;
+        match self.call_queue(ctx, &name, QueueOperation::Describe).await? {
+            Response::Stats(stats) => Ok((queue.info(self), stats)),
+            _ => Err(wire::unexpected()),
+        }
+    }
+
+    /// Removes all messages that were sent before the call, including leased ones, and returns their number. Other queues
+    /// and consumers of the topics are not affected.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
+    pub async fn purge_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<u64, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+        let queue = self.find_queue(ctx, name).await?;
+        match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
+            Response::Count(count) => Ok(count),
+            _ => Err(wire::unexpected()),
+        }
+    }
+
+    /// Moves up to `max` waiting messages of the queue `name` to the queue `destination`, or else each to the queue that
+    /// gave it up, and returns their number. It stops early if time runs short, so repeat it until it returns 0.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`. After `OUTCOME_UNKNOWN` some messages may have moved or still move; none is lost or duplicated.
+    pub async fn redrive_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+        destination: Option<&str>,
+        max: Option<u64>,
+    ) -> Result<u64, RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+        let queue = self.find_queue(ctx, name).await?;
+        let mut redrive_to = None;
+        if let Some(destination) = destination {
+            if destination == name {
+                return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
+            }
+            let destination = self.find_queue(ctx, destination).await?;
+            authorize(ctx, Permission::Write, Resource::Topic(&self.first_topic(&destination)?.name))?;
+            redrive_to = Some(destination.name().clone());
+        }
+        let redrive = QueueOperation::Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
+        match self.call_queue(ctx, queue.name(), redrive).await? {
+            Response::Count(count) => Ok(count),
+            _ => Err(wire::unexpected()),
+        }
+    }
+
+    /// Deletes a queue. Its topic is deleted too if it has the queue's name, deletes on acknowledgement, and is neither
+    /// managed by a Topic resource nor read by another queue.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or `GROUP_CLAIMED` if a ConsumerGroup resource manages it.
+    pub async fn delete_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<(), RequestError> {
+        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+        let name = group_name(name)?;
+        forward::refresh_metadata(self, ctx).await?;
+        let queue = self.definition(&name)?;
+        if self.name_usage(ctx, &name).await?.0 {
+            let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
+            return Err(RequestError::new(ErrorCode::GroupClaimed, why));
+        }
+        // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
+        let own = queue
+            .topics
+            .first()
+            .filter(|topic| queue.options.topics.is_empty() && self.deletes_on_ack(topic.id));
+        if own.is_some() && self.queues_of_topic(name.as_str()).len() == 1 {
+            match Box::pin(self.delete_topic(ctx, name.as_str())).await {
+                Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
+                    return Err(e);
+                }
+                _ => {}
+            }
+        }
+        let removed = Box::pin(self.configure_group(ctx, name.clone(), None, None)).await;
+        removed.map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
+        forward::refresh_metadata(self, ctx).await?;
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
+        if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
+            tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
+        }
+        Ok(())
+    }
+
+    /// Validates a group's configuration before it is stored.
+    pub(crate) async fn check_group_config(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        config: &GroupConfig,
+    ) -> Result<(), RequestError> {
+        definition::validate(name, config)?;
+        let old = self.mirror.table().group(name).map(|group| group.config.mode);
+        if old.is_some_and(|mode| mode != config.mode)
+            && self.group_config(ctx, name).await?.is_some_and(|group| group.config.mode != config.mode)
+        {
+            let why = format!("group {name} exists with another mode");
+            return Err(RequestError::field(ErrorCode::InvalidArgument, "mode", &why, "its current mode"));
+        }
+        if old == Some(config.mode) { Ok(()) } else { self.check_queue_level(ctx, config).await }
+    }
+
+    async fn check_queue_level(
+        &self,
+        ctx: &RequestContext,
+        config: &GroupConfig,
+    ) -> Result<(), RequestError> {
+        if config.mode == GroupMode::Stream {
+            return Ok(());
+        }
+        match self.feature_level(ctx).await?.level {
+            SETTINGS_LEVEL.. => Ok(()),
+            level => Err(RequestError::rejected(
+                "create a queue",
+                &Rejection::FeatureLevel { needed: SETTINGS_LEVEL, level },
+            )),
+        }
+    }
+
+    fn check_topic(&self, field: &str, topic: &str) -> Result<(), RequestError> {
+        self.topic(topic).map(drop).map_err(|e| e.with_field(field, "an existing topic"))
+    }
+
+    fn check_dead_letter_topic(&self, options: &Options) -> Result<(), RequestError> {
+        options
+            .dead_letter_topic
+            .iter()
+            .try_for_each(|dead| self.check_topic(keys::DEAD_LETTER_TOPIC, dead.as_str()))
+    }
+
+    /// Whether a resource claims the group with this name, and whether it has members or committed offsets.
+    async fn name_usage(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<(bool, bool), RequestError> {
+        if self.topic(OFFSETS_TOPIC).is_err() {
+            return Ok((false, false));
+        }
+        match self
+            .call_responsible(&forward::with_retry_deadline(ctx), || Operation::GroupUsage(name.clone()))
+            .await?
+        {
+            Response::GroupUsage { claimed, consumed } => Ok((claimed, consumed)),
+            _ => Err(wire::unexpected()),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Runs an operation on the broker that is responsible for it, and retries while that changes.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tidemill_types::{ErrorCode, PartitionId, Revision};
+
+use super::{
+    definition::millis,
+    state_topic,
+    wire::{self, Operation, QueueOperation, Request, Response},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    messages::forward::{self, BACKOFF, Target},
+};
+
+/// The longest that a forwarded operation runs: a long poll and its delivery.
+const MAX_TIMEOUT: Duration = Duration::from_secs(330);
+/// One attempt takes at most this long besides waiting for messages.
+const ATTEMPT: Duration = Duration::from_secs(25);
+
+impl Broker {
+    /// Runs an operation that another broker has forwarded.
+    ///
+    /// # Errors
+    /// The request is malformed, this broker is not responsible for it, or the operation failed.
+    pub async fn serve_queue_request(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        request: &[u8],
+    ) -> Result<Bytes, RequestError> {
+        authorize(ctx, Permission::Manage, Resource::Cluster)?;
+        let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
+        let current = ctx.deadline.at_most(ATTEMPT).bound(self.mirror.at_least(Revision(revision))).await;
+        current.map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
+        wire::encode(&self.execute_operation(&ctx, operation).await?)
+    }
+
+    /// Runs the operation until it succeeds, fails for good, or the deadline passes. `operation` creates each attempt.
+    pub(super) async fn call_responsible(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        operation: impl Fn() -> Operation,
+    ) -> Result<Response, RequestError> {
+        let (mut retry, mut in_doubt) = (BACKOFF.start(), false);
+        loop {
+            let operation = operation();
+            let repeatable = !matches!(operation, Operation::Queue(_, QueueOperation::Redrive { .. }));
+            let error = match self.attempt_operation(ctx, operation).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+            let unknown = matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
+            in_doubt |= unknown;
+            if !error.code().retryable() || (unknown && !repeatable) {
+                return Err(error);
+            }
+            let waited = ctx.deadline.bound(tokio::time::sleep(retry.next_delay())).await;
+            if waited.is_err() || ctx.deadline.passed() || self.stopping.is_cancelled() {
+                let why = format!("an earlier attempt may have taken effect: {error} ({})", error.code());
+                return Err(if in_doubt && !unknown { RequestError::outcome_unknown(why) } else { error });
+            }
+        }
+    }
+
+    /// [`Self::call_responsible`] for an operation on a queue.
+    pub(super) async fn call_queue(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &tidemill_types::GroupName,
+        operation: QueueOperation,
+    ) -> Result<Response, RequestError> {
+        self.call_responsible(&forward::with_retry_deadline(ctx), || {
+            Operation::Queue(name.clone(), operation.clone())
+        })
+        .await
+    }
+
+    async fn attempt_operation(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        operation: Operation,
+    ) -> Result<Response, RequestError> {
+        let wait = match &operation {
+            Operation::Queue(_, QueueOperation::Receive(receive)) => Duration::from_millis(receive.wait_ms),
+            _ => Duration::ZERO,
+        };
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(wait + ATTEMPT));
+        let id = Box::pin(self.responsible(ctx, &operation)).await?;
+        let target =
+            Target::owner(self, id).ok_or_else(|| RequestError::no_owner(&format!("partition {id}")))?;
+        let route = (target, id);
+        let Target::Remote(address) = &route.0 else {
+            return forward::while_owner(self, ctx, &route, self.execute_operation(ctx, operation)).await;
+        };
+        let revision = self.mirror.table().revision().0;
+        let timeout_ms = millis(ctx.deadline.remaining().unwrap_or(ATTEMPT));
+        let request = wire::encode(&Request { revision, timeout_ms, operation })?;
+        wire::decode(&forward::while_owner(self, ctx, &route, self.peers.queue(ctx, address, request)).await?)
+    }
+
+    /// The partition whose owner runs the operation.
+    async fn responsible(
+        &self,
+        ctx: &RequestContext,
+        operation: &Operation,
+    ) -> Result<PartitionId, RequestError> {
+        match operation {
+            Operation::Queue(name, _) => {
+                Ok(state_topic::partition_of(&state_topic::get_or_create(self, ctx).await?, name))
+            }
+            Operation::Append { partition, .. } => match self.live_topic_name(partition.topic) {
+                Some(_) => Ok(*partition),
+                None => Err(RequestError::new(ErrorCode::UnknownTopic, "the topic was deleted")),
+            },
+            Operation::GroupUsage(name) => Ok(self.offsets_partition(name, ctx.deadline).await?.1),
+        }
+    }
+
+    fn execute_operation<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        operation: Operation,
+    ) -> BoxFuture<'a, Result<Response, RequestError>> {
+        match operation {
+            Operation::Queue(name, operation) => Box::pin(async move {
+                let activity = self.activity(&name, ctx.deadline).await?;
+                match operation {
+                    QueueOperation::Receive(receive) => Box::pin(self.deliver(ctx, &activity, receive)).await,
+                    QueueOperation::Settle { items, sqs_rules } => {
+                        self.settle(ctx, &activity, items, sqs_rules).await
+                    }
+                    QueueOperation::Describe => Box::pin(self.count_messages(ctx, &activity)).await,
+                    QueueOperation::Purge => Box::pin(self.purge(ctx, &activity)).await,
+                    QueueOperation::Redrive { destination, max } => {
+                        Box::pin(self.redrive(ctx, &activity, destination, max)).await
+                    }
+                    QueueOperation::Peek(max) => Box::pin(self.peek(ctx, &activity, max as usize)).await,
+                    QueueOperation::Needed(id) => activity.needed(ctx, id).await,
+                    QueueOperation::Forget => {
+                        activity
+                            .handle
+                            .apply(ctx.deadline, |machine, _| (machine.reconcile(), Response::Done))
+                            .await
+                    }
+                }
+            }),
+            Operation::Append { partition, window_ms, records } => {
+                Box::pin(self.append_new(ctx, partition, window_ms, records))
+            }
+            Operation::GroupUsage(name) => Box::pin(async move {
+                let (claimed, consumed) = self.group_usage(ctx, &name).await?;
+                Ok(Response::GroupUsage { claimed, consumed })
+            }),
+        }
+    }
+}

@@ -1,0 +1,230 @@
+//! Deduplicated writes at a partition's owner. One task for each partition checks the window and appends, so no two requests
+//! can both find a key new. Requests that arrive during an append share the next one.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_partition_log::PartitionLog;
+use tidemill_queue::MAX_DEDUP_WINDOW_MS;
+use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits};
+use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
+use tokio::sync::{mpsc, oneshot};
+
+use super::{
+    bodies::unsigned,
+    send::{append, encoded_size},
+    window::{Window, parse_key},
+    wire::Response,
+};
+use crate::{
+    api::Record,
+    broker::Broker,
+    budget::{Budget, Charge},
+    context::RequestContext,
+    error::RequestError,
+    limits,
+    route::Topic,
+};
+
+/// Keys in the window of one partition, each of about 100 bytes.
+const MAX_KEYS: usize = 3_000_000;
+/// Requests that may wait for one partition.
+const MAX_WAITING: usize = 4_096;
+/// Requests share an append up to this many bytes.
+const ENTRY_BYTES: usize = 4 << 20;
+/// Longest wait for this broker to finish taking the partition over.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For each record its offset, and whether it was a duplicate.
+type Outcome = Result<Vec<(u64, bool)>, RequestError>;
+
+struct Job {
+    topic: Topic,
+    window_ms: u64,
+    records: Vec<(u128, Record)>,
+    bytes: usize,
+    reply: oneshot::Sender<Outcome>,
+    _charge: Charge,
+}
+
+/// The running tasks, each with the epoch of its log.
+pub(super) struct Appenders {
+    running: Mutex<BTreeMap<PartitionId, (Epoch, mpsc::Sender<Job>)>>,
+    budget: Budget,
+}
+
+impl Appenders {
+    pub(super) fn new(bytes: u64) -> Self {
+        Self { running: Mutex::default(), budget: Budget::new(bytes) }
+    }
+
+    pub(super) fn sweep(&self) {
+        self.running.lock().retain(|_, (_, jobs)| !jobs.is_closed());
+    }
+}
+
+impl Broker {
+    /// Appends the records whose deduplication key, their last header, is new within `window_ms`.
+    pub(super) async fn append_new(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        id: PartitionId,
+        window_ms: u64,
+        records: Vec<Record>,
+    ) -> Result<Response, RequestError> {
+        let name = self
+            .live_topic_name(id.topic)
+            .ok_or_else(|| RequestError::unknown_topic(&id.topic.to_string()))?;
+        let topic = self.client_topic(&name)?.with_id(Some(id.topic))?;
+        let bytes = records.iter().map(encoded_size).sum();
+        let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
+        let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
+        let records =
+            records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
+        let log = self
+            .ready_log(&topic, topic.partition(id.index)?, Epoch(0), ctx.deadline.at_most(TAKEOVER_TIMEOUT))
+            .await?;
+        let busy =
+            || RequestError::overloaded("too many deduplicated writes are waiting; nothing was written");
+        let charge = ctx
+            .deadline
+            .at_most(self.config.produce_wait())
+            .bound(self.queues.appenders.budget.charge(bytes));
+        let (reply, outcome) = oneshot::channel();
+        let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
+        let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };
+        self.appender(log).try_send(job).map_err(|_| busy())?;
+        let outcome = ctx.deadline.bound(outcome).await.map_err(|_| RequestError::deadline_unknown())?;
+        outcome.map_err(|_| RequestError::outcome_unknown("the partition moved"))?.map(Response::Appended)
+    }
+
+    fn appender(self: &Arc<Self>, log: Arc<PartitionLog>) -> mpsc::Sender<Job> {
+        let mut running = self.queues.appenders.running.lock();
+        // A task of a later epoch also serves a request that has found an earlier log.
+        if let Some((_, jobs)) =
+            running.get(&log.id()).filter(|(epoch, jobs)| *epoch >= log.epoch() && !jobs.is_closed())
+        {
+            return jobs.clone();
+        }
+        let (jobs, inbox) = mpsc::channel(MAX_WAITING);
+        running.insert(log.id(), (log.epoch(), jobs.clone()));
+        tokio::spawn(Appender { broker: self.clone(), log, window: None }.run(inbox));
+        jobs
+    }
+}
+
+struct Appender {
+    broker: Arc<Broker>,
+    log: Arc<PartitionLog>,
+    window: Option<Window>,
+}
+
+impl Appender {
+    async fn run(mut self, mut inbox: mpsc::Receiver<Job>) {
+        let mut next = None;
+        loop {
+            let idle = Duration::from_millis(self.window.as_ref().map_or(1_000, |window| window.length_ms));
+            let first = match next.take() {
+                Some(job) => job,
+                None => tokio::select! {
+                    biased;
+                    Some(job) = inbox.recv() => job,
+                    // No data ever arrives at this offset, so the wait ends with the log.
+                    () = self.log.wait_for_data(Offset(i64::MAX)) => return,
+                    () = tokio::time::sleep(idle) => return,
+                },
+            };
+            let (mut bytes, mut jobs) = (first.bytes, vec![first]);
+            while let Ok(job) = inbox.try_recv() {
+                bytes += job.bytes;
+                if bytes > ENTRY_BYTES {
+                    next = Some(job);
+                    break;
+                }
+                jobs.push(job);
+            }
+            let mut outcomes = Box::pin(self.write(&jobs)).await.map(Vec::into_iter);
+            for job in jobs {
+                let outcome = outcomes.as_mut().map_err(|e| e.clone());
+                // A send fails only if the caller has stopped waiting.
+                drop(job.reply.send(outcome.map(|all| all.by_ref().take(job.records.len()).collect())));
+            }
+        }
+    }
+
+    /// Writes the new records of all jobs as one entry.
+    async fn write(&mut self, jobs: &[Job]) -> Outcome {
+        let (topic, id) = (&jobs[0].topic, self.log.id());
+        let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
+        let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
+            Some(window) => window,
+            None => {
+                Window::load(&self.log, length_ms, self.broker.clock.realtime_ms()).await.map_err(|e| {
+                    RequestError::not_ready(&format!(
+                        "cannot read the deduplication window of {}: {e}",
+                        topic.name
+                    ))
+                })?
+            }
+        };
+        let (window, now_ms) = (self.window.insert(window), self.broker.clock.realtime_ms());
+        window.expire(now_ms);
+        // A new record is known by its position among the new ones until they have offsets.
+        let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());
+        for job in jobs {
+            for (key, record) in &job.records {
+                if let Some(offset) = window.find(*key, now_ms.saturating_sub_unsigned(job.window_ms)) {
+                    placed.push((offset, true, false));
+                } else if let Some(position) = positions.get(key) {
+                    placed.push((*position, true, true));
+                } else {
+                    positions.insert(*key, new.len() as u64);
+                    placed.push((new.len() as u64, false, true));
+                    new.push(record);
+                }
+            }
+        }
+        let mut base = 0;
+        if !new.is_empty() {
+            if window.len() >= MAX_KEYS {
+                return Err(RequestError::overloaded(format!(
+                    "the deduplication window holds {MAX_KEYS} IDs"
+                )));
+            }
+            let batches = batches(&new, topic.max_batch).map_err(|e| RequestError::batch(0, &e))?;
+            let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
+            let written = match self.log.produce(batches).await {
+                Ok(written) => written,
+                Err(e) => {
+                    let error = self.broker.append_error(topic, id, &e);
+                    self.window.take_if(|_| error.code() == ErrorCode::OutcomeUnknown);
+                    return Err(error);
+                }
+            };
+            base = unsigned(written.base_offset);
+            positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, written.append_time_ms));
+            self.broker.metrics.produce_records.inc_by(new.len() as u64);
+            self.broker.metrics.produce_bytes.inc_by(bytes);
+        }
+        self.broker.metrics.queues.duplicates.inc_by((placed.len() - new.len()) as u64);
+        Ok(placed
+            .into_iter()
+            .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))
+            .collect())
+    }
+}
+
+/// Encodes records as batches of at most `max_batch` bytes. Each record fits one alone.
+fn batches(records: &[&Record], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
+    let empty = || BatchBuilder::new(Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT });
+    let (mut batches, mut builder) = (Vec::new(), empty());
+    for (i, record) in records.iter().enumerate() {
+        append(&mut builder, record)?;
+        // The offset and time within the batch take up to 16 more bytes.
+        if records.get(i + 1).is_none_or(|next| builder.size() + encoded_size(next) + 16 > max_batch) {
+            let bytes = std::mem::replace(&mut builder, empty()).finish(Compression::None, None)?;
+            batches.push(Batch { header: BatchHeader::parse(&bytes)?, bytes });
+        }
+    }
+    Ok(batches)
+}

@@ -1,0 +1,160 @@
+//! A queue as the metadata defines it.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_queue::{OptionError, Options};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, TopicId};
+
+use crate::{
+    api::{QueueInfo, QueueTopic},
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+    messages::forward,
+    names::group_name,
+    route::Topic,
+};
+
+/// A queue as of one moment.
+pub(super) struct Definition {
+    pub(super) record: Arc<GroupRecord>,
+    pub(super) options: Arc<Options>,
+    /// Those of its topics that exist.
+    pub(super) topics: Vec<Topic>,
+    /// No earlier than the revision of the metadata that it was read from.
+    pub(super) revision: u64,
+}
+
+pub(super) fn is_queue(record: &GroupRecord) -> bool {
+    record.config.mode != GroupMode::Stream
+}
+
+/// The names of the topics that a queue reads.
+pub(super) fn topic_names<'a>(queue: &'a GroupName, options: &'a Options) -> impl Iterator<Item = &'a str> {
+    let own = options.topics.is_empty().then(|| queue.as_str());
+    options.topics.iter().map(tidemill_types::TopicName::as_str).chain(own)
+}
+
+pub(super) fn unknown_queue(name: &GroupName) -> RequestError {
+    RequestError::new(ErrorCode::UnknownQueue, format!("queue {} does not exist", quoted(name.as_str())))
+}
+
+pub(super) fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Validates the settings of a group, whichever its mode.
+pub(super) fn validate(name: &GroupName, config: &GroupConfig) -> Result<Options, RequestError> {
+    if config.mode == GroupMode::Stream {
+        let Some((key, _)) = config.settings.iter().find(|(key, _)| key.starts_with("queue.")) else {
+            return Ok(Options::default());
+        };
+        let why = format!("{} is a setting of queues", quoted(key));
+        return Err(RequestError::field(
+            ErrorCode::InvalidArgument,
+            "settings",
+            &why,
+            "mode queue or fifo-queue",
+        ));
+    }
+    let options = Options::parse(&config.settings).map_err(|e| match &e {
+        OptionError::UnknownKey(_) => RequestError::field(
+            ErrorCode::UnknownConfigKey,
+            "settings",
+            &e.to_string(),
+            &Options::KEYS.join(", "),
+        ),
+        OptionError::Invalid { key, allowed, .. } => {
+            RequestError::new(ErrorCode::InvalidArgument, e.to_string()).with_field(key, allowed)
+        }
+    })?;
+    if options.topics.is_empty() {
+        crate::names::user_topic_name("name", name.as_str())?;
+    }
+    match &options.dead_letter_topic {
+        Some(dead) if topic_names(name, &options).any(|topic| topic == dead.as_str()) => {
+            let field = tidemill_queue::keys::DEAD_LETTER_TOPIC;
+            Err(RequestError::invalid(field, quoted(dead.as_str()), "a topic that the queue does not read"))
+        }
+        _ => Ok(options),
+    }
+}
+
+impl Definition {
+    pub(super) fn of(broker: &Broker, record: Arc<GroupRecord>) -> Self {
+        let options = Arc::new(Options::stored(&record.config.settings));
+        let topics = topic_names(&record.name, &options).filter_map(|name| broker.topic(name).ok()).collect();
+        Self { record, options, topics, revision: broker.mirror.table().revision().0 }
+    }
+
+    pub(super) fn name(&self) -> &GroupName {
+        &self.record.name
+    }
+
+    pub(super) fn is_fifo(&self) -> bool {
+        self.record.config.mode == GroupMode::FifoQueue
+    }
+
+    pub(super) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.topics.iter().flat_map(Topic::partitions)
+    }
+
+    pub(super) fn topic(&self, id: TopicId) -> Option<&Topic> {
+        self.topics.iter().find(|topic| topic.id == id)
+    }
+
+    pub(super) fn info(&self, broker: &Broker) -> QueueInfo {
+        let topic = |t: &Topic| QueueTopic { name: t.name.to_string(), id: t.id, partitions: t.count.get() };
+        let created_ms =
+            self.topics.first().and_then(|t| Some(broker.mirror.table().topic(t.id)?.created_ms));
+        QueueInfo {
+            name: self.name().to_string(),
+            fifo: self.is_fifo(),
+            topics: self.topics.iter().map(topic).collect(),
+            settings: self.record.config.settings.clone(),
+            options: self.options.clone(),
+            version: self.record.version,
+            created_ms: created_ms.unwrap_or(0),
+        }
+    }
+}
+
+impl Broker {
+    /// A queue as this broker's mirror has it.
+    pub(super) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
+        let record = self.mirror.table().group(name).filter(|record| is_queue(record)).cloned();
+        Ok(Definition::of(self, record.ok_or_else(|| unknown_queue(name))?))
+    }
+
+    /// A queue, even if it or its topic was created through another broker a moment ago.
+    pub(super) async fn find_queue(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<Definition, RequestError> {
+        let name = group_name(name)?;
+        match self.definition(&name) {
+            Ok(queue) if !queue.topics.is_empty() => return Ok(queue),
+            _ => forward::refresh_metadata(self, ctx).await?,
+        }
+        self.definition(&name)
+    }
+
+    /// All queues in the mirror, in order of name.
+    pub(super) fn queue_records(&self) -> Vec<Arc<GroupRecord>> {
+        let mut records: Vec<_> = self.mirror.table().groups().filter(|g| is_queue(g)).cloned().collect();
+        records.sort_by(|a, b| a.name.cmp(&b.name));
+        records
+    }
+
+    /// The queues in the mirror that read a topic.
+    pub(super) fn queues_of_topic(&self, topic: &str) -> Vec<GroupName> {
+        let reads = |g: &GroupRecord| {
+            let topics = g.config.settings.get(tidemill_queue::keys::TOPICS);
+            topics.map_or(g.name.as_str() == topic, |list| list.split(',').any(|name| name == topic))
+        };
+        let table = self.mirror.table();
+        let queues = table.groups().filter(|g| is_queue(g) && reads(g));
+        queues.map(|g| g.name.clone()).collect()
+    }
+}

@@ -1,0 +1,270 @@
+//! Receiving and settling at the queue's coordinator.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidemill_queue::{Action, Grant, GrantRequest, MAX_PRIORITY, SettleError};
+use tidemill_record::Record;
+use tidemill_types::PartitionId;
+
+use super::{
+    activity::Activity,
+    bodies::{self, signed},
+    definition::{Definition, unknown_queue},
+    feed::FAR_BEHIND,
+    headers,
+    machine::{Changes, queue_time},
+    receipt::{Receipt, Receipts},
+    receive::DEFAULT_BYTES,
+    wire::{Receive, Response},
+};
+use crate::{
+    api::{Received, ReceivedMessage},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    route::Topic,
+};
+
+/// A waiting request reads the queue's definition again, and keeps its feeds running, this often.
+const RECHECK: Duration = Duration::from_secs(5);
+/// The size of a message's ID, receipt and numbers in a response, besides its topic's name.
+const MESSAGE_OVERHEAD: usize = 128;
+
+/// Leases that have not left this broker. Dropping them undoes them, so that they do not count as deliveries.
+struct Undelivered {
+    activity: Arc<Activity>,
+    grants: Vec<(PartitionId, Grant)>,
+}
+
+impl Drop for Undelivered {
+    fn drop(&mut self) {
+        if self.grants.is_empty() {
+            return;
+        }
+        let (grants, name) = (std::mem::take(&mut self.grants), self.activity.name.clone());
+        let submitted = self.activity.handle.submit(move |machine, now| {
+            for (id, grant) in &grants {
+                if let Some(partition) = machine.store.partition_mut(&name, *id) {
+                    partition.give_back(grant, queue_time(now));
+                }
+            }
+            Changes { records: machine.store.drain(&name), touched: vec![name] }
+        });
+        if let Err(error) = submitted {
+            tracing::debug!(queue = %self.activity.name, %error, "cannot undo leases; they will run out");
+        }
+    }
+}
+
+impl Broker {
+    pub(super) async fn deliver(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        receive: Receive,
+    ) -> Result<Response, RequestError> {
+        let wait = ctx.deadline.at_most(Duration::from_millis(receive.wait_ms));
+        let current = || {
+            let queue = self.definition(&activity.name)?;
+            queue.topic(receive.topic).ok_or_else(|| unknown_queue(&activity.name))?;
+            Ok::<_, RequestError>(queue)
+        };
+        // A partition that does not respond must not keep the others from being served.
+        let _ends = self.catch_up(ctx, activity, &current()?, FAR_BEHIND).await;
+        loop {
+            let queue = current()?;
+            let lease_ms = receive.lease_ms.unwrap_or(queue.options.lease_ms);
+            let fitting = receive.max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1);
+            let max = fitting.clamp(1, receive.max_messages.max(1) as usize);
+            let request = GrantRequest { max, lease_ms, attempt: receive.attempt };
+            let (options, holder) = (queue.options.clone(), activity.clone());
+            let granted = activity.update(ctx.deadline, move |store, name, now| {
+                let (grants, full) = store.queue_mut(name).map_or((Vec::new(), false), |state| {
+                    (
+                        state.receive(request, &options, now),
+                        state.partitions.values().any(|p| p.is_full(&options)),
+                    )
+                });
+                (Undelivered { activity: holder, grants }, full)
+            });
+            let (leases, full) = granted.await?;
+            let found = !leases.grants.is_empty();
+            let messages = self.read_messages(ctx, &queue, leases, receive.max_bytes as usize).await?;
+            if !messages.is_empty() || (!found && wait.passed()) {
+                let in_flight_limit = full && messages.is_empty();
+                let lease = Duration::from_millis(lease_ms);
+                return Ok(Response::Received(Received { messages, lease, in_flight_limit }));
+            }
+            if found {
+                // Their records no longer exist.
+                continue;
+            }
+            self.follow(activity, &queue);
+            let (name, options) = (activity.name.clone(), queue.options.clone());
+            let ready = async {
+                let _turn = activity.waiting.lock().await;
+                let is_ready = move |machine: &super::machine::QueueMachine| {
+                    machine.store.queue(&name).is_some_and(|state| state.is_ready(&options)).then_some(())
+                };
+                activity.handle.park(activity.name.clone(), is_ready).await
+            };
+            tokio::select! {
+                biased;
+                ready = ready => ready?,
+                // The metadata changes for many reasons, so this compares only what is cheap.
+                _ = self.wait_until(wait.at_most(RECHECK), || self.is_replaced(&queue)) => {}
+            }
+            if self.stopping.is_cancelled() {
+                return Err(RequestError::stopping());
+            }
+        }
+    }
+
+    /// Whether the queue or one of its topics has been changed or deleted since it was read.
+    fn is_replaced(&self, queue: &Definition) -> bool {
+        let table = self.mirror.table();
+        let same =
+            |t: &Topic| table.topic(t.id).is_some_and(|now| !now.deleting && now.partitions == t.count.get());
+        !(table.group(queue.name()).is_some_and(|now| Arc::ptr_eq(now, &queue.record))
+            && queue.topics.iter().all(same))
+    }
+
+    /// Reads the records of leased messages, and undoes the leases of those that do not fit or cannot be read.
+    async fn read_messages(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        mut leases: Undelivered,
+        max_bytes: usize,
+    ) -> Result<Vec<ReceivedMessage>, RequestError> {
+        let activity = leases.activity.clone();
+        let receipts = Receipts::of(self.cluster, queue.name());
+        let (mut messages, mut rest, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let (mut failed, mut error, mut is_full) = (BTreeSet::new(), None, false);
+        for &(id, grant) in &leases.grants {
+            // Later messages of a partition must not overtake one that is left out.
+            if is_full || failed.contains(&id) {
+                rest.push((id, grant));
+                continue;
+            }
+            let read = match queue.topic(id.topic) {
+                Some(topic) => self.body(ctx, &activity, (topic, id), grant.offset).await.map(|r| (topic, r)),
+                None => {
+                    Err(RequestError::not_ready(&format!("partition {id} of the queue is being deleted")))
+                }
+            };
+            match read {
+                Ok((topic, Some(record))) => {
+                    let size = bodies::size(&record) + topic.name.len() + MESSAGE_OVERHEAD;
+                    is_full = !messages.is_empty() && bytes + size > max_bytes;
+                    if is_full {
+                        rest.push((id, grant));
+                    } else {
+                        bytes += size;
+                        messages.push(self.received(&receipts, (topic, id), grant, record));
+                    }
+                }
+                Ok((_, None)) => {
+                    activity
+                        .update_partition(ctx.deadline, id, move |p, now| p.discard(&[grant.offset], now))
+                        .await?;
+                }
+                Err(e) => {
+                    failed.insert(id);
+                    rest.push((id, grant));
+                    error = Some(e);
+                }
+            }
+        }
+        leases.grants = rest;
+        if let Some(average) = bytes.checked_div(messages.len()) {
+            activity.message_bytes.store(average, Ordering::Relaxed);
+        }
+        error.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+    }
+
+    fn received(
+        &self,
+        receipts: &Receipts,
+        (topic, id): (&Topic, PartitionId),
+        grant: Grant,
+        record: Record,
+    ) -> ReceivedMessage {
+        ReceivedMessage {
+            id: headers::id_of(&record, self.cluster, id, grant.offset),
+            receipt: receipts.encode(&Receipt { partition: id, offset: grant.offset, token: grant.token }),
+            topic: topic.name.to_string(),
+            partition: id.index,
+            offset: signed(grant.offset),
+            headers: headers::of_user(&record),
+            sent_ms: record.timestamp,
+            first_received_ms: grant.first_ms,
+            deliveries: grant.deliveries,
+            priority: headers::number(&record, headers::PRIORITY).unwrap_or(0).min(MAX_PRIORITY),
+            dedup_id: headers::text(&record, headers::DEDUP_ID).map(str::to_owned),
+            dead_letter: headers::dead_letter(&record),
+            key: record.key,
+            body: record.value.unwrap_or_default(),
+        }
+    }
+
+    /// Takes the first messages of each partition in turn, and returns them in the order in which they were sent.
+    pub(super) async fn peek(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        max: usize,
+    ) -> Result<Response, RequestError> {
+        let queue = self.definition(&activity.name)?;
+        let _ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
+        let first = activity.update(ctx.deadline, move |store, name, _| {
+            let mut first = Vec::new();
+            for (id, partition) in store.queue(name).into_iter().flat_map(|state| &state.partitions) {
+                first.extend(
+                    partition.peek(max).into_iter().enumerate().map(|(rank, grant)| (rank, *id, grant)),
+                );
+                first.sort_by_key(|(rank, ..)| *rank);
+                first.truncate(max);
+            }
+            first
+        });
+        let (receipts, mut messages, mut bytes) = (Receipts::of(self.cluster, queue.name()), Vec::new(), 0);
+        for (_, id, grant) in first.await? {
+            let Some(topic) = queue.topic(id.topic) else { continue };
+            let Some(record) = self.body(ctx, activity, (topic, id), grant.offset).await? else { continue };
+            bytes += bodies::size(&record) + topic.name.len() + MESSAGE_OVERHEAD;
+            if bytes > DEFAULT_BYTES as usize && !messages.is_empty() {
+                break;
+            }
+            let message = self.received(&receipts, (topic, id), grant, record);
+            messages.push(ReceivedMessage { receipt: String::new(), ..message });
+        }
+        messages.sort_by_key(|message| message.sent_ms);
+        Ok(Response::Received(Received { messages, ..Received::default() }))
+    }
+
+    pub(super) async fn settle(
+        &self,
+        ctx: &RequestContext,
+        activity: &Activity,
+        items: Vec<(Receipt, Action)>,
+        sqs_rules: bool,
+    ) -> Result<Response, RequestError> {
+        let options = self.definition(&activity.name)?.options;
+        let settled = activity.update(ctx.deadline, move |store, name, now| {
+            if let Some(queue) = store.queue_mut(name) {
+                queue.advance(&options, now);
+            }
+            let settle = |(receipt, action): (Receipt, Action)| {
+                let partition = store.partition_mut(name, receipt.partition).ok_or(SettleError::Expired)?;
+                partition.settle((receipt.offset, receipt.token), action, sqs_rules, &options, now)
+            };
+            items.into_iter().map(settle).collect()
+        });
+        settled.await.map(Response::Settled)
+    }
+}

@@ -1,0 +1,228 @@
+//! Feeds new records of a partition into a queue. A feed runs while the queue is used or behind, so an idle queue has no task.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tidemill_partition_log::OffsetSpec;
+use tidemill_queue::{Message, PartitionQueue, stable_hash};
+use tidemill_types::{PartitionId, StartAt};
+use tokio::{sync::watch, time::Instant};
+
+use super::{
+    activity::{Activity, step_context},
+    bodies::{Read, unsigned},
+    definition::Definition,
+    headers,
+    machine::{Changes, queue_time},
+};
+use crate::{broker::Broker, context::RequestContext, error::RequestError, messages::forward::BACKOFF};
+
+/// Bytes in one read.
+const READ_BYTES: u32 = 1 << 20;
+/// How long one read waits for records.
+const POLL: Duration = Duration::from_secs(5);
+/// Feeds keep waiting for records this long after a request.
+const LINGER: Duration = Duration::from_secs(30);
+/// The longest that a request waits for the feeds to catch up.
+const CATCH_UP: Duration = Duration::from_secs(10);
+/// A receive does not wait for a feed that is more records behind than this.
+pub(super) const FAR_BEHIND: u64 = 20_000;
+
+/// The running feeds of a queue.
+#[derive(Default)]
+pub(super) struct Feeds {
+    /// The offset that each has reached, once its partition is open.
+    cursors: BTreeMap<PartitionId, watch::Receiver<Option<u64>>>,
+    wanted_until: Option<Instant>,
+}
+
+impl Feeds {
+    fn is_wanted(&self) -> bool {
+        self.wanted_until.is_some_and(|until| Instant::now() < until)
+    }
+}
+
+impl Broker {
+    /// Starts the feed of a partition unless it runs. If no request wants it, it ends once it has caught up.
+    pub(super) fn feed(
+        self: &Arc<Self>,
+        activity: &Arc<Activity>,
+        id: PartitionId,
+    ) -> watch::Receiver<Option<u64>> {
+        let mut feeds = activity.feeds.lock();
+        if let Some(cursor) = feeds.cursors.get(&id) {
+            return cursor.clone();
+        }
+        let (reached, cursor) = watch::channel(None);
+        feeds.cursors.insert(id, cursor.clone());
+        self.spawn_for(
+            activity,
+            Feed { broker: self.clone(), activity: activity.clone(), id, reached }.run(),
+        );
+        cursor
+    }
+
+    /// Keeps all feeds of a queue running for a while.
+    pub(super) fn follow(
+        self: &Arc<Self>,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+    ) -> Vec<watch::Receiver<Option<u64>>> {
+        activity.feeds.lock().wanted_until = Some(Instant::now() + LINGER);
+        queue.partitions().map(|id| self.feed(activity, id)).collect()
+    }
+
+    /// Waits for a while until the queue has read everything that was appended before the call, except from partitions in
+    /// which it is more than `max_lag` records behind. Returns the end of each partition.
+    pub(super) async fn catch_up(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        max_lag: u64,
+    ) -> Vec<Result<(PartitionId, u64), RequestError>> {
+        let cursors = self.follow(activity, queue);
+        let queries: Vec<_> = queue.partitions().map(|id| (id, OffsetSpec::Latest)).collect();
+        let ends = self.partition_offsets(ctx, &queries).await;
+        let deadline =
+            ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)));
+        let mut results = Vec::with_capacity(ends.len());
+        for (((id, _), end), mut cursor) in queries.into_iter().zip(ends).zip(cursors) {
+            let end = end.map(unsigned);
+            if let Ok(end) = end {
+                // A feed that is far behind is awaited only for its next read.
+                let mut first = None;
+                let done = move |at: &Option<u64>| {
+                    at.is_some_and(|at| at >= end || (*first.get_or_insert(at) != at && end - at > max_lag))
+                };
+                let _reached = deadline.bound(async { cursor.wait_for(done).await.is_ok() }).await;
+            }
+            results.push(end.map(|end| (id, end)));
+        }
+        results
+    }
+}
+
+struct Feed {
+    broker: Arc<Broker>,
+    activity: Arc<Activity>,
+    id: PartitionId,
+    reached: watch::Sender<Option<u64>>,
+}
+
+impl Feed {
+    async fn run(self) {
+        let (mut retry, mut cursor) = (BACKOFF.start(), None);
+        loop {
+            let queue = self.broker.definition(&self.activity.name).ok();
+            let Some(queue) = queue.filter(|queue| queue.topic(self.id.topic).is_some()) else {
+                self.activity.feeds.lock().cursors.remove(&self.id);
+                return;
+            };
+            let step = match cursor {
+                None => self.open(&queue).await,
+                Some(from) => self.read(&queue, from).await,
+            };
+            match step {
+                Ok(next) if next != cursor => {
+                    cursor = next;
+                    retry.reset();
+                    self.reached.send_replace(cursor);
+                    continue;
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    let (queue, partition) = (&self.activity.name, self.id);
+                    if error.code().retryable() {
+                        tracing::debug!(%queue, %partition, %error, "a queue cannot read its partition; retrying");
+                    } else {
+                        tracing::warn!(%queue, %partition, %error, "a queue cannot read its partition; retrying");
+                        tokio::time::sleep(POLL).await;
+                    }
+                    tokio::time::sleep(retry.next_delay()).await;
+                }
+            }
+            let mut feeds = self.activity.feeds.lock();
+            if !feeds.is_wanted() {
+                feeds.cursors.remove(&self.id);
+                return;
+            }
+        }
+    }
+
+    /// Returns the queue's cursor, and first opens the partition if it is new to the queue.
+    async fn open(&self, queue: &Definition) -> Result<Option<u64>, RequestError> {
+        let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
+        let found = self.activity.handle.query(ctx.deadline, move |machine| {
+            let partitions = &machine.store.queue(&name)?.partitions;
+            Some((
+                partitions.get(&id).map(PartitionQueue::cursor),
+                partitions.keys().any(|p| p.topic == id.topic),
+            ))
+        });
+        let (cursor, knows_topic) = found.await?.unwrap_or_default();
+        if cursor.is_some() {
+            return Ok(cursor);
+        }
+        // The partitions of a topic are opened together. One that is added later is read from its start.
+        let spec = match queue.record.config.start_at.filter(|_| !knows_topic) {
+            Some(StartAt::Latest) => OffsetSpec::Latest,
+            Some(StartAt::Timestamp(ms)) => OffsetSpec::Timestamp(ms),
+            Some(StartAt::Earliest) | None => OffsetSpec::Earliest,
+        };
+        let mut starts = vec![(id, 0)];
+        if spec != OffsetSpec::Earliest {
+            let queries: Vec<_> =
+                queue.partitions().filter(|p| p.topic == id.topic).map(|p| (p, spec)).collect();
+            let found = self.broker.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);
+            starts = found
+                .map(|(start, (p, _))| Ok((p, unsigned(start?))))
+                .collect::<Result<_, RequestError>>()?;
+        }
+        let (name, fifo, revision) = (self.activity.name.clone(), queue.is_fifo(), queue.revision);
+        let opened = self.activity.handle.apply(ctx.deadline, move |machine, now| {
+            for (id, start) in starts {
+                machine.store.open(&name, id, fifo, (start, revision), queue_time(now));
+            }
+            machine.reconciled = None;
+            let cursor = machine.store.partition(&name, id).map(PartitionQueue::cursor);
+            (Changes { records: machine.store.drain(&name), touched: vec![name] }, cursor)
+        });
+        opened.await
+    }
+
+    /// Reads from `from` on. Returns the queue's cursor, or `None` if the partition is not open.
+    async fn read(&self, queue: &Definition, from: u64) -> Result<Option<u64>, RequestError> {
+        let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
+        let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
+        let wait = if self.activity.feeds.lock().is_wanted() { POLL } else { Duration::ZERO };
+        let Read { chunks, next, log_start } =
+            self.broker.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
+        // The options may have changed during the wait.
+        let options = self.broker.definition(&name).map_or_else(|_| queue.options.clone(), |now| now.options);
+        let hash = stable_hash(name.as_str().as_bytes());
+        let batches: Vec<(Vec<Message>, i64, u64)> = (chunks.iter())
+            .map(|chunk| {
+                let records = chunk.records.iter();
+                let messages =
+                    records.filter_map(|(offset, record)| headers::message(record, *offset, hash, &options));
+                (messages.collect(), chunk.append_ms, chunk.end)
+            })
+            .collect();
+        // The events stay in the journal until the next grant or tick, which saves a write before each delivery.
+        let indexed = self.activity.handle.apply(ctx.deadline, move |machine, now| {
+            let now = queue_time(now);
+            let cursor = machine.store.partition_mut(&name, id).map(|partition| {
+                if partition.cursor() >= from {
+                    for (messages, append_ms, end) in &batches {
+                        partition.index(messages, *append_ms, *end, &options, now);
+                    }
+                    partition.index(&[], now.wall_ms, next, &options, now);
+                    partition.trim(log_start, now);
+                }
+                partition.cursor()
+            });
+            (Changes { records: Vec::new(), touched: vec![name] }, cursor)
+        });
+        indexed.await
+    }
+}

@@ -1,0 +1,136 @@
+//! The reserved headers that carry a message's properties. Values are text, so that any producer can set them.
+
+use bytes::Bytes;
+use tidemill_queue::{Message, Options, Pending, Reason, stable_hash};
+use tidemill_record::Record as Stored;
+use tidemill_types::{ClusterId, Offset, PartitionId};
+
+use crate::api::{DeadLetter, Header, Record};
+
+pub(super) const PREFIX: &str = "tidemill-";
+pub(super) const DELAY: &str = "tidemill-delay-ms";
+pub(super) const TTL: &str = "tidemill-ttl-ms";
+pub(super) const PRIORITY: &str = "tidemill-priority";
+/// What the sender gave.
+pub(super) const DEDUP_ID: &str = "tidemill-dedup-id";
+/// What the deduplication window compares: 128 bits in hexadecimal.
+pub(super) const DEDUP_KEY: &str = "tidemill-dedup-key";
+const MESSAGE_ID: &str = "tidemill-message-id";
+const ORIGIN_QUEUE: &str = "tidemill-origin-queue";
+const ORIGIN_TOPIC: &str = "tidemill-origin-topic";
+const ORIGIN_PARTITION: &str = "tidemill-origin-partition";
+const ORIGIN_OFFSET: &str = "tidemill-origin-offset";
+const DELIVERIES: &str = "tidemill-deliveries";
+const REASON: &str = "tidemill-dead-letter-reason";
+const LAST_ERROR: &str = "tidemill-last-error";
+/// The hash of the name of the only queue that takes a redriven message.
+const REDRIVE_TO: &str = "tidemill-redrive-to";
+
+/// The longest error that is kept for a dead letter.
+pub(super) const MAX_ERROR_BYTES: usize = 1 << 10;
+/// Room for the headers that a move adds.
+pub(super) const MOVE_BYTES: usize = 2 << 10;
+
+pub(super) fn header(name: &str, value: &impl ToString) -> Header {
+    Header { key: name.to_owned(), value: Some(Bytes::from(value.to_string())) }
+}
+
+pub(super) fn text<'a>(record: &'a Stored, name: &str) -> Option<&'a str> {
+    let found = record.headers.iter().rfind(|h| h.key == name.as_bytes())?;
+    std::str::from_utf8(found.value.as_deref()?).ok()
+}
+
+pub(super) fn number<T: std::str::FromStr>(record: &Stored, name: &str) -> Option<T> {
+    text(record, name)?.parse().ok()
+}
+
+/// The headers that are not reserved.
+pub(super) fn of_user(record: &Stored) -> Vec<Header> {
+    let own = record.headers.iter().filter(|h| !h.key.starts_with(PREFIX.as_bytes()));
+    own.map(|h| Header { key: h.key_str().into_owned(), value: h.value.clone() }).collect()
+}
+
+/// What the queue whose name has the hash `queue` needs to know about a record, unless it does not take it.
+pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Options) -> Option<Message> {
+    let has_header = |name: &str, value: &[u8]| {
+        record.headers.iter().any(|h| h.key == name.as_bytes() && h.value.as_deref() == Some(value))
+    };
+    let taken = match number::<u64>(record, REDRIVE_TO) {
+        Some(only) => only == queue,
+        None => options.filter.matches(record.key.as_deref(), has_header),
+    };
+    taken.then(|| Message {
+        offset,
+        priority: number(record, PRIORITY).unwrap_or(0),
+        delay_ms: number(record, DELAY),
+        ttl_ms: number(record, TTL),
+        group: stable_hash(record.key.as_deref().unwrap_or_default()),
+    })
+}
+
+/// The ID of the message that was first stored at this position, in the form of a UUID.
+pub(super) fn id_at(cluster: ClusterId, partition: PartitionId, offset: u64) -> String {
+    // The finalizer of SplitMix64.
+    let mix = |x: u64| {
+        let x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        x ^ (x >> 31)
+    };
+    let source = mix(mix(cluster.0.as_u64_pair().1 ^ partition.topic.0) ^ u64::from(partition.index));
+    let low = mix(source ^ offset);
+    let bits = u128::from(mix(low) ^ source) << 64 | u128::from(low);
+    uuid::Builder::from_random_bytes(bits.to_be_bytes()).into_uuid().to_string()
+}
+
+pub(super) fn id_of(record: &Stored, cluster: ClusterId, partition: PartitionId, offset: u64) -> String {
+    text(record, MESSAGE_ID).map_or_else(|| id_at(cluster, partition, offset), str::to_owned)
+}
+
+/// Where a record comes from, if it is a dead letter.
+pub(super) fn dead_letter(record: &Stored) -> Option<DeadLetter> {
+    Some(DeadLetter {
+        queue: text(record, ORIGIN_QUEUE)?.to_owned(),
+        topic: text(record, ORIGIN_TOPIC)?.to_owned(),
+        partition: number(record, ORIGIN_PARTITION)?,
+        offset: Offset(number(record, ORIGIN_OFFSET)?),
+        deliveries: number(record, DELIVERIES)?,
+        reason: text(record, REASON)?.to_owned(),
+        error: text(record, LAST_ERROR).map(str::to_owned),
+    })
+}
+
+/// The partition that messages are moved from.
+pub(super) struct Origin<'a> {
+    pub(super) cluster: ClusterId,
+    pub(super) queue: &'a str,
+    pub(super) topic: &'a str,
+    pub(super) partition: PartitionId,
+}
+
+/// The record that a move appends. It keeps the ID, the time and the priority, but neither delay nor time to live.
+pub(super) fn moved(record: &Stored, pending: &Pending, from: &Origin<'_>) -> Record {
+    let mut headers = of_user(record);
+    headers.extend([PRIORITY, DEDUP_ID].iter().filter_map(|name| Some(header(name, &text(record, name)?))));
+    headers.push(header(MESSAGE_ID, &id_of(record, from.cluster, from.partition, pending.offset)));
+    let reason = match pending.reason {
+        Reason::MaxDeliveries => Some("max-deliveries"),
+        Reason::Rejected => Some("rejected"),
+        Reason::Expired => Some("expired"),
+        Reason::Redrive { queue, .. } => {
+            headers.push(header(REDRIVE_TO, &queue));
+            None
+        }
+    };
+    if let Some(reason) = reason {
+        headers.extend([
+            header(ORIGIN_QUEUE, &from.queue),
+            header(ORIGIN_TOPIC, &from.topic),
+            header(ORIGIN_PARTITION, &from.partition.index),
+            header(ORIGIN_OFFSET, &pending.offset),
+            header(DELIVERIES, &pending.deliveries),
+            header(REASON, &reason),
+        ]);
+        headers.extend(pending.error.iter().map(|error| header(LAST_ERROR, error)));
+    }
+    Record { key: record.key.clone(), value: record.value.clone(), headers, timestamp_ms: record.timestamp }
+}

@@ -1,0 +1,185 @@
+//! Connects the pure state of queues to the runner.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use tidemill_partition_log::StoredBatch;
+use tidemill_queue::{Now, Options, PartitionQueue, Record, Store};
+use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
+use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId};
+
+use super::definition::{is_queue, topic_names};
+use crate::{
+    broker::Broker,
+    coordinator::machine::{Effects, StateMachine},
+    limits,
+};
+
+const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+/// A batch takes no further record once it has this many bytes.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// Records to append, and the queues whose waiting requests must be checked.
+#[derive(Default)]
+pub(crate) struct Changes {
+    pub(super) records: Vec<Record>,
+    pub(super) touched: Vec<GroupName>,
+}
+
+impl Effects for Changes {
+    type Key = GroupName;
+
+    fn merge(&mut self, later: Self) {
+        self.records.extend(later.records);
+        for name in later.touched {
+            if self.touched.last() != Some(&name) {
+                self.touched.push(name);
+            }
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.records.iter().map(Record::size).sum()
+    }
+
+    /// Any prefix of the records is a valid state, so a batch may end anywhere.
+    fn encode(&self, now_ms: i64) -> Result<Vec<Batch>, String> {
+        let (mut batches, mut builder) = (Vec::new(), BatchBuilder::new(LIMITS));
+        for (i, record) in self.records.iter().enumerate() {
+            let value = record.encode().map_err(|e| e.to_string())?;
+            builder.append(now_ms, None, Some(&value), &[]).map_err(|e| e.to_string())?;
+            if builder.size() >= BATCH_BYTES || i + 1 == self.records.len() {
+                let mut full = std::mem::replace(&mut builder, BatchBuilder::new(LIMITS));
+                let bytes = full.finish(Compression::None, None).map_err(|e| e.to_string())?;
+                batches.push(Batch { header: BatchHeader::parse(&bytes).map_err(|e| e.to_string())?, bytes });
+            }
+        }
+        Ok(batches)
+    }
+
+    fn touched(&self) -> impl Iterator<Item = &GroupName> {
+        self.touched.iter()
+    }
+}
+
+pub(super) fn queue_time(now: tidemill_group::Now) -> Now {
+    Now { mono: now.mono, wall_ms: now.wall_ms }
+}
+
+/// The queues of one partition of the state topic.
+pub(crate) struct QueueMachine {
+    pub(super) store: Store,
+    broker: Arc<Broker>,
+    /// The options of the queues in the store, each with the record that it was parsed from.
+    options: BTreeMap<GroupName, (Arc<GroupRecord>, Options)>,
+    /// The revision of the metadata that the store was last compared with.
+    pub(super) reconciled: Option<u64>,
+}
+
+impl QueueMachine {
+    pub(super) fn new(broker: Arc<Broker>) -> Self {
+        Self { store: Store::default(), broker, options: BTreeMap::new(), reconciled: None }
+    }
+
+    /// Reads changed options, and forgets the partitions that no longer belong to a queue.
+    pub(super) fn reconcile(&mut self) -> Changes {
+        let table = self.broker.mirror.table();
+        let revision = table.revision().0;
+        if self.reconciled.replace(revision) == Some(revision) {
+            return Changes::default();
+        }
+        let mut gone: Vec<(GroupName, PartitionId)> = Vec::new();
+        for (name, queue) in self.store.queues() {
+            match table.group(name).filter(|record| is_queue(record)) {
+                Some(record) if self.options.get(name).is_some_and(|(old, _)| Arc::ptr_eq(old, record)) => {}
+                Some(record) => {
+                    self.options
+                        .insert(name.clone(), (record.clone(), Options::stored(&record.config.settings)));
+                }
+                None => drop(self.options.remove(name)),
+            }
+            // A tombstone counts, because it can be restored.
+            let belongs = |id: &PartitionId| {
+                let topic = table.topic(id.topic).filter(|topic| !topic.deleting);
+                topic.zip(self.options.get(name)).is_some_and(|(topic, (_, options))| {
+                    topic_names(name, options).any(|listed| listed == topic.name.as_str())
+                })
+            };
+            // A mirror that is behind may not know the queue yet.
+            let deleted = queue.partitions.iter().filter(|(id, p)| p.revision() <= revision && !belongs(id));
+            gone.extend(deleted.map(|(id, _)| (name.clone(), *id)));
+        }
+        drop(table);
+        let mut changes = Changes::default();
+        for (name, id) in gone {
+            changes.records.extend(self.store.close(&name, id));
+            self.broker.queues.active.lock().remove(&name);
+            if self.store.queue(&name).is_none() {
+                self.options.remove(&name);
+            }
+            changes.touched.push(name);
+        }
+        changes
+    }
+}
+
+impl StateMachine for QueueMachine {
+    type Effects = Changes;
+    type Cursor = GroupName;
+
+    fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
+        let at = |e: &dyn std::fmt::Display| format!("batch at offset {}: {e}", batch.base_offset);
+        tidemill_record::check_stored(&batch.bytes, &LIMITS).map_err(|e| at(&e))?;
+        for record in tidemill_record::records(&batch.bytes, &LIMITS).map_err(|e| at(&e))? {
+            let record = record.map_err(|e| at(&e))?;
+            if batch.base_offset.0 + i64::from(record.offset_delta) >= from.0 {
+                self.store.replay(Record::decode(&record.value.unwrap_or_default()).map_err(|e| at(&e))?);
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, now: tidemill_group::Now) -> Changes {
+        self.store.start(queue_time(now));
+        self.reconcile()
+    }
+
+    /// The metadata is compared on each tick instead, which bounds the work while many queues are created.
+    async fn input_changed(&mut self) -> bool {
+        std::future::pending().await
+    }
+
+    fn apply_input(&mut self, _: tidemill_group::Now) -> Changes {
+        self.reconcile()
+    }
+
+    /// It takes all events that are not stored yet, as the snapshot that may follow requires.
+    fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
+        let mut changes = self.reconcile();
+        let queues = &self.broker.queues;
+        let records = self.store.sweep(|name, queue| {
+            if queue.partitions.values().all(PartitionQueue::is_empty) {
+                return;
+            }
+            let Some((_, options)) = self.options.get(name) else { return };
+            queue.advance(options, queue_time(now));
+            changes.touched.push(name.clone());
+            if queue.partitions.values().any(PartitionQueue::has_pending) {
+                queues.moves_due.lock().insert(name.clone());
+                queues.moves_signal.notify_one();
+            }
+        });
+        changes.records.extend(records);
+        changes
+    }
+
+    fn durable(&mut self, _: &Changes) {}
+
+    fn snapshot_size(&self) -> Option<u64> {
+        Some(self.store.snapshot_size())
+    }
+
+    fn snapshot_part(&self, after: Option<&GroupName>, max_bytes: usize) -> (Changes, Option<GroupName>) {
+        let (records, next) = self.store.snapshot(after, max_bytes);
+        (Changes { records, touched: Vec::new() }, next)
+    }
+}

@@ -1,0 +1,168 @@
+//! Describing, purging and redriving at the queue's coordinator.
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_queue::{Queue, Reason, Runs, stable_hash};
+use tidemill_record::Record;
+use tidemill_types::{GroupName, PartitionId};
+
+use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, wire::Response};
+use crate::{api::QueueStats, broker::Broker, context::RequestContext, error::RequestError};
+
+/// Messages that a redrive marks at once.
+const REDRIVE_STEP: u64 = 1_000;
+/// The most runs of needed offsets in a response. Everything after them counts as needed.
+const MAX_NEEDED_RUNS: usize = 100_000;
+
+/// Adds up the partitions of a queue. `ends` has the end offsets of those that it should read.
+pub(super) fn stats(queue: Option<&Queue>, ends: impl Iterator<Item = (PartitionId, u64)>) -> QueueStats {
+    let mut stats = QueueStats::default();
+    for (id, end) in ends {
+        let partition = queue.and_then(|queue| queue.partitions.get(&id));
+        stats.unread += end.saturating_sub(partition.map_or(0, tidemill_queue::PartitionQueue::cursor));
+    }
+    for counts in
+        queue.iter().flat_map(|queue| queue.partitions.values()).map(tidemill_queue::PartitionQueue::counts)
+    {
+        stats.available += counts.available;
+        stats.in_flight += counts.in_flight;
+        stats.delayed += counts.delayed;
+        stats.moving += counts.moving;
+        stats.oldest_ms = stats.oldest_ms.into_iter().chain(counts.oldest_ms).min();
+        stats.acknowledged += counts.totals.acknowledged;
+        stats.dead_lettered += counts.totals.dead_lettered;
+        stats.dropped += counts.totals.dropped;
+    }
+    stats
+}
+
+impl Activity {
+    pub(super) async fn needed(
+        &self,
+        ctx: &RequestContext,
+        id: PartitionId,
+    ) -> Result<Response, RequestError> {
+        let needed =
+            self.update_partition(ctx.deadline, id, |partition, _| partition.needed(MAX_NEEDED_RUNS)).await?;
+        let (runs, from) = needed.unwrap_or((Runs::default(), 0));
+        Ok(Response::Needed(runs, from))
+    }
+}
+
+impl Broker {
+    /// The queue and the ends of its partitions, once it has caught up with them.
+    async fn caught_up(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        max_lag: u64,
+    ) -> Result<(Definition, Vec<(PartitionId, u64)>), RequestError> {
+        let queue = self.definition(&activity.name)?;
+        let ends =
+            self.catch_up(ctx, activity, &queue, max_lag).await.into_iter().collect::<Result<_, _>>()?;
+        Ok((queue, ends))
+    }
+
+    pub(super) async fn count_messages(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+    ) -> Result<Response, RequestError> {
+        let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let counted = activity.update(ctx.deadline, move |store, name, now| {
+            if let Some(queue) = store.queue_mut(name) {
+                queue.advance(&options, now);
+            }
+            stats(store.queue(name), ends.into_iter())
+        });
+        counted.await.map(Response::Stats)
+    }
+
+    pub(super) async fn purge(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+    ) -> Result<Response, RequestError> {
+        let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let purged = activity.update(ctx.deadline, move |store, name, now| {
+            let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
+            let purge = |(id, end)| Some(store.partition_mut(name, id)?.purge(end, now));
+            all_open.then(|| ends.into_iter().filter_map(purge).sum())
+        });
+        purged.await?.map(Response::Count).ok_or_else(|| RequestError::not_ready("the queue is being opened"))
+    }
+
+    /// Marks the waiting messages to be moved, a step at a time, and counts those that have left.
+    pub(super) async fn redrive(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        destination: Option<GroupName>,
+        max: u64,
+    ) -> Result<Response, RequestError> {
+        // No step begins in the second half of the time, so that the last one can end.
+        let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
+        let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
+        let mut moved = 0;
+        for (id, end) in ends {
+            let mut from = Some(0);
+            while let Some(start) = from.filter(|_| moved < max && (moved == 0 || !last_step.passed())) {
+                let range = (id, start..end);
+                let step = self
+                    .redrive_step(ctx, activity, &queue, range, (destination.as_ref(), max - moved))
+                    .await;
+                // Part of the work may be done, so the caller must not repeat it blindly.
+                let (count, next) = step.map_err(|e| {
+                    RequestError::outcome_unknown(format!("the redrive stopped after {moved} messages: {e}"))
+                })?;
+                (moved, from) = (moved + count, next);
+            }
+        }
+        Ok(Response::Count(moved))
+    }
+
+    /// Returns how many messages have moved, and where to continue.
+    async fn redrive_step(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        (id, range): (PartitionId, std::ops::Range<u64>),
+        (destination, max): (Option<&GroupName>, u64),
+    ) -> Result<(u64, Option<u64>), RequestError> {
+        let Some(topic) = queue.topic(id.topic) else { return Ok((0, None)) };
+        let max = usize::try_from(max.min(REDRIVE_STEP)).unwrap_or(1);
+        let idle =
+            activity.update_partition(ctx.deadline, id, move |p, _| p.idle(range.start, range.end, max));
+        let idle = idle.await?.unwrap_or_default();
+        let mut marks = Vec::new();
+        for &offset in &idle {
+            let record = self.body(ctx, activity, (topic, id), offset).await?;
+            marks
+                .extend(record.and_then(|record| Some((offset, self.redrive_target(&record, destination)?))));
+        }
+        let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {
+            let marked = marks.into_iter().filter(|(offset, reason)| partition.mark(*offset, *reason, now));
+            marked.map(|(offset, _)| offset).collect::<Vec<_>>()
+        });
+        let (marked, name) = (marked.await?.unwrap_or_default(), activity.name.clone());
+        self.start_mover(activity);
+        let gone = activity.handle.park(activity.name.clone(), move |machine| {
+            let Some(partition) = machine.store.partition(&name, id) else { return Some(0) };
+            let done = marked.iter().all(|offset| partition.reason(*offset).is_none());
+            done.then(|| marked.iter().filter(|offset| !partition.contains(**offset)).count() as u64)
+        });
+        let count = ctx.deadline.bound(gone).await.map_err(|_| RequestError::deadline_unknown())??;
+        Ok((count, idle.last().map(|last| last + 1)))
+    }
+
+    /// `None` leaves the message where it is, because it is no dead letter or its queue is gone.
+    fn redrive_target(&self, record: &Record, destination: Option<&GroupName>) -> Option<Reason> {
+        let origin = headers::dead_letter(record);
+        let name = destination.cloned().or_else(|| GroupName::new(&origin.as_ref()?.queue).ok())?;
+        let queue = self.definition(&name).ok()?;
+        let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
+        let topic = same.or(queue.topics.first())?.id;
+        Some(Reason::Redrive { topic, queue: stable_hash(name.as_str().as_bytes()) })
+    }
+}

@@ -1,0 +1,86 @@
+//! Receipts. One names a delivery but no broker, so it stays valid when the coordinator moves.
+
+use tidemill_queue::stable_hash;
+use tidemill_types::{ClusterId, GroupName, PartitionId};
+
+const VERSION: u8 = 1;
+const CHECK_BYTES: usize = 4;
+/// More than the encoding of any receipt.
+const MAX_CHARS: usize = 128;
+
+/// One delivery of one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(super) struct Receipt {
+    pub(super) partition: PartitionId,
+    pub(super) offset: u64,
+    pub(super) token: u64,
+}
+
+/// Writes and reads the receipts of one queue. The checksum catches mistakes; it is not a signature.
+pub(super) struct Receipts(u64);
+
+impl Receipts {
+    pub(super) fn of(cluster: ClusterId, queue: &GroupName) -> Self {
+        Self(stable_hash(cluster.0.as_bytes()) ^ stable_hash(queue.as_str().as_bytes()))
+    }
+
+    fn check(&self, bytes: &[u8]) -> [u8; CHECK_BYTES] {
+        let [a, b, c, d, ..] =
+            (stable_hash(bytes) ^ self.0).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+        [a, b, c, d]
+    }
+
+    pub(super) fn encode(&self, receipt: &Receipt) -> String {
+        let mut bytes = postcard::to_extend(receipt, vec![VERSION]).unwrap_or_default();
+        bytes.extend(self.check(&bytes));
+        hex(&bytes)
+    }
+
+    pub(super) fn decode(&self, text: &str) -> Option<Receipt> {
+        let (pairs, []) = text.as_bytes().as_chunks::<2>() else { return None };
+        if text.len() > MAX_CHARS {
+            return None;
+        }
+        let digit = |c: u8| u8::try_from(char::from(c).to_digit(16)?).ok();
+        let bytes: Vec<u8> =
+            pairs.iter().map(|[a, b]| Some(digit(*a)? << 4 | digit(*b)?)).collect::<Option<_>>()?;
+        let (fields, check) = bytes.split_last_chunk::<CHECK_BYTES>()?;
+        match fields.split_first() {
+            Some((&VERSION, rest)) if *check == self.check(fields) => postcard::from_bytes(rest).ok(),
+            _ => None,
+        }
+    }
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|b| [b >> 4, b & 15]);
+    digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::TopicId;
+
+    use super::*;
+
+    fn receipts(cluster: u128, queue: &str) -> Receipts {
+        Receipts::of(ClusterId(uuid::Uuid::from_u128(cluster)), &GroupName::new(queue).unwrap())
+    }
+
+    #[test]
+    fn a_receipt_is_valid_only_unchanged_and_for_its_own_queue() {
+        let receipt =
+            Receipt { partition: PartitionId { topic: TopicId(7), index: 2 }, offset: 300, token: 5 };
+        let text = receipts(1, "a").encode(&receipt);
+        assert!(text.starts_with("010702ac0205"), "{text}");
+        assert_eq!(receipts(1, "a").decode(&text), Some(receipt));
+        assert_eq!(receipts(1, "b").decode(&text), None);
+        assert_eq!(receipts(2, "a").decode(&text), None);
+        for i in 0..text.len() {
+            let other = if &text[i..=i] == "0" { "1" } else { "0" };
+            assert_eq!(receipts(1, "a").decode(&format!("{}{other}{}", &text[..i], &text[i + 1..])), None);
+            assert_eq!(receipts(1, "a").decode(&text[..i]), None);
+        }
+        assert_eq!(receipts(1, "a").decode("éé"), None);
+    }
+}

@@ -1,0 +1,216 @@
+//! Receiving and settling through any broker: validate, then ask the queue's coordinator.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
+use tidemill_types::ErrorCode;
+use tokio::time::Instant;
+
+use super::{
+    definition::millis,
+    headers::MAX_ERROR_BYTES,
+    receipt::Receipts,
+    wire::{self, Operation, QueueOperation, Receive, Response},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+    limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
+};
+
+/// With its framing, a response stays under the 4 MiB that gRPC clients accept by default.
+pub(super) const DEFAULT_BYTES: u32 = 3 << 20;
+const MAX_BYTES: u32 = 16 << 20;
+const MAX_PEEK: u32 = 1_000;
+/// The longest attempt ID, deduplication ID and idempotency key.
+pub(super) const MAX_ID_BYTES: usize = 128;
+/// A wait ends this long before the deadline, so that the caller gets an empty response and not an error.
+const WAIT_MARGIN: Duration = Duration::from_millis(500);
+/// How long a receive is retried after its wait.
+const RETRY_FOR: Duration = Duration::from_secs(30);
+
+/// A duration of at most `max_ms` in milliseconds.
+pub(super) fn bounded_ms(
+    field: &str,
+    duration: Option<Duration>,
+    max_ms: u64,
+) -> Result<Option<u64>, RequestError> {
+    match duration.map(millis) {
+        Some(ms) if ms > max_ms => {
+            Err(RequestError::invalid(field, format!("{ms} ms"), &format!("0 to {max_ms} ms")))
+        }
+        ms => Ok(ms),
+    }
+}
+
+pub(super) fn check_id(field: &str, id: &str) -> Result<(), RequestError> {
+    if (1..=MAX_ID_BYTES).contains(&id.len()) {
+        return Ok(());
+    }
+    Err(RequestError::invalid(field, quoted(id), &format!("1 to {MAX_ID_BYTES} bytes")))
+}
+
+fn action(index: usize, settlement: Settlement) -> Result<Action, RequestError> {
+    let cut = |mut error: String| {
+        error.truncate(error.floor_char_boundary(MAX_ERROR_BYTES));
+        error
+    };
+    Ok(match settlement {
+        Settlement::Acknowledge => Action::Acknowledge,
+        Settlement::Release { delay, error, not_started } => {
+            let delay_ms = bounded_ms(&format!("items[{index}].delay"), delay, MAX_DELAY_MS)?;
+            Action::Release { delay_ms, error: error.map(cut), not_started }
+        }
+        Settlement::Reject { error } => Action::Reject { error: error.map(cut) },
+        Settlement::Extend { lease } => {
+            Action::Extend { lease_ms: bounded_ms(&format!("items[{index}].lease"), lease, MAX_LEASE_MS)? }
+        }
+    })
+}
+
+fn refusal(error: SettleError) -> RequestError {
+    let expired =
+        || RequestError::new(ErrorCode::ReceiptExpired, format!("the receipt is no longer valid: {error}"));
+    match error {
+        SettleError::Expired => expired(),
+        SettleError::Gone => expired().with("settled", "true"),
+        SettleError::TooLong => {
+            RequestError::field(ErrorCode::InvalidArgument, "lease", &error.to_string(), "a shorter lease")
+        }
+    }
+}
+
+impl Broker {
+    /// Leases messages, and waits for the first if the request allows that. It sees every message whose send had finished
+    /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, leases that have
+    /// not left the coordinator are undone.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, also if the queue is deleted during the wait; an invalid request; or no coordinator responded in time.
+    pub async fn receive_messages(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        request: ReceiveRequest,
+    ) -> Result<Received, RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+        for (field, value, max) in [
+            ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
+            ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
+        ] {
+            if value > max {
+                return Err(RequestError::invalid(
+                    field,
+                    value,
+                    &format!("1 to {max}, or 0 for the default"),
+                ));
+            }
+        }
+        bounded_ms("wait", Some(request.wait), MAX_FETCH_WAIT_MS.into())?;
+        let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
+        request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
+        let queue = self.find_queue(ctx, &request.queue).await?;
+        let topic = match queue.topics.first() {
+            Some(topic) => topic.id,
+            None => self.first_topic(&queue)?.id,
+        };
+        let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
+        let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
+        let receive = Receive {
+            topic,
+            max_messages: request.max_messages.max(1),
+            max_bytes: if request.max_bytes == 0 { DEFAULT_BYTES } else { request.max_bytes },
+            wait_ms: 0,
+            lease_ms,
+            // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
+            attempt: stable_hash(request.attempt_id.unwrap_or_else(|| self.unique_id()).as_bytes()),
+        };
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
+        let attempt = || {
+            let wait_ms = millis(until.saturating_duration_since(Instant::now()));
+            Operation::Queue(queue.name().clone(), QueueOperation::Receive(Receive { wait_ms, ..receive }))
+        };
+        tokio::select! {
+            biased;
+            response = self.call_responsible(&ctx, attempt) => match response? {
+                Response::Received(received) => Ok(received),
+                _ => Err(wire::unexpected()),
+            },
+            () = self.stopping.cancelled() => Err(RequestError::stopping()),
+        }
+    }
+
+    /// Acknowledges, releases, rejects or extends messages, and returns one result for each once it is durable.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, an invalid request, or no coordinator responded in time. An item fails with `INVALID_RECEIPT` or
+    /// `RECEIPT_EXPIRED`.
+    pub async fn settle_messages(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        request: SettleRequest,
+    ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+        RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
+        let queue = self.find_queue(ctx, &request.queue).await?;
+        let receipts = Receipts::of(self.cluster, queue.name());
+        let (mut items, mut results) = (Vec::new(), Vec::new());
+        for (i, (text, settlement)) in request.items.into_iter().enumerate() {
+            let action = action(i, settlement)?;
+            results.push(receipts.decode(&text).map(|receipt| items.push((receipt, action))).ok_or_else(
+                || {
+                    let why = format!("{} is not a receipt of queue {}", quoted(&text), queue.name());
+                    RequestError::field(
+                        ErrorCode::InvalidReceipt,
+                        "receipt",
+                        &why,
+                        "a receipt exactly as it was received",
+                    )
+                },
+            ));
+        }
+        if items.is_empty() {
+            return Ok(results);
+        }
+        let settle = QueueOperation::Settle { items, sqs_rules: request.sqs_rules };
+        let Response::Settled(settled) = self.call_queue(ctx, queue.name(), settle).await? else {
+            return Err(wire::unexpected());
+        };
+        let mut settled = settled.into_iter();
+        let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
+        Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
+    }
+
+    /// Up to `max` of the oldest messages that are not settled, about 3 MiB at most. Nothing is leased or counted, and the
+    /// receipts are empty.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `max` is not from 1 to 1000, or no coordinator responded in time.
+    pub async fn peek_messages(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        queue: &str,
+        max: u32,
+    ) -> Result<Vec<ReceivedMessage>, RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(queue))?;
+        if !(1..=MAX_PEEK).contains(&max) {
+            return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
+        }
+        let queue = self.find_queue(ctx, queue).await?;
+        match self.call_queue(ctx, queue.name(), QueueOperation::Peek(max)).await? {
+            Response::Received(received) => Ok(received.messages),
+            _ => Err(wire::unexpected()),
+        }
+    }
+
+    /// Text that no other request in the cluster has.
+    pub(super) fn unique_id(&self) -> String {
+        let number = self.queues.requests.fetch_add(1, Ordering::Relaxed);
+        format!("{}/{}/{number}", self.member, self.clock.realtime_ms())
+    }
+}

@@ -1,0 +1,310 @@
+//! Sending messages, and publishing with an idempotency key, through any broker.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures::future::join_all;
+use sha2::{Digest, Sha256};
+use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
+use tidemill_record::{BatchBuilder, BatchError, HEADER_BYTES, Limits, partition_for_key};
+use tidemill_types::{ErrorCode, PartitionId};
+
+use super::{
+    bodies::{signed, unsigned},
+    definition::{Definition, topic_names},
+    headers::{self, header},
+    receipt::hex,
+    receive::{bounded_ms, check_id},
+    wire::{self, Operation, Response},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{OutgoingMessage, Published, Record, SentMessage},
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+    limits,
+    messages::{forward, publish, submission::header_refs},
+    names::user_topic_name,
+    route::Topic,
+};
+
+/// The topic setting that enables deduplication.
+const DEDUP_WINDOW: &str = "dedup.window.ms";
+/// The deduplication window of a FIFO queue unless one is configured: that of SQS.
+const FIFO_WINDOW_MS: u64 = 300_000;
+/// One request to a partition's owner takes no further record after this many bytes.
+const APPEND_BYTES: usize = 1 << 20;
+/// Headers of a message, which leaves room for the reserved ones.
+const MAX_HEADERS: usize = limits::MAX_HEADERS - 16;
+
+/// A record's partition, and its offset with whether it was a duplicate.
+type Placed = (u32, Result<(u64, bool), RequestError>);
+
+/// The size of a record as the first of a batch.
+pub(super) fn encoded_size(r: &Record) -> usize {
+    BatchBuilder::new(Limits::DEFAULT).record_size(
+        r.timestamp_ms,
+        r.key.as_deref(),
+        r.value.as_deref(),
+        &header_refs(r),
+    )
+}
+
+pub(super) fn append(builder: &mut BatchBuilder, r: &Record) -> Result<(), BatchError> {
+    builder.append(r.timestamp_ms, r.key.as_deref(), r.value.as_deref(), &header_refs(r)).map(drop)
+}
+
+/// The header that the window compares. `kind` keeps IDs from different sources apart.
+fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
+    let hash = Sha256::new().chain_update([kind]).chain_update((scope.len() as u64).to_be_bytes());
+    header(headers::DEDUP_KEY, &hex(&hash.chain_update(scope).chain_update(id).finalize()[..16]))
+}
+
+/// Validates a message. Returns its record, and whether that has a deduplication key.
+fn record(
+    queue: &Definition,
+    i: usize,
+    message: OutgoingMessage,
+    now_ms: i64,
+) -> Result<(Record, bool), RequestError> {
+    let OutgoingMessage { body, key, headers: mut all, delay, ttl, priority, dedup_id } = message;
+    let field = |name: &str| format!("messages[{i}].{name}");
+    if all.len() > MAX_HEADERS {
+        RequestError::check_count(&field("headers"), all.len(), 0, MAX_HEADERS)?;
+    }
+    if let Some(reserved) = all.iter().find(|h| h.key.starts_with(headers::PREFIX)) {
+        let allowed = format!("names that do not begin with {}", headers::PREFIX);
+        return Err(RequestError::invalid(&field("headers"), quoted(&reserved.key), &allowed));
+    }
+    if queue.is_fifo() && key.is_none() {
+        return Err(RequestError::missing(&field("key"), "the message group, because the queue is FIFO"));
+    }
+    if priority > MAX_PRIORITY {
+        return Err(RequestError::invalid(&field("priority"), priority, &format!("0 to {MAX_PRIORITY}")));
+    }
+    for (name, header_name, duration) in [("delay", headers::DELAY, delay), ("ttl", headers::TTL, ttl)] {
+        if duration.is_some() {
+            all.extend(bounded_ms(&field(name), duration, MAX_DELAY_MS)?.map(|ms| header(header_name, &ms)));
+        }
+    }
+    if priority > 0 {
+        all.push(header(headers::PRIORITY, &priority));
+    }
+    let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex(&Sha256::digest(&body))));
+    if let Some(id) = &id {
+        check_id(&field("dedup_id"), id)?;
+        let scope = key.as_deref().filter(|_| queue.options.dedup_per_group).unwrap_or_default();
+        all.extend([header(headers::DEDUP_ID, id), dedup_key(0, scope, id.as_bytes())]);
+    }
+    Ok((Record { key, value: Some(body), headers: all, timestamp_ms: now_ms }, id.is_some()))
+}
+
+fn check_fits(topic: &Topic, i: usize, record: &Record) -> Result<(), RequestError> {
+    if topic.compacted && record.key.is_none() {
+        let field = format!("messages[{i}].key");
+        return Err(RequestError::field(ErrorCode::KeyRequired, &field, "the topic is compacted", "a key"));
+    }
+    // It must also fit a dead-letter topic with the same limit.
+    let max = topic.max_batch - headers::MOVE_BYTES.min(topic.max_batch / 2);
+    let size = HEADER_BYTES + encoded_size(record);
+    if size <= max {
+        return Ok(());
+    }
+    let allowed = format!("at most {max} bytes; raise max.message.bytes of topic {} for more", topic.name);
+    let why = format!("the message takes {size} bytes");
+    Err(RequestError::field(ErrorCode::MessageTooLarge, &format!("messages[{i}]"), &why, &allowed))
+}
+
+/// The error for the whole request if nothing was stored.
+fn total_failure(placed: &[Placed]) -> Option<RequestError> {
+    let errors: Vec<&RequestError> =
+        placed.iter().map(|(_, result)| result.as_ref().err()).collect::<Option<_>>()?;
+    errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())
+}
+
+impl Broker {
+    /// Stores messages in a queue's first topic, and returns one result for each. After a message fails, all later ones
+    /// for the same partition fail too.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`; a message is invalid, and nothing was stored; or every message failed.
+    pub async fn send_messages(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        queue: &str,
+        messages: Vec<OutgoingMessage>,
+    ) -> Result<Vec<Result<SentMessage, RequestError>>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(queue))?;
+        RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
+        let queue = self.find_queue(ctx, queue).await?;
+        let topic = self.first_topic(&queue)?;
+        authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+        let now_ms = self.clock.realtime_ms();
+        let built = messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
+        let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
+        let mut window_ms = None;
+        if let Some(first) = has_id.iter().position(|has| *has) {
+            window_ms =
+                Some(self.queue_window(&topic, queue.is_fifo(), &queue.options).ok_or_else(|| {
+                    let allowed = format!(
+                        "a queue with {} or a topic with {DEDUP_WINDOW}",
+                        tidemill_queue::keys::DEDUP_WINDOW
+                    );
+                    let field = format!("messages[{first}].dedup_id");
+                    RequestError::field(
+                        ErrorCode::InvalidArgument,
+                        &field,
+                        "there is no deduplication window",
+                        &allowed,
+                    )
+                })?);
+            // The others get a key too, so that the request can be retried as a whole.
+            let request = self.unique_id();
+            for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
+                record.headers.push(dedup_key(1, request.as_bytes(), &(i as u64).to_be_bytes()));
+            }
+        }
+        records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
+        let placed = match window_ms {
+            Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
+            None => {
+                let lost =
+                    || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
+                let place = |p: Published| {
+                    (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
+                };
+                Box::pin(self.publish(ctx, &topic.name, records)).await?.into_iter().map(place).collect()
+            }
+        };
+        let sent = |((partition, result), has_id): (Placed, bool)| {
+            let (offset, duplicate) = result?;
+            let id = headers::id_at(self.cluster, PartitionId { topic: topic.id, index: partition }, offset);
+            Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
+        };
+        Ok(placed.into_iter().zip(has_id).map(sent).collect())
+    }
+
+    /// [`Self::publish`], except that repeating the request with the same `key` within the topic's deduplication window
+    /// writes nothing twice, and returns the original offsets.
+    ///
+    /// # Errors
+    /// As [`Self::publish`]; `UNSUPPORTED` if the topic has no deduplication window.
+    pub async fn publish_once(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        topic: &str,
+        key: &str,
+        mut records: Vec<Record>,
+    ) -> Result<Vec<Published>, RequestError> {
+        authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+        user_topic_name("topic", topic)?;
+        check_id("idempotency_key", key)?;
+        RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
+        let topic = forward::existing_topic(self, ctx, "topic", topic).await?;
+        let mut window_ms = self.topic_window(&topic).or_else(|| self.longest_window(&topic));
+        if window_ms.is_none() {
+            forward::refresh_metadata(self, ctx).await?;
+            window_ms = self.longest_window(&topic);
+        }
+        let window_ms = window_ms.ok_or_else(|| {
+            let (why, allowed) =
+                ("the topic has no deduplication window", format!("a topic with {DEDUP_WINDOW}"));
+            RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
+        })?;
+        for (i, record) in records.iter_mut().enumerate() {
+            record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
+        }
+        publish::validate(&topic, &mut records, self.clock.realtime_ms())?;
+        let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
+        let published =
+            |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
+        Ok(placed.into_iter().map(published).collect())
+    }
+
+    /// The topic that `send` writes to.
+    pub(super) fn first_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
+        self.topic(topic_names(queue.name(), &queue.options).next().unwrap_or_default())
+    }
+
+    fn topic_window(&self, topic: &Topic) -> Option<u64> {
+        self.mirror.table().topic(topic.id)?.config.settings.parse(DEDUP_WINDOW)
+    }
+
+    fn queue_window(&self, topic: &Topic, fifo: bool, options: &tidemill_queue::Options) -> Option<u64> {
+        let implied = (fifo || options.dedup_content).then_some(FIFO_WINDOW_MS);
+        options.dedup_window_ms.or_else(|| self.topic_window(topic)).or(implied)
+    }
+
+    /// The longest deduplication window of a topic and its queues.
+    pub(super) fn longest_window(&self, topic: &Topic) -> Option<u64> {
+        let queues =
+            self.queues_of_topic(&topic.name).into_iter().filter_map(|name| self.definition(&name).ok());
+        let windows = queues.filter_map(|queue| self.queue_window(topic, queue.is_fifo(), &queue.options));
+        windows.chain(self.topic_window(topic)).max()
+    }
+
+    /// Writes records whose last header is their deduplication key. One without a key is routed by that, so that its
+    /// duplicates meet it.
+    async fn append_once(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        topic: &Topic,
+        window_ms: u64,
+        records: Vec<Record>,
+    ) -> Result<Vec<Placed>, RequestError> {
+        let ctx = &forward::with_retry_deadline(ctx);
+        let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
+        for record in records {
+            let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());
+            let index = partition_for_key(key.unwrap_or_default(), topic.count);
+            routes.push(index);
+            parts.entry(index).or_default().push(record);
+        }
+        let mut writes = Vec::new();
+        for (index, records) in parts {
+            let partition = PartitionId { topic: topic.id, index };
+            writes.push(
+                async move { (index, self.append_in_order(ctx, partition, window_ms, &records).await) },
+            );
+        }
+        let mut results: BTreeMap<_, _> =
+            join_all(writes).await.into_iter().map(|(i, r)| (i, r.into_iter())).collect();
+        let place = |index| Some((index, results.get_mut(&index)?.next()?));
+        let placed: Vec<Placed> =
+            routes.into_iter().map(place).collect::<Option<_>>().ok_or_else(wire::unexpected)?;
+        total_failure(&placed).map_or(Ok(placed), Err)
+    }
+
+    async fn append_in_order(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        partition: PartitionId,
+        window_ms: u64,
+        records: &[Record],
+    ) -> Vec<Result<(u64, bool), RequestError>> {
+        let mut results = Vec::with_capacity(records.len());
+        while results.len() < records.len() {
+            let (rest, mut bytes) = (&records[results.len()..], 0);
+            let fitting = rest.iter().take_while(|record| {
+                bytes += encoded_size(record);
+                bytes <= APPEND_BYTES
+            });
+            let part = &rest[..fitting.count().max(1)];
+            let error = match self
+                .call_responsible(ctx, || Operation::Append { partition, window_ms, records: part.to_vec() })
+                .await
+            {
+                Ok(Response::Appended(placed)) if placed.len() == part.len() => {
+                    results.extend(placed.into_iter().map(Ok));
+                    continue;
+                }
+                Ok(_) => wire::unexpected(),
+                Err(error) => error,
+            };
+            let unsent = format!("the record was not written, because an earlier one failed: {error}");
+            results.resize(results.len() + part.len(), Err(error));
+            results.resize(records.len(), Err(RequestError::new(ErrorCode::NotWritten, unsent)));
+        }
+        results
+    }
+}

@@ -1,0 +1,142 @@
+//! Delete on acknowledgement: a partition's owner frees the records that no queue needs any more.
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+
+use futures::{StreamExt, stream};
+use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_types::{Offset, PartitionId, TopicId};
+use tokio::time::Instant;
+
+use super::{
+    activity::step_context,
+    bodies::signed,
+    window,
+    wire::{self, QueueOperation, Response},
+};
+use crate::{broker::Broker, error::RequestError, messages::forward};
+
+/// The topic setting.
+pub(super) const DELETE_ON_ACK: &str = "delete.on.ack";
+/// How often partitions with closed ledgers are checked.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause between those checks doubles up to this while no further ledger closes.
+const MAX_PAUSE: Duration = Duration::from_secs(16);
+/// How often the last ledger is included. Emptying it costs a new one, so this is rare.
+const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
+/// Partitions that are checked at once.
+const CONCURRENCY: usize = 4;
+
+impl Broker {
+    pub(super) fn deletes_on_ack(&self, topic: TopicId) -> bool {
+        self.mirror.table().topic(topic).is_some_and(|t| t.config.settings.parse(DELETE_ON_ACK) == Some(true))
+    }
+}
+
+/// When a partition is checked next.
+struct Schedule {
+    /// Where its last ledger began at the latest check.
+    last_ledger: Offset,
+    pause: Duration,
+    closed_at: Instant,
+    whole_at: Instant,
+}
+
+impl Schedule {
+    fn new(now: Instant) -> Self {
+        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now + WHOLE_INTERVAL }
+    }
+
+    /// The offset before which records may be deleted now, if a check is due.
+    fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset) -> Option<Offset> {
+        if now >= self.whole_at {
+            self.whole_at = now + WHOLE_INTERVAL;
+            return Some(Offset(i64::MAX));
+        }
+        let rolled = last_ledger != self.last_ledger;
+        if last_ledger <= log_start || !(rolled || now >= self.closed_at) {
+            return None;
+        }
+        self.pause = if rolled { INTERVAL } else { (2 * self.pause).min(MAX_PAUSE) };
+        (self.last_ledger, self.closed_at) = (last_ledger, now + self.pause);
+        Some(last_ledger)
+    }
+}
+
+pub(super) async fn run(broker: &Arc<Broker>) {
+    let mut schedules: BTreeMap<PartitionId, Schedule> = BTreeMap::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let mut logs = broker.owned.logs();
+        logs.retain(|log| log.high_watermark() > log.log_start() && broker.deletes_on_ack(log.id().topic));
+        logs.sort_by_key(|log| log.id());
+        schedules.retain(|id, _| logs.binary_search_by_key(id, |log| log.id()).is_ok());
+        let (now, mut checks) = (Instant::now(), Vec::new());
+        for log in logs.into_iter().filter(|log| log.state() == LogState::Serving) {
+            let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
+            if let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start()) {
+                checks.push(check(broker, log, limit));
+            }
+        }
+        stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<()>().await;
+    }
+}
+
+async fn check(broker: &Arc<Broker>, log: Arc<PartitionLog>, limit: Offset) {
+    if let Err(error) = Box::pin(free(broker, &log, limit)).await {
+        tracing::debug!(partition = %log.id(), %error, "cannot delete acknowledged records; will retry");
+    }
+}
+
+async fn free(broker: &Arc<Broker>, log: &Arc<PartitionLog>, limit: Offset) -> Result<(), RequestError> {
+    let (ctx, id) = (&step_context(), log.id());
+    // A queue that was created before this point keeps everything that it has not read.
+    forward::refresh_metadata(broker, ctx).await?;
+    let Some(name) = broker.live_topic_name(id.topic).filter(|_| broker.deletes_on_ack(id.topic)) else {
+        return Ok(());
+    };
+    let (topic, queues) = (broker.topic(&name)?, broker.queues_of_topic(&name));
+    if queues.is_empty() {
+        return Ok(());
+    }
+    let failed = |e| broker.read_error(&topic, id, &e);
+    let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
+    for queue in &queues {
+        let Response::Needed(runs, from) = broker.call_queue(ctx, queue, QueueOperation::Needed(id)).await?
+        else {
+            return Err(wire::unexpected());
+        };
+        needed.extend(runs.ranges().map(|run| signed(run.start)..signed(run.end)));
+        end = end.min(signed(from));
+    }
+    // A new owner rebuilds the deduplication window from the log.
+    if let Some(window_ms) = broker.longest_window(&topic) {
+        let since_ms = broker.clock.realtime_ms().saturating_sub_unsigned(window_ms);
+        end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
+    }
+    let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
+    if floor > log.log_start() {
+        log.advance_log_start(floor).await.map_err(failed)?;
+    }
+    if floor < end {
+        log.retain(needed, end).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn closed_ledgers_are_checked_soon_and_the_last_one_rarely() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(start);
+        let mut due = |seconds, last_ledger| {
+            schedule
+                .due(start + Duration::from_secs(seconds), Offset(5), Offset(last_ledger))
+                .map(|limit| limit.0)
+        };
+        assert_eq!([due(0, 5), due(100, 5), due(102, 9), due(104, 9)], [None, None, Some(9), Some(9)]);
+        assert_eq!([due(106, 9), due(107, 12), due(300, 12)], [None, Some(12), Some(i64::MAX)]);
+    }
+}

@@ -1,0 +1,104 @@
+//! What brokers send each other about queues. The order of variants and fields is the format: only append variants.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use tidemill_queue::{Action, Runs, SettleError};
+use tidemill_types::{ErrorCode, GroupName, PartitionId, TopicId};
+
+use super::receipt::Receipt;
+use crate::{
+    api::{QueueStats, Received, Record},
+    error::RequestError,
+};
+
+const VERSION: u8 = 1;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Request<T> {
+    /// The target first waits for this revision of the metadata, so it knows what the sender knows.
+    pub(super) revision: u64,
+    pub(super) timeout_ms: u64,
+    pub(super) operation: T,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum Operation {
+    /// For the coordinator of the queue.
+    Queue(GroupName, QueueOperation),
+    /// For the owner of the partition: append the records whose deduplication keys are new within the window.
+    Append { partition: PartitionId, window_ms: u64, records: Vec<Record> },
+    /// For the coordinator of the consumer group.
+    GroupUsage(GroupName),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum QueueOperation {
+    Receive(Receive),
+    Settle {
+        items: Vec<(Receipt, Action)>,
+        sqs_rules: bool,
+    },
+    Describe,
+    Purge,
+    Redrive {
+        destination: Option<GroupName>,
+        max: u64,
+    },
+    /// Which records of the partition the queue still needs.
+    Needed(PartitionId),
+    /// Drop the state of a deleted queue now.
+    Forget,
+    Peek(u32),
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Receive {
+    /// The queue's first topic when the request began. A queue that was created again is another queue.
+    pub(super) topic: TopicId,
+    pub(super) max_messages: u32,
+    pub(super) max_bytes: u32,
+    pub(super) wait_ms: u64,
+    pub(super) lease_ms: Option<u64>,
+    pub(super) attempt: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Response {
+    Done,
+    Received(Received),
+    Settled(Vec<Result<(), SettleError>>),
+    Stats(QueueStats),
+    Count(u64),
+    /// These offsets, and all from the given one on.
+    Needed(Runs, u64),
+    /// For each record its offset, and whether it was a duplicate.
+    Appended(Vec<(u64, bool)>),
+    GroupUsage {
+        claimed: bool,
+        consumed: bool,
+    },
+}
+
+pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {
+    let bytes = postcard::to_extend(value, vec![VERSION]);
+    Ok(bytes.map_err(|e| RequestError::internal("encode a queue request", &e.to_string()))?.into())
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RequestError> {
+    let malformed = |why: &str| {
+        RequestError::field(
+            ErrorCode::InvalidArgument,
+            "data",
+            why,
+            "a queue request or response of this version",
+        )
+    };
+    match bytes.split_first() {
+        Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(|e| malformed(&e.to_string())),
+        _ => Err(malformed("unknown version")),
+    }
+}
+
+pub(super) fn unexpected() -> RequestError {
+    RequestError::internal("queue request", "the response has the wrong type")
+}

@@ -1,0 +1,10 @@
+//! What ledgers and partition logs need of the metadata quorum, over the quorum's client.
+
+mod access;
+mod batch;
+mod errors;
+mod session;
+mod views;
+
+pub(crate) use access::QuorumAccess;
+pub use session::CurrentSession;

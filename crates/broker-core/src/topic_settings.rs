@@ -1,0 +1,83 @@
+//! The topic keys that are stored as [`Settings`](tidemill_types::Settings), and the values that each allows.
+
+use crate::error::{RequestError, quoted};
+
+/// The values that a key allows.
+#[derive(Clone, Copy, Debug)]
+pub enum Allowed {
+    /// `true` or `false`.
+    Flag,
+    /// An integer from the first to the second value.
+    Number(i64, i64),
+    /// One of these words.
+    OneOf(&'static [&'static str]),
+    /// Text that the function accepts, with a description of it for error messages.
+    Text(fn(&str) -> bool, &'static str),
+}
+
+const NAME_LIST: Allowed = Allowed::Text(tidemill_placement::is_name_list, tidemill_placement::NAME_LIST);
+
+/// Every key. A key that is not set has its feature's default and is not shown.
+pub const KEYS: &[(&str, Allowed)] = &[
+    // Offload.
+    ("offload.enabled", Allowed::Flag),
+    ("offload.max.wait.ms", Allowed::Number(1_000, i64::MAX)),
+    ("local.retention.ms", Allowed::Number(-1, i64::MAX)),
+    ("local.retention.bytes", Allowed::Number(-1, i64::MAX)),
+    // Placement.
+    (tidemill_placement::BOOKIE_POOLS, NAME_LIST),
+    (tidemill_placement::OWNER_ZONES, NAME_LIST),
+    (tidemill_placement::OWNER_BROKERS, NAME_LIST),
+    // Queues.
+    ("delete.on.ack", Allowed::Flag),
+    ("dedup.window.ms", Allowed::Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed())),
+    // Kafka.
+    ("message.timestamp.type", Allowed::OneOf(&["CreateTime", "LogAppendTime"])),
+    ("min.compaction.lag.ms", Allowed::Number(0, i64::MAX)),
+];
+
+/// The values that `key` allows, if it is a known key.
+pub(crate) fn find(key: &str) -> Option<Allowed> {
+    KEYS.iter().find(|(name, _)| *name == key).map(|(_, allowed)| *allowed)
+}
+
+impl Allowed {
+    /// Validates `value` and returns the form in which it is stored.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, naming `field` and the allowed values.
+    pub fn check(self, field: &str, value: &str) -> Result<String, RequestError> {
+        let stored = match self {
+            Self::Flag => value.parse::<bool>().ok().map(|flag| flag.to_string()),
+            Self::Number(min, max) => {
+                value.parse::<i64>().ok().filter(|n| (min..=max).contains(n)).map(|n| n.to_string())
+            }
+            Self::OneOf(words) => words.contains(&value).then(|| value.to_owned()),
+            Self::Text(accepts, _) => accepts(value).then(|| value.to_owned()),
+        };
+        stored.ok_or_else(|| {
+            let allowed = match self {
+                Self::Flag => "true or false".to_owned(),
+                Self::Number(min, max) => format!("a number from {min} to {max}"),
+                Self::OneOf(words) => words.join(", "),
+                Self::Text(_, description) => description.to_owned(),
+            };
+            RequestError::invalid(field, quoted(value), &format!("{allowed}, or empty for the default"))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_validated_and_normalised() {
+        assert_eq!(Allowed::Number(-1, 9).check("k", "+07").unwrap(), "7");
+        assert_eq!(Allowed::Flag.check("k", "true").unwrap(), "true");
+        let error = Allowed::Number(-1, 9).check("config.k", "10").unwrap_err().to_string();
+        assert!(error.contains("config.k") && error.contains("from -1 to 9"), "{error}");
+        assert!(Allowed::OneOf(&["a"]).check("k", "b").is_err());
+        assert!(Allowed::Text(str::is_ascii, "ASCII").check("k", "é").is_err());
+    }
+}

@@ -1,0 +1,165 @@
+//! Connects the pure transaction coordinator to the runner.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use tidemill_group::Now;
+use tidemill_partition_log::StoredBatch;
+use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
+use tidemill_transaction::{Coordinator, Effects, Settings, TransactionalId, log::Record};
+use tidemill_types::{Offset, PartitionId};
+use tokio::task::JoinSet;
+
+use super::markers;
+use crate::{
+    broker::Broker,
+    coordinator::machine::{self, StateMachine},
+    limits,
+};
+
+const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+/// A batch takes no further record once it has this many bytes.
+const BATCH_BYTES: usize = 2 << 20;
+/// How often ids are checked for expiry. They are kept for days.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) fn now_of(now: Now) -> tidemill_transaction::Now {
+    tidemill_transaction::Now { mono: now.mono, wall_ms: now.wall_ms }
+}
+
+/// The transactional ids of one partition of the transactions topic.
+pub(super) struct TransactionMachine {
+    pub(super) state: Coordinator,
+    broker: Arc<Broker>,
+    partition: PartitionId,
+    /// One task for each decided transaction. They stop with this coordinator, and the next one starts them again.
+    completions: JoinSet<()>,
+    next_expiry: Duration,
+}
+
+impl TransactionMachine {
+    pub(super) fn new(broker: Arc<Broker>, partition: PartitionId) -> Self {
+        let state = Coordinator::new(Settings::default());
+        Self { state, broker, partition, completions: JoinSet::new(), next_expiry: Duration::ZERO }
+    }
+}
+
+impl StateMachine for TransactionMachine {
+    type Effects = Effects;
+    type Cursor = ();
+
+    fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
+        let at = |e: &dyn std::fmt::Display| format!("batch at offset {}: {e}", batch.base_offset);
+        tidemill_record::check_stored(&batch.bytes, &LIMITS).map_err(|e| at(&e))?;
+        for record in tidemill_record::records(&batch.bytes, &LIMITS).map_err(|e| at(&e))? {
+            let record = record.map_err(|e| at(&e))?;
+            if batch.base_offset.0 + i64::from(record.offset_delta) >= from.0 {
+                let key = record.key.unwrap_or_default();
+                self.state.replay(Record::decode(&key, record.value.as_deref()).map_err(|e| at(&e))?);
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, now: Now) -> Effects {
+        self.next_expiry = now.mono + EXPIRY_INTERVAL;
+        self.state.loaded(now_of(now));
+        self.state.take_effects()
+    }
+
+    async fn input_changed(&mut self) -> bool {
+        std::future::pending().await
+    }
+
+    fn apply_input(&mut self, _now: Now) -> Effects {
+        Effects::default()
+    }
+
+    /// A pause does not extend a timeout: it protects consumers, and an abort is always safe.
+    fn tick(&mut self, now: Now, _stalled: bool) -> Effects {
+        while let Some(ended) = self.completions.try_join_next() {
+            if let Err(error) = ended {
+                tracing::error!(partition = %self.partition, %error, "writing the markers of a transaction failed");
+            }
+        }
+        let metrics = &self.broker.metrics.transactions;
+        metrics.timed_out.inc_by(self.state.abort_overdue(now_of(now)) as u64);
+        let started =
+            self.state.unfinished().filter_map(|entry| Some(entry.transaction.as_ref()?.started_ms));
+        metrics.note_coordinator(self.partition.index, started);
+        if now.mono >= self.next_expiry {
+            self.next_expiry = now.mono + EXPIRY_INTERVAL;
+            // Ids expire only once both the quorum's clock and this broker's say so.
+            if let Some(quorum_ms) = self.broker.logs.meta.quorum_time_ms() {
+                self.state.expire_ids(quorum_ms.min(now.wall_ms));
+            }
+        }
+        self.state.take_effects()
+    }
+
+    // T3: markers are sent only from here.
+    fn durable(&mut self, effects: &Effects) {
+        for completion in &effects.completions {
+            self.completions.spawn(markers::complete(
+                self.broker.clone(),
+                self.partition,
+                completion.clone(),
+            ));
+        }
+    }
+
+    fn snapshot_size(&self) -> Option<u64> {
+        None
+    }
+
+    /// Never called, because the topic is compacted.
+    fn snapshot_part(&self, _after: Option<&()>, _max_bytes: usize) -> (Effects, Option<()>) {
+        let records =
+            self.state.entries().map(|(id, e)| Record { id: id.clone(), entry: Some(e.clone()) }).collect();
+        (Effects { records, completions: Vec::new() }, None)
+    }
+}
+
+impl Drop for TransactionMachine {
+    fn drop(&mut self) {
+        self.broker.metrics.transactions.note_coordinator(self.partition.index, std::iter::empty());
+    }
+}
+
+impl machine::Effects for Effects {
+    type Key = TransactionalId;
+
+    fn merge(&mut self, later: Self) {
+        self.records.extend(later.records);
+        self.completions.extend(later.completions);
+    }
+
+    fn size(&self) -> usize {
+        self.records.iter().map(Record::size).sum()
+    }
+
+    /// A record holds the whole state of its id, so only the last one of each is written, and batches may end anywhere.
+    fn encode(&self, now_ms: i64) -> Result<Vec<Batch>, String> {
+        let last: BTreeMap<_, _> = self.records.iter().map(|record| (&record.id, record)).collect();
+        let (mut batches, mut left) = (Vec::new(), last.len());
+        let (mut builder, mut bytes) = (BatchBuilder::new(LIMITS), 0);
+        for record in last.into_values() {
+            let (key, value) = record.encode().map_err(|e| e.to_string())?;
+            builder.append(now_ms, Some(&key), value.as_deref(), &[]).map_err(|e| e.to_string())?;
+            bytes += key.len() + value.map_or(0, |value| value.len());
+            left -= 1;
+            if left == 0 || bytes >= BATCH_BYTES {
+                let batch = builder.finish(Compression::None, None).map_err(|e| e.to_string())?;
+                batches.push(Batch {
+                    header: BatchHeader::parse(&batch).map_err(|e| e.to_string())?,
+                    bytes: batch,
+                });
+                bytes = 0;
+            }
+        }
+        Ok(batches)
+    }
+
+    fn touched(&self) -> impl Iterator<Item = &Self::Key> {
+        self.records.iter().map(|record| &record.id)
+    }
+}

@@ -1,0 +1,100 @@
+//! Watches the open transactions of this broker's partitions and groups: updates the metrics, and aborts those for which no
+//! coordinator will send a marker (T9). That happens only after data loss, such as a forced close or a restore.
+
+use std::time::Duration;
+
+use tidemill_partition_log::LogState;
+use tidemill_transaction::{Marker, Participant, Producer};
+use tidemill_types::ErrorCode;
+use tokio::time::sleep;
+
+use super::{markers::own_request, route::ask, topic, wire::Operation};
+use crate::{broker::Broker, error::RequestError};
+
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often open transactions are checked, and the age from which they are.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Runs until it is dropped.
+pub(super) async fn watch(broker: &Broker) {
+    let metrics = async {
+        loop {
+            sleep(METRICS_INTERVAL).await;
+            update_metrics(broker);
+        }
+    };
+    let orphans = async {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            if let Err(error) = Box::pin(abort_orphans(broker)).await {
+                tracing::debug!(%error, "cannot check all open transactions; will retry");
+            }
+        }
+    };
+    tokio::join!(metrics, orphans);
+}
+
+fn update_metrics(broker: &Broker) {
+    let (mut oldest_ms, mut lag) = (None, 0);
+    for log in broker.owned.logs() {
+        for open in log.open_transactions() {
+            oldest_ms = Some(oldest_ms.map_or(open.started_ms, |ms: i64| ms.min(open.started_ms)));
+            lag = lag.max(log.high_watermark().0 - open.first.0);
+        }
+    }
+    broker.metrics.transactions.note_partitions(oldest_ms, lag, broker.clock.realtime_ms());
+}
+
+/// Checks everything, and returns the last error.
+async fn abort_orphans(broker: &Broker) -> Result<(), RequestError> {
+    let now_ms = broker.clock.realtime_ms();
+    // A time in the future comes from a wrong clock, and must not postpone the check.
+    let is_old = move |ms: i64| u128::from(now_ms.abs_diff(ms)) >= CHECK_INTERVAL.as_millis();
+    let mut result = Ok(());
+    for log in broker.owned.logs().into_iter().filter(|log| log.state() == LogState::Serving) {
+        for open in log.open_transactions().into_iter().filter(|open| is_old(open.started_ms)) {
+            let aborted = async {
+                if !is_orphan(broker, open.producer, Participant::Partition(log.id())).await? {
+                    return Ok(false);
+                }
+                let aborted = own_request()
+                    .deadline
+                    .bound(log.abort_orphan(open))
+                    .await
+                    .map_err(|_| RequestError::deadline())?;
+                aborted.map_err(|e| RequestError::new(e.code(), e.to_string()))
+            };
+            match aborted.await {
+                Ok(true) => {
+                    broker.metrics.transactions.orphans.inc();
+                    tracing::warn!(partition = %log.id(), producer_id = open.producer.id, first = %open.first,
+                        "aborted a transaction that its coordinator does not know");
+                }
+                Ok(false) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+    }
+    for (group, producer, number) in broker.staged_transactions(own_request().deadline, is_old).await {
+        // If the real marker has arrived meanwhile, this one changes nothing.
+        let abort = Marker { producer, number, commit: false };
+        result = match is_orphan(broker, producer, Participant::Group(group.clone())).await {
+            Ok(true) => broker.end_staging(own_request().deadline, &group, abort).await.and(result),
+            checked => checked.and(result),
+        };
+    }
+    result
+}
+
+async fn is_orphan(
+    broker: &Broker,
+    producer: Producer,
+    participant: Participant,
+) -> Result<bool, RequestError> {
+    let ctx = &own_request();
+    let partition = match topic::existing(broker, ctx).await {
+        Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(true),
+        found => topic::partition_of_producer(&found?, producer),
+    };
+    ask(broker, ctx, partition, Operation::OwesMarker(producer, participant)).await.map(|owes: bool| !owes)
+}

@@ -1,0 +1,280 @@
+//! The operations on transactions. Any broker serves them: it forwards each to the right broker and retries it there.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde::de::DeserializeOwned;
+use tidemill_partition_log::PartitionLog;
+use tidemill_transaction::Participant;
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
+
+use super::{
+    route::{ask, call},
+    topic,
+    wire::{self, Operation, Request, Stage},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{
+        CoordinatorInfo, EndTransaction, Flow, InitTransactions, PartitionRef, Producer, ProducerDescription,
+        TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionOffsets, TransactionOutcome,
+        TransactionalId,
+    },
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits::MAX_GROUP_PARTITIONS,
+    messages::forward::{BACKOFF, existing_topic, with_retry_deadline},
+    names::{address, user_topic_name},
+    route::{live_owner, name_of},
+};
+
+/// Longest wait for a coordinator to be assigned, and for all coordinators to list their ids.
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest time that a write waits for its partition to join the transaction.
+const ENROL_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Broker {
+    /// Starts a producer for a transactional id. It fences earlier producers and aborts their open transaction.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`, `PRODUCER_FENCED`, or a retryable error.
+    pub async fn init_transactions(
+        &self,
+        ctx: &RequestContext,
+        request: InitTransactions,
+    ) -> Result<Producer, RequestError> {
+        authorize(ctx, Permission::Write, Resource::Transaction(request.id.as_str()))?;
+        let topic = topic::get_or_create(self, &with_retry_deadline(ctx)).await?;
+        ask(self, ctx, topic::partition_of_id(&topic, &request.id), Operation::Init(request)).await
+    }
+
+    /// Adds all partitions to the producer's transaction, or none. The implicit flow does not need it.
+    ///
+    /// # Errors
+    /// A partition does not exist, or as [`Self::end_transaction`].
+    pub async fn add_partitions_to_transaction(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+        producer: Producer,
+        partitions: &[PartitionRef],
+    ) -> Result<(), RequestError> {
+        RequestError::check_count("partitions", partitions.len(), 1, MAX_GROUP_PARTITIONS)?;
+        let mut participants = Vec::with_capacity(partitions.len());
+        for p in partitions {
+            authorize(ctx, Permission::Write, Resource::Topic(&p.topic))?;
+            user_topic_name("topic", &p.topic)?;
+            let topic = existing_topic(self, ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
+            participants.push(Participant::Partition(topic.partition(p.partition)?));
+        }
+        let add = Operation::Add(id.clone(), producer, participants);
+        self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+    }
+
+    /// Adds a group to the producer's transaction. The implicit flow does not need it.
+    ///
+    /// # Errors
+    /// As [`Self::end_transaction`].
+    pub async fn add_group_to_transaction(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+        producer: Producer,
+        group: &GroupName,
+    ) -> Result<(), RequestError> {
+        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+        let add = Operation::Add(id.clone(), producer, vec![Participant::Group(group.clone())]);
+        self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+    }
+
+    /// Stages offsets, all or none. They become the group's committed offsets if the transaction commits.
+    ///
+    /// # Errors
+    /// As [`Self::commit_offsets`] and [`Self::end_transaction`].
+    pub async fn commit_transaction_offsets(
+        &self,
+        ctx: &RequestContext,
+        request: TransactionOffsets,
+    ) -> Result<(), RequestError> {
+        let TransactionOffsets { id, producer, group, member, offsets } = request;
+        authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
+        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+        RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
+        let ctx = &with_retry_deadline(ctx);
+        for (partition, _) in &offsets {
+            existing_topic(self, ctx, "topic", &partition.topic).await?;
+        }
+        let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
+        let ids = loop {
+            match self.check_offsets(ctx, &offsets).await.into_iter().collect::<Result<Vec<_>, _>>() {
+                Err(e) if e.code().retryable() && retry.pause().await => {}
+                checked => break checked?,
+            }
+        };
+        let (_, partition) = self.offsets_partition(&group, ctx.deadline).await?;
+        let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
+        Box::pin(call(self, ctx, partition, Request::Stage(Stage { id, producer, group, member, offsets })))
+            .await
+    }
+
+    /// Commits or aborts a transaction, and returns the producer for the next one. Success is final.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TRANSACTION`, `PRODUCER_FENCED`, `TRANSACTION_ABORTED`, `INVALID_TRANSACTION_STATE`, or a retryable error. After
+    /// `OUTCOME_UNKNOWN`, repeat the request or call [`Self::transaction_outcome`].
+    pub async fn end_transaction(
+        &self,
+        ctx: &RequestContext,
+        request: EndTransaction,
+    ) -> Result<Producer, RequestError> {
+        let id = request.id.clone();
+        self.ask_coordinator(ctx, Permission::Write, &id, Operation::End(request)).await
+    }
+
+    /// What became of the transaction of `producer`, even if that producer is fenced.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TRANSACTION`, or a retryable error.
+    pub async fn transaction_outcome(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+        producer: Producer,
+    ) -> Result<TransactionOutcome, RequestError> {
+        self.ask_coordinator(ctx, Permission::Describe, id, Operation::Outcome(id.clone(), producer)).await
+    }
+
+    /// A transactional id with its unfinished transaction.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TRANSACTION`, or a retryable error.
+    pub async fn describe_transaction(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+    ) -> Result<TransactionDescription, RequestError> {
+        self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await
+    }
+
+    /// Aborts the id's open transaction as a timeout would, and returns whether there was one.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TRANSACTION`, or a retryable error.
+    pub async fn abort_transaction(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+    ) -> Result<bool, RequestError> {
+        self.ask_coordinator(ctx, Permission::Manage, id, Operation::Abort(id.clone())).await
+    }
+
+    /// Lists all transactional ids. Coordinators that do not respond are named in [`TransactionList::missing`].
+    ///
+    /// # Errors
+    /// The request is not authorized, or the quorum is unavailable.
+    pub async fn list_transactions(&self, ctx: &RequestContext) -> Result<TransactionList, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let ctx = &with_retry_deadline(&ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT)));
+        match topic::existing(self, ctx).await {
+            Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
+            found => found?,
+        };
+        let (request, others) = (wire::encode(&Request::List)?, self.other_brokers());
+        let remote = join_all(others.iter().map(|other| self.peers.transaction(ctx, other, request.clone())));
+        let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
+        let mut all = all?;
+        for response in remote.into_iter().flatten() {
+            let list: TransactionList = wire::decode(&response)?;
+            all.missing.retain(|index| list.missing.contains(index));
+            all.transactions.extend(list.transactions);
+        }
+        all.transactions.sort_by(|a, b| a.id.cmp(&b.id));
+        all.transactions.dedup_by(|a, b| a.id == b.id);
+        Ok(all)
+    }
+
+    /// The idempotent and transactional producers of a partition: at most 10,000, those with an open transaction first.
+    ///
+    /// # Errors
+    /// The partition does not exist, or a retryable error.
+    pub async fn describe_producers(
+        &self,
+        ctx: &RequestContext,
+        topic: &str,
+        partition: u32,
+    ) -> Result<Vec<ProducerDescription>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Topic(topic))?;
+        let id = existing_topic(self, ctx, "topic", topic).await?.partition(partition)?;
+        Box::pin(call(self, ctx, id, Request::Producers(id))).await
+    }
+
+    /// Returns the broker that coordinates a transactional id.
+    ///
+    /// # Errors
+    /// `FEATURE_LEVEL_TOO_LOW`; `NO_OWNER` or `NOT_READY` while there is none.
+    pub async fn find_transaction_coordinator(
+        &self,
+        ctx: &RequestContext,
+        id: &TransactionalId,
+    ) -> Result<CoordinatorInfo, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Transaction(id.as_str()))?;
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT));
+        let topic = topic::get_or_create(self, ctx).await?;
+        let partition = topic::partition_of_id(&topic, id);
+        self.wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some()).await;
+        self.transaction_coordinator_of(partition)
+            .ok_or_else(|| RequestError::no_owner(&name_of(&topic, partition)))
+    }
+
+    pub(super) fn transaction_coordinator_of(&self, id: PartitionId) -> Option<CoordinatorInfo> {
+        let table = self.mirror.table();
+        let partition = table.partition(id)?;
+        let owner = live_owner(partition, &table)?;
+        let (address, name) = (address(&owner.endpoint), owner.name.clone());
+        Some(CoordinatorInfo { address, name, partition: id.index, epoch: partition.epoch })
+    }
+
+    /// Makes `log` accept the producer's transactional batches, once its coordinator has durably enrolled the partition (T5).
+    /// After an error, the batches are not written.
+    pub(crate) async fn enrol_partition(
+        &self,
+        ctx: &RequestContext,
+        log: &PartitionLog,
+        producer: Producer,
+    ) -> Result<(), RequestError> {
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(ENROL_TIMEOUT));
+        let enrolled = async {
+            let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
+            let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()));
+            let (number, _): (u64, Flow) = ask(self, ctx, partition, enrol).await?;
+            let granted = ctx
+                .deadline
+                .bound(log.grant(producer, number))
+                .await
+                .map_err(|_| RequestError::deadline())?;
+            granted.map_err(|e| RequestError::new(e.code(), e.to_string()))
+        };
+        enrolled.await.map_err(|e| match e.code() {
+            ErrorCode::ConcurrentTransactions => e,
+            code if code.retryable() => {
+                let why =
+                    format!("the partition could not join the transaction through {TRANSACTIONS_TOPIC}: {e}");
+                RequestError::new(ErrorCode::NotWritten, why)
+            }
+            _ => e,
+        })
+    }
+
+    async fn ask_coordinator<T: DeserializeOwned>(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        id: &TransactionalId,
+        operation: Operation,
+    ) -> Result<T, RequestError> {
+        authorize(ctx, permission, Resource::Transaction(id.as_str()))?;
+        let topic = topic::existing(self, ctx).await?;
+        ask(self, ctx, topic::partition_of_id(&topic, id), operation).await
+    }
+}

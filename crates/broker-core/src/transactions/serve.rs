@@ -1,0 +1,321 @@
+//! Executes a request on the broker that it was routed to.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use tidemill_group::{Commit, Enrolment};
+use tidemill_transaction::{AbortReason, Coordinator, Entry, Flow, Init, Now, Participant, TransactionError};
+use tidemill_types::{Epoch, PartitionId};
+
+use super::{
+    machine::{TransactionMachine, now_of},
+    route::ask,
+    topic,
+    wire::{Operation, Request, Stage, decode, encode},
+};
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{
+        ProducerDescription, TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionalId,
+    },
+    broker::Broker,
+    context::RequestContext,
+    coordinator::handle::Handle,
+    deadline::Deadline,
+    error::{RequestError, quoted},
+    route::{Topic, name_of},
+};
+
+/// Longest wait for a coordinator to load, or for the markers of a transaction.
+const WAIT: Duration = Duration::from_secs(5);
+/// Producers in one description of a partition.
+const MAX_PRODUCERS: usize = 10_000;
+/// Bytes of one broker's list of ids.
+const MAX_LIST_BYTES: usize = 3 << 20;
+
+/// The transactional id of an operation, or the producer id that leads to it.
+type Subject = Result<TransactionalId, i64>;
+
+/// The end of a wait that leaves time to respond.
+fn bounded_wait(ctx: &RequestContext) -> Deadline {
+    Deadline::within(ctx.deadline.remaining().map_or(WAIT, |left| WAIT.min(left / 2)))
+}
+
+fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
+    let error = RequestError::new(e.code(), format!("transactional id {}: {e}", quoted(id.as_str())));
+    match e {
+        TransactionError::Invalid { field, allowed } => error.with_field(field, allowed),
+        _ => error,
+    }
+}
+
+impl Broker {
+    /// Serves what another broker sent with [`Peers::transaction`](crate::Peers::transaction).
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT` if the request is malformed, or the error of its operation.
+    pub async fn serve_transaction_request(
+        &self,
+        ctx: &RequestContext,
+        request: Bytes,
+    ) -> Result<Bytes, RequestError> {
+        authorize(ctx, Permission::Manage, Resource::Cluster)?;
+        self.serve_transaction(ctx, decode(&request)?).await
+    }
+
+    pub(super) fn serve_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: Request,
+    ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
+        match request {
+            Request::Coordinator(partition, operation) => {
+                Box::pin(self.coordinate(ctx, partition, operation))
+            }
+            Request::List => Box::pin(async move { encode(&self.list_own_transactions(ctx).await?) }),
+            Request::Markers(marker, participants) => {
+                Box::pin(
+                    async move { encode(&self.write_markers(bounded_wait(ctx), marker, participants).await) },
+                )
+            }
+            Request::Stage(stage) => Box::pin(async move { encode(&self.stage(ctx, stage).await?) }),
+            Request::Producers(partition) => {
+                Box::pin(async move { encode(&self.own_producers(ctx, partition).await?) })
+            }
+        }
+    }
+
+    /// The coordinator in a partition of the transactions topic, if it runs on this broker.
+    pub(super) async fn transaction_coordinator(
+        &self,
+        partition: PartitionId,
+        deadline: Deadline,
+    ) -> Result<(Topic, Handle<TransactionMachine>), RequestError> {
+        let topic = self
+            .topic(TRANSACTIONS_TOPIC)
+            .map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
+        let id = topic.partition(partition.index)?;
+        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
+        let handle = self.transactions.coordinators.get(&log, &name_of(&topic, id), deadline).await?;
+        Ok((topic, handle))
+    }
+
+    async fn coordinate(
+        &self,
+        ctx: &RequestContext,
+        partition: PartitionId,
+        operation: Operation,
+    ) -> Result<Bytes, RequestError> {
+        let (topic, handle) = self.transaction_coordinator(partition, bounded_wait(ctx)).await?;
+        let local = Local { broker: self, ctx, topic, partition, handle };
+        match operation {
+            Operation::Init(r) => {
+                let init = Init { flow: r.flow, timeout_ms: r.timeout_ms, current: r.current };
+                let producer = local
+                    .run(Ok(r.id.clone()), move |c, id, fresh, now| c.init(id, init, fresh, now))
+                    .await?;
+                local.markers_confirmed(&r.id).await;
+                encode(&producer)
+            }
+            Operation::Add(id, producer, participants) => encode(
+                &local.run(Ok(id), move |c, id, _, now| c.add(id, producer, &participants, now)).await?,
+            ),
+            Operation::Enrol(id, producer, participant) => {
+                let enrolled = local.run(id.ok_or(producer.id), move |c, id, _, now| {
+                    Ok((c.enrol(id, producer, participant.clone(), now)?, c.entry(id)?.flow))
+                });
+                encode(&enrolled.await?)
+            }
+            Operation::End(r) => {
+                let (producer, decision) = (r.producer, r.decision);
+                let next = local
+                    .run(Ok(r.id.clone()), move |c, id, fresh, now| c.end(id, producer, decision, fresh, now))
+                    .await?;
+                if r.wait_for_markers {
+                    local.markers_confirmed(&r.id).await;
+                }
+                encode(&next)
+            }
+            Operation::Outcome(id, producer) => {
+                encode(&local.run(Ok(id), move |c, id, _, _| Ok(c.entry(id)?.outcome(producer))).await?)
+            }
+            Operation::Describe(id) => {
+                let entry = local.run(Ok(id.clone()), |c, id, _, _| c.entry(id).cloned()).await?;
+                let mut description = summary(&id, &entry, &self.coordinator_address(partition));
+                for participant in entry.transaction.into_iter().flat_map(|t| t.participants) {
+                    match participant {
+                        Participant::Partition(p) => description
+                            .partitions
+                            .extend(self.live_topic_name(p.topic).map(|name| (name, p.index))),
+                        Participant::Group(group) => description.groups.push(group),
+                    }
+                }
+                encode(&description)
+            }
+            Operation::Abort(id) => {
+                let aborted = local
+                    .run(Ok(id.clone()), |c, id, _, now| c.abort(id, AbortReason::Administrator, now))
+                    .await?;
+                local.markers_confirmed(&id).await;
+                encode(&aborted)
+            }
+            Operation::OwesMarker(producer, participant) => encode(
+                &local
+                    .handle
+                    .query(ctx.deadline, move |m| m.state.owes_marker(producer, &participant))
+                    .await?,
+            ),
+        }
+    }
+
+    fn coordinator_address(&self, partition: PartitionId) -> String {
+        self.transaction_coordinator_of(partition).map(|c| c.address).unwrap_or_default()
+    }
+
+    pub(super) async fn list_own_transactions(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<TransactionList, RequestError> {
+        let topic = self.topic(TRANSACTIONS_TOPIC)?;
+        let mut list =
+            TransactionList { transactions: Vec::new(), missing: (0..topic.count.get()).collect() };
+        let (mut bytes, deadline) = (0, bounded_wait(ctx));
+        for index in 0..topic.count.get() {
+            let partition = topic.partition(index)?;
+            let Ok((_, handle)) = self.transaction_coordinator(partition, deadline).await else { continue };
+            let address = self.coordinator_address(partition);
+            let read = move |m: &TransactionMachine| {
+                m.state.entries().map(|(id, e)| summary(id, e, &address)).collect::<Vec<_>>()
+            };
+            let Ok(own) = handle.query(deadline, read).await else { continue };
+            list.transactions.extend(own.into_iter().take_while(|d| {
+                bytes += 64 + d.id.as_str().len() + d.coordinator.len();
+                bytes <= MAX_LIST_BYTES
+            }));
+            if bytes > MAX_LIST_BYTES {
+                break;
+            }
+            list.missing.retain(|i| *i != index);
+        }
+        Ok(list)
+    }
+
+    async fn own_producers(
+        &self,
+        ctx: &RequestContext,
+        id: PartitionId,
+    ) -> Result<Vec<ProducerDescription>, RequestError> {
+        let name = self
+            .live_topic_name(id.topic)
+            .ok_or_else(|| RequestError::not_ready("it does not know the topic"))?;
+        let topic = self.topic(&name)?.with_id(Some(id.topic))?;
+        let log = self.ready_log(&topic, id, Epoch(0), bounded_wait(ctx)).await?;
+        log.confirm_ownership().await.map_err(|e| self.read_error(&topic, id, &e))?;
+        let describe = |p: tidemill_partition_log::producers::ProducerSummary| ProducerDescription {
+            producer: p.producer,
+            last_sequence: p.last_sequence,
+            last_append_ms: p.last_append_ms,
+            transaction_start: p.transaction_start,
+        };
+        Ok(log.producers(MAX_PRODUCERS).into_iter().map(describe).collect())
+    }
+
+    /// Takes a guard, enrols the group, and stages the offsets unless a marker has voided the guard meanwhile (T8).
+    async fn stage(&self, ctx: &RequestContext, stage: Stage) -> Result<(), RequestError> {
+        let Stage { id, producer, group, member, offsets } = stage;
+        let commit = Commit { group: group.clone(), member, number: 0, offsets };
+        let staging = self.begin_staging(ctx, commit, producer.id).await?;
+        let partition = topic::partition_of_id(&topic::existing(self, ctx).await?, &id);
+        let enrol = Operation::Enrol(Some(id), producer, Participant::Group(group));
+        let (number, flow): (u64, Flow) = ask(self, ctx, partition, enrol).await?;
+        let enrolment = Enrolment {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            number,
+            guard: staging.guard,
+            member_optional: flow == Flow::Explicit,
+        };
+        staging.finish(ctx, enrolment).await
+    }
+}
+
+/// A description without partitions and groups.
+fn summary(id: &TransactionalId, entry: &Entry, coordinator: &str) -> TransactionDescription {
+    TransactionDescription {
+        id: id.clone(),
+        producer: entry.producer,
+        flow: entry.flow,
+        state: entry.state(),
+        timeout_ms: entry.timeout_ms,
+        started_ms: entry.transaction.as_ref().map(|t| t.started_ms),
+        updated_ms: entry.updated_ms,
+        partitions: Vec::new(),
+        groups: Vec::new(),
+        coordinator: coordinator.to_owned(),
+    }
+}
+
+/// A request at a coordinator of this broker.
+struct Local<'a> {
+    broker: &'a Broker,
+    ctx: &'a RequestContext,
+    topic: Topic,
+    partition: PartitionId,
+    handle: Handle<TransactionMachine>,
+}
+
+impl Local<'_> {
+    /// Applies an operation. Repeats it with a new producer id if it needs one, and after the previous transaction's markers.
+    async fn run<T: Send + 'static>(
+        &self,
+        subject: Subject,
+        operation: impl Fn(&mut Coordinator, &TransactionalId, Option<i64>, Now) -> Result<T, TransactionError>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<T, RequestError> {
+        let mut fresh = None;
+        loop {
+            let (subject, operation) = (subject.clone(), operation.clone());
+            let applied = self.handle.apply(self.ctx.deadline, move |machine, now| {
+                let state = &mut machine.state;
+                let id = subject.or_else(|producer_id| state.id_of(producer_id).map_err(|_| producer_id));
+                let result = id.map(|id| (operation(state, &id, fresh, now_of(now)), id));
+                (state.take_effects(), result)
+            });
+            let (result, id) = applied.await?.map_err(|producer_id| {
+                let why = format!(
+                    "producer id {producer_id} belongs to no transactional id; initialise the producer again"
+                );
+                RequestError::new(TransactionError::Unknown.code(), why)
+            })?;
+            match result {
+                Err(TransactionError::NeedsProducerId) if fresh.is_none() => {
+                    let next = self.broker.producer_ids.next_of(
+                        &self.broker.client,
+                        self.partition.index,
+                        self.topic.count,
+                    );
+                    fresh = Some(self.ctx.deadline.bound(next).await.map_err(|_| RequestError::deadline())??);
+                }
+                Err(e @ TransactionError::Completing) => {
+                    if !self.markers_confirmed(&id).await {
+                        return Err(rejected(&id, &e));
+                    }
+                }
+                result => return result.map_err(|e| rejected(&id, &e)),
+            }
+        }
+    }
+
+    /// Waits for a short while until the id has no decided transaction left.
+    async fn markers_confirmed(&self, id: &TransactionalId) -> bool {
+        let key = id.clone();
+        let confirmed = move |m: &TransactionMachine| {
+            m.state.entry(&key).ok().and_then(Entry::marker).is_none().then_some(())
+        };
+        matches!(bounded_wait(self.ctx).bound(self.handle.park(id.clone(), confirmed)).await, Ok(Ok(())))
+    }
+}
