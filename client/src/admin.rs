@@ -139,6 +139,62 @@ impl Admin {
             .await
     }
 
+    /// The state of the cluster's bucket, or `None` if it has none.
+    ///
+    /// # Errors
+    /// No response within the deadline.
+    pub async fn offload_status(&self) -> Result<Option<v1::OffloadStatus>, ClientError> {
+        let response = self.client.call_any("describe the bucket", |call| {
+            let request = self.epoch.request(&call, v1::DescribeOffloadRequest {});
+            async move { call.admin().describe_offload(request).await }
+        });
+        response.await.map(|r| r.status)
+    }
+
+    /// The offsets and bytes of a partition on the bookies and in the bucket.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or no response within the deadline.
+    pub async fn describe_tiers(
+        &self,
+        topic: &str,
+        partition: u32,
+    ) -> Result<v1::PartitionTiers, ClientError> {
+        let response = self.client.call_any("describe the tiers", |call| {
+            let request = self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
+            async move { call.admin().describe_tiers(request).await }
+        });
+        response.await
+    }
+
+    /// Starts to upload everything in a partition. It is done when `offloaded_end` reaches the returned `target`.
+    ///
+    /// # Errors
+    /// `UNSUPPORTED` if the topic is not offloaded, and otherwise as [`Self::describe_tiers`].
+    pub async fn offload_partition(
+        &self,
+        topic: &str,
+        partition: u32,
+    ) -> Result<v1::PartitionTiers, ClientError> {
+        let response = self.client.call_any("offload", |call| {
+            let request = self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
+            async move { call.admin().offload_partition(request).await }
+        });
+        response.await
+    }
+
+    /// Writes a catalog to the bucket, so that a restore includes everything that is offloaded and committed.
+    ///
+    /// # Errors
+    /// `UNSUPPORTED` without a bucket, the store's error, or no success within the deadline.
+    pub async fn write_catalog(&self) -> Result<v1::WriteCatalogResponse, ClientError> {
+        let response = self.client.call_any("write the catalog", |call| {
+            let request = self.epoch.request(&call, v1::WriteCatalogRequest {});
+            async move { call.admin().write_catalog(request).await }
+        });
+        response.await
+    }
+
     /// Members, quorum, counts.
     ///
     /// # Errors
@@ -278,13 +334,13 @@ impl Admin {
             .await?;
         match answer.ledger {
             Some(l) => Ok((l, answer.lost)),
-            None => Err(ClientError::new(ErrorCode::Internal, format!("{what}: the answer has no ledger"))),
+            None => Err(ClientError::new(ErrorCode::Internal, format!("{what}: the response has no ledger"))),
         }
     }
 
     fn topic(&self, what: &str, topic: Option<v1::Topic>) -> Result<v1::Topic, ClientError> {
         let topic = topic.ok_or_else(|| {
-            ClientError::new(ErrorCode::Internal, format!("{what}: the answer has no topic"))
+            ClientError::new(ErrorCode::Internal, format!("{what}: the response has no topic"))
         })?;
         self.client.inner.topology.learn_topic(&topic);
         Ok(topic)
@@ -292,5 +348,5 @@ impl Admin {
 }
 
 fn needs(what: &str, bookie: Option<v1::BookieNeeds>) -> Result<v1::BookieNeeds, ClientError> {
-    bookie.ok_or_else(|| ClientError::new(ErrorCode::Internal, format!("{what}: the answer has no bookie")))
+    bookie.ok_or_else(|| ClientError::new(ErrorCode::Internal, format!("{what}: the response has no bookie")))
 }

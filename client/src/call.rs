@@ -8,13 +8,13 @@ use tidemill_proto::{
     v1::{
         FetchRequest, FetchResponse, admin_client::AdminClient, consumer_client::ConsumerClient,
         control_client::ControlClient, groups_client::GroupsClient, metadata_client::MetadataClient,
-        producer_client::ProducerClient,
+        producer_client::ProducerClient, transactions_client::TransactionsClient,
     },
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
-use tonic::{Request, Response, Status, transport::Channel};
+use tonic::{Request, Response, Status};
 
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, connection::Connection};
 
 /// A question that is not answered for so long goes to another broker as well.
 const IMPATIENCE: Duration = Duration::from_millis(500);
@@ -22,7 +22,7 @@ const IMPATIENCE: Duration = Duration::from_millis(500);
 /// One try: where to and how long.
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
-    channel: Channel,
+    channel: Connection,
     timeout: Duration,
     max_answer: usize,
     /// An earlier try of the same operation may have taken effect.
@@ -30,6 +30,11 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// The same call over another channel and with another timeout.
+    pub(crate) fn over(self, channel: Connection, timeout: Duration) -> Self {
+        Self { channel, timeout, ..self }
+    }
+
     /// A request that tells the server the deadline.
     pub(crate) fn request<T>(&self, body: T) -> Request<T> {
         let mut request = Request::new(body);
@@ -37,19 +42,19 @@ impl Call {
         request
     }
 
-    pub(crate) fn metadata(&self) -> MetadataClient<Channel> {
+    pub(crate) fn metadata(&self) -> MetadataClient<Connection> {
         MetadataClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
-    pub(crate) fn admin(&self) -> AdminClient<Channel> {
+    pub(crate) fn admin(&self) -> AdminClient<Connection> {
         AdminClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
-    pub(crate) fn control(&self) -> ControlClient<Channel> {
+    pub(crate) fn control(&self) -> ControlClient<Connection> {
         ControlClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
-    pub(crate) fn consumer(&self) -> ConsumerClient<Channel> {
+    pub(crate) fn consumer(&self) -> ConsumerClient<Connection> {
         ConsumerClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
@@ -59,12 +64,21 @@ impl Call {
         direct::ask(self.channel.clone(), path, self.request(request), self.max_answer).await?.only().await
     }
 
-    pub(crate) fn groups(&self) -> GroupsClient<Channel> {
+    pub(crate) fn queues(&self) -> tidemill_proto::v1::queues_client::QueuesClient<Connection> {
+        tidemill_proto::v1::queues_client::QueuesClient::new(self.channel.clone())
+            .max_decoding_message_size(self.max_answer)
+    }
+
+    pub(crate) fn groups(&self) -> GroupsClient<Connection> {
         GroupsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
+    pub(crate) fn transactions(&self) -> TransactionsClient<Connection> {
+        TransactionsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
     /// What is made by [`tidemill_proto::direct::outbound`] goes over it without a copy.
-    pub(crate) fn producer(&self) -> ProducerClient<Sending<Channel>> {
+    pub(crate) fn producer(&self) -> ProducerClient<Sending<Connection>> {
         ProducerClient::new(Sending(self.channel.clone())).max_decoding_message_size(self.max_answer)
     }
 }
@@ -82,7 +96,35 @@ impl Client {
         F: Fn(Call) -> A,
         A: Future<Output = Result<Response<T>, Status>>,
     {
-        let deadline = self.deadline();
+        self.call_any_until(what, self.deadline(), self.inner.config.attempt_timeout, make).await
+    }
+
+    /// As [`Self::call_any`] for a request that the broker retries itself and may hold for `wait`. One attempt can take all the time;
+    /// keepalive detects a broker that is dead or frozen.
+    pub(crate) async fn call_any_patiently<T, F, A>(
+        &self,
+        what: &str,
+        wait: Duration,
+        make: F,
+    ) -> Result<T, ClientError>
+    where
+        F: Fn(Call) -> A,
+        A: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.call_any_until(what, self.deadline() + wait, Duration::MAX, make).await
+    }
+
+    async fn call_any_until<T, F, A>(
+        &self,
+        what: &str,
+        deadline: Instant,
+        attempt_timeout: Duration,
+        make: F,
+    ) -> Result<T, ClientError>
+    where
+        F: Fn(Call) -> A,
+        A: Future<Output = Result<Response<T>, Status>>,
+    {
         let mut last: Option<ClientError> = None;
         let mut repeated = false;
         let mut attempt = 0u32;
@@ -93,7 +135,7 @@ impl Client {
                 if left.is_zero() {
                     return Err(ClientError::deadline(what, last.as_ref()));
                 }
-                let timeout = left.min(self.inner.config.attempt_timeout);
+                let timeout = left.min(attempt_timeout);
                 let mut call = match self.call_to(server, timeout) {
                     Ok(call) => call,
                     Err(e) => {
@@ -116,7 +158,7 @@ impl Client {
                     tokio::time::sleep(pause.min(left)).await;
                 }
             }
-            let pause = self.backoff().wait(attempt);
+            let pause = self.backoff().delay(attempt);
             attempt += 1;
             tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         }
@@ -172,7 +214,7 @@ impl Client {
             if left.is_zero() {
                 return Err(ClientError::deadline(what, last.as_ref()));
             }
-            tokio::time::sleep(self.backoff().wait(attempt).min(left)).await;
+            tokio::time::sleep(self.backoff().delay(attempt).min(left)).await;
             attempt += 1;
         }
     }

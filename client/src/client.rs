@@ -3,18 +3,20 @@
 use std::sync::Arc;
 
 use tidemill_proto::v1;
+use tidemill_runtime::retry::Backoff;
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use crate::{
-    Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Control, OffsetQuery, OffsetResult, Producer,
-    ProducerConfig, backoff::Backoff, offsets, pool::Pool, topology::Topology,
+    Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
+    OffsetResult, Producer, ProducerConfig, offsets, pool::Pool, topology::Topology,
 };
 
 /// A connection to a cluster. Clones are cheap and share connections and the topology cache.
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
+    pub(crate) isolation: Isolation,
 }
 
 #[derive(Debug)]
@@ -26,7 +28,7 @@ pub(crate) struct Inner {
 }
 
 impl Client {
-    /// Connects: waits until one of the servers has answered.
+    /// Waits until one of the servers has responded. From then on the client uses only brokers of that server's cluster.
     ///
     /// # Errors
     /// An address that does not parse, or no answer within [`ClientConfig::timeout`].
@@ -34,7 +36,7 @@ impl Client {
         if config.servers.is_empty() || config.servers.len() > 1_000 {
             return Err(ClientError::new(
                 ErrorCode::InvalidArgument,
-                format!("connect: {} servers given, allowed are 1 to 1 000", config.servers.len()),
+                format!("connect: invalid number of servers {}: expected 1 to 1000", config.servers.len()),
             ));
         }
         let pool = Pool::new(config.clone());
@@ -49,9 +51,11 @@ impl Client {
                 topology,
                 coordinators: crate::group::Coordinators::default(),
             }),
+            isolation: Isolation::default(),
         };
         // A name that hardly exists keeps the answer small: only brokers and cluster id come.
-        client.describe_raw("connect", vec!["__connect".to_owned()]).await?;
+        let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await?;
+        client.inner.pool.pin_cluster(&described.cluster);
         Ok(client)
     }
 
@@ -98,7 +102,7 @@ impl Client {
     }
 
     pub(crate) fn backoff(&self) -> Backoff {
-        Backoff { min: self.inner.config.backoff_min, max: self.inner.config.backoff_max }
+        Backoff::new(self.inner.config.backoff_min, self.inner.config.backoff_max)
     }
 
     pub(crate) fn deadline(&self) -> Instant {

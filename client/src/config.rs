@@ -57,7 +57,8 @@ impl ClientConfig {
     }
 
     /// Where to connect to for an address.
-    pub(crate) fn reached<'a>(&'a self, address: &'a str) -> &'a str {
+    #[must_use]
+    pub fn reached<'a>(&'a self, address: &'a str) -> &'a str {
         let plain = address.strip_prefix("http://").unwrap_or(address);
         let begins = |told: &str| {
             plain.strip_prefix(told).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', ':']))

@@ -1,4 +1,4 @@
-//! Declared wishes: what the operator and `tidemill apply` need of a cluster.
+//! Declarative changes, as the operator and `tidemill apply` make them.
 
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
@@ -37,7 +37,7 @@ macro_rules! calls {
 }
 
 calls! {
-    /// Makes topics be as wished; one result per wish, in their order.
+    /// Creates or updates topics. Returns one result per topic, in order.
     apply_topics(ApplyTopicsRequest) -> ApplyTopicsResponse = "apply topics";
     /// Turns topics into tombstones; one result per deletion, in their order.
     delete_topics(DeleteTopicsRequest) -> DeleteTopicsResponse = "delete topics";
@@ -53,7 +53,7 @@ calls! {
     change_quorum(ChangeQuorumRequest) -> ChangeQuorumResponse = "change the quorum";
     /// Announces a bookie's restart (R28).
     announce_restart(AnnounceRestartRequest) -> AnnounceRestartResponse = "announce a restart";
-    /// What speaks against restarting or removing a member now.
+    /// Returns the reasons why a member cannot be restarted or removed now.
     check_member(CheckMemberRequest) -> CheckMemberResponse = "check a member";
     /// The feature level.
     get_feature_level(GetFeatureLevelRequest) -> GetFeatureLevelResponse = "get the feature level";
@@ -129,7 +129,7 @@ impl TopicEvents {
     pub async fn next(&mut self) -> Result<Option<v1::TopicEvent>, ClientError> {
         match self.stream.message().await {
             Ok(Some(event)) if event.event.is_none() => {
-                Err(ClientError::new(ErrorCode::Internal, "watch topics: an event without content"))
+                Err(ClientError::new(ErrorCode::Internal, "watch topics: received an empty event"))
             }
             Ok(event) => Ok(event),
             Err(status) => Err(ClientError::from_status("watch topics", &status)),

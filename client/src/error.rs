@@ -46,8 +46,8 @@ impl ClientError {
 
     /// The deadline passed; `last` is why no earlier try succeeded.
     pub(crate) fn deadline(what: &str, last: Option<&Self>) -> Self {
-        let why = last.map_or_else(String::new, |e| format!("; last answer: {}", e.apart(what)));
-        Self::new(ErrorCode::DeadlineExceeded, format!("{what}: no success within the deadline{why}"))
+        let why = last.map_or_else(String::new, |e| format!("; last error: {}", e.apart(what)));
+        Self::new(ErrorCode::DeadlineExceeded, format!("{what}: timed out{why}"))
     }
 
     /// For the inside of a message that names `what` and ends with [`ErrorCode::DeadlineExceeded`]: neither stands there
@@ -65,11 +65,15 @@ impl ClientError {
         let message = said(what, status.message());
         let retry_after = status.get_details_retry_info().and_then(|r| r.retry_delay);
         if let Some((code, metadata)) = code_of(status) {
+            // Services for plain gRPC clients end their text with the code, which `Display` adds as well.
+            let message = message.strip_suffix(&format!(" ({code})")).unwrap_or(&message).to_owned();
             let owner = metadata.get("owner").filter(|o| !o.is_empty()).map(|o| OwnerHint {
                 address: o.clone(),
                 epoch: metadata.get("epoch").and_then(|e| e.parse().ok()).unwrap_or(0),
             });
-            return Self { code: Some(code), retryable: code.retryable(), message, retry_after, owner };
+            // Only a stale address leads to another cluster, and the next attempt resolves it again.
+            let retryable = code.retryable() || code == ErrorCode::WrongCluster;
+            return Self { code: Some(code), retryable, message, retry_after, owner };
         }
         // Statuses without our details come from the transport or from a server that is not ours.
         let (code, retryable) = match status.code() {
@@ -101,12 +105,85 @@ impl ClientError {
     /// Whether the operation may have taken effect although it failed.
     #[must_use]
     pub fn outcome_unknown(&self) -> bool {
-        matches!(self.code, None | Some(ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded))
+        self.code.is_none_or(may_have_taken_effect)
+    }
+}
+
+/// Whether a request that failed with this code may have taken effect. The match has no wildcard, so that a new code needs a decision.
+fn may_have_taken_effect(code: ErrorCode) -> bool {
+    use ErrorCode as C;
+    match code {
+        C::OutcomeUnknown | C::DeadlineExceeded | C::Internal => true,
+        C::UnknownTopic
+        | C::UnknownPartition
+        | C::TopicExists
+        | C::InvalidTopicName
+        | C::InvalidArgument
+        | C::UnknownConfigKey
+        | C::BadDirectory
+        | C::InvalidBatch
+        | C::MessageTooLarge
+        | C::NotOwner
+        | C::NoOwner
+        | C::StaleEpoch
+        | C::KeyRequired
+        | C::OffsetOutOfRange
+        | C::Trimmed
+        | C::UnknownGroup
+        | C::InvalidGroupName
+        | C::UnknownMember
+        | C::FencedMember
+        | C::MemberInUse
+        | C::InstanceInUse
+        | C::GroupNotEmpty
+        | C::GroupClaimed
+        | C::UnknownQueue
+        | C::QueueExists
+        | C::InvalidReceipt
+        | C::ReceiptExpired
+        | C::NotWritten
+        | C::OutOfOrderSequence
+        | C::ProducerFenced
+        | C::UnknownProducer
+        | C::DuplicateSequence
+        | C::UnknownTransaction
+        | C::TransactionAborted
+        | C::InvalidTransactionState
+        | C::ConcurrentTransactions
+        | C::UnstableOffsets
+        | C::Overloaded
+        | C::NotEnoughBookies
+        | C::DiskFull
+        | C::QuorumUnavailable
+        | C::NotReady
+        | C::WrongCluster
+        | C::WrongMember
+        | C::SessionExpired
+        | C::Conflict
+        | C::Fenced
+        | C::UnknownLedger
+        | C::UnknownBookie
+        | C::WrongState
+        | C::Corrupt
+        | C::DataLoss
+        | C::TopicClaimed
+        | C::TopicTombstoned
+        | C::TopicNotEmpty
+        | C::StaleOperatorEpoch
+        | C::FeatureLevelTooLow
+        | C::Unsupported => false,
     }
 }
 
 /// `what: why`, also when the server's words begin with what was tried.
 fn said(what: &str, message: &str) -> String {
+    // A group error begins with `group NAME: `, and `what` often ends with the same name.
+    let repeated = message
+        .split_once(": ")
+        .filter(|(subject, _)| subject.starts_with("group ") && what.ends_with(*subject));
+    if let Some((_, why)) = repeated {
+        return format!("{what}: {why}");
+    }
     let named = message.strip_prefix(what).is_some_and(|rest| rest.starts_with(": "));
     if named { message.to_owned() } else { format!("{what}: {message}") }
 }
@@ -151,14 +228,18 @@ mod tests {
         let e = ClientError::from_status("create topic a", &s);
         assert_eq!(e.to_string(), "create topic a: it exists already (TOPIC_EXISTS)");
         let late = ClientError::deadline("create topic a", Some(&e));
-        let last = "last answer: it exists already (TOPIC_EXISTS)";
-        assert_eq!(
-            late.to_string(),
-            format!("create topic a: no success within the deadline; {last} (DEADLINE_EXCEEDED)")
-        );
+        let last = "last error: it exists already (TOPIC_EXISTS)";
+        assert_eq!(late.to_string(), format!("create topic a: timed out; {last} (DEADLINE_EXCEEDED)"));
         let again = ClientError::deadline("x", Some(&ClientError::deadline("x", None)));
         assert_eq!(again.to_string().matches("(DEADLINE_EXCEEDED)").count(), 1);
         assert_eq!(again.to_string().matches("x: ").count(), 1);
+    }
+
+    #[test]
+    fn a_group_is_named_once() {
+        let message = "group g: the group does not exist";
+        assert_eq!(said("describe group g", message), "describe group g: the group does not exist");
+        assert_eq!(said("leave a group", message), "leave a group: group g: the group does not exist");
     }
 
     #[test]

@@ -1,5 +1,14 @@
-//! Client library: topics, an idempotent batching producer, consumers of assigned partitions and in groups, and what an operator
-//! asks a cluster. `docs/client.md` has the guarantees in words.
+//! The Rust client for Tidemill. Start with [`Client::connect`].
+//!
+//! - [`Producer`] batches records and, by default, writes each one exactly once and in order per partition.
+//! - [`Consumer`] reads the partitions that you assign to it.
+//! - [`GroupConsumer`] shares partitions with the other members of a consumer group and commits offsets.
+//! - [`TransactionalProducer`] writes to many partitions atomically, and [`Pipeline`] consumes, transforms and produces exactly once.
+//! - [`Queues`] sends, leases and acknowledges single messages.
+//! - [`Admin`], [`Groups`] and [`Control`] manage topics, groups and the cluster.
+//!
+//! The client finds each partition's owner and retries across failovers. It needs a Tokio runtime. `docs/client.md` describes its
+//! guarantees.
 //!
 //! ```no_run
 //! # async fn f() -> Result<(), Box<dyn std::error::Error>> {
@@ -24,22 +33,25 @@
 //! ```
 
 mod admin;
-mod backoff;
 mod call;
 mod client;
 mod config;
+mod connection;
 mod consumer;
 mod control;
 mod epoch;
 mod error;
 mod group;
+mod isolation;
 mod offsets;
 mod pool;
 mod producer;
+mod queue;
 pub mod quorum;
 #[cfg(test)]
 mod testing;
 mod topology;
+mod transaction;
 
 pub use admin::Admin;
 pub use client::Client;
@@ -54,11 +66,16 @@ pub use error::{ClientError, OwnerHint};
 pub use group::{
     CommitMode, CommittedPosition, GroupConsumer, GroupConsumerConfig, GroupEvent, Groups, ResetTo,
 };
+pub use isolation::Isolation;
 pub use offsets::{At, OffsetQuery, OffsetResult};
 pub use producer::{
     Counters, Delivery, DeliveryError, NotDelivered, Producer, ProducerConfig, ProducerError, RecordMeta,
     SendRecord, TopicHandle,
 };
+pub use queue::{Queues, Settlement};
 pub use tidemill_proto::v1;
 pub use tidemill_record::{Compression, Header, HeaderRef};
 pub use tidemill_types::ErrorCode;
+pub use transaction::{
+    Pipeline, PipelineEvent, TransactionConfig, TransactionError, TransactionalProducer, Transactions,
+};

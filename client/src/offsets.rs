@@ -98,7 +98,10 @@ pub(crate) async fn fill(
                 let q = &queries[i];
                 match result {
                     Ok(found) => done[i] = Some(found),
-                    Err(e) if !e.retryable => drop(refused.get_or_insert(e)),
+                    // A topic may have been re-created. Refreshing it either finds the new one or fails.
+                    Err(e) if !e.retryable && e.code != Some(ErrorCode::UnknownTopic) => {
+                        refused.get_or_insert(e);
+                    }
                     Err(e) => {
                         match &e.owner {
                             Some(h) => client.inner.topology.hint(&q.topic, q.partition, &h.address, h.epoch),
@@ -123,7 +126,7 @@ pub(crate) async fn fill(
             return Err(ClientError::deadline("list offsets", last.as_ref()));
         }
         let pause = last.as_ref().and_then(|e| e.retry_after).unwrap_or(Duration::ZERO);
-        let pause = pause.max(client.backoff().wait(attempt));
+        let pause = pause.max(client.backoff().delay(attempt));
         attempt += 1;
         sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         for (topic, generation) in stale {
@@ -135,7 +138,7 @@ pub(crate) async fn fill(
 pub(crate) fn unknown_partition(topic: &str, partition: u32, partitions: u32) -> ClientError {
     ClientError::new(
         ErrorCode::UnknownPartition,
-        format!("partition {topic}/{partition}: the topic has {partitions} partitions"),
+        format!("partition {topic}/{partition} does not exist: the topic has {partitions} partitions"),
     )
 }
 
@@ -173,7 +176,10 @@ pub(crate) async fn ask(
             let q = &queries[*i];
             let what = format!("list offsets of {}/{}", q.topic, q.partition);
             let result = match by_name.get(&(&*q.topic, q.partition)) {
-                None => Err(ClientError::new(ErrorCode::Internal, format!("{what}: missing in the answer"))),
+                None => Err(ClientError::new(
+                    ErrorCode::Internal,
+                    format!("{what}: the partition is missing from the response"),
+                )),
                 Some(v1::ListedOffset { error: Some(e), .. }) => Err(ClientError::from_item(&what, e)),
                 Some(o) => Ok(OffsetResult {
                     topic: q.topic.clone(),
@@ -188,11 +194,19 @@ pub(crate) async fn ask(
 }
 
 fn question(client: &Client, q: &OffsetQuery) -> v1::ListOffsetsPartition {
-    let epoch = client.inner.topology.route(&q.topic, q.partition).map_or(0, |(r, _)| r.epoch);
+    let route = client.inner.topology.route(&q.topic, q.partition);
+    let (epoch, topic_id) = route.map_or((0, 0), |(r, _)| (r.epoch, r.topic_id));
     let at = match q.at {
         At::Earliest => list_offsets_partition::At::Earliest(true),
         At::Latest => list_offsets_partition::At::Latest(true),
         At::Timestamp(ms) => list_offsets_partition::At::TimestampMs(ms),
     };
-    v1::ListOffsetsPartition { topic: q.topic.to_string(), partition: q.partition, epoch, at: Some(at) }
+    v1::ListOffsetsPartition {
+        topic: q.topic.to_string(),
+        topic_id,
+        partition: q.partition,
+        epoch,
+        at: Some(at),
+        isolation: client.isolation.wire(),
+    }
 }

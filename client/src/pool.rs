@@ -1,71 +1,101 @@
 //! Connections: one channel per broker address, made at first use, reconnected by itself.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_runtime::{defaults, net};
+use tidemill_runtime::net;
 use tidemill_types::ErrorCode;
-use tonic::transport::{Channel, Endpoint};
+use tokio::time::Instant;
+use tonic::transport::Endpoint;
 
-use crate::{ClientConfig, ClientError};
+use crate::{
+    ClientConfig, ClientError,
+    connection::{ClusterPin, Connection},
+};
 
 /// Most addresses that are kept; a cluster with more brokers is refused rather than an unbounded map.
 const MAX_ADDRESSES: usize = 10_000;
+
+/// How long a link counts as slow.
+const SLOW_FOR: Duration = Duration::from_secs(60);
+/// The HTTP/2 frame size on a slow link. Keepalive sees only whole frames, so a large one looks like a dead connection.
+const SLOW_FRAME_BYTES: u32 = 16 << 10;
 
 /// Channels by address.
 #[derive(Debug)]
 pub(crate) struct Pool {
     config: ClientConfig,
-    channels: Mutex<HashMap<Arc<str>, Channel>>,
+    channels: Mutex<HashMap<Arc<str>, Connection>>,
+    /// The channels for fetches over slow links, and until when each is used.
+    slow: Mutex<HashMap<String, (Instant, Connection)>>,
+    cluster: ClusterPin,
 }
 
 impl Pool {
     pub(crate) fn new(config: ClientConfig) -> Self {
-        Self { config, channels: Mutex::new(HashMap::new()) }
+        Self {
+            config,
+            channels: Mutex::new(HashMap::new()),
+            slow: Mutex::default(),
+            cluster: ClusterPin::default(),
+        }
+    }
+
+    /// From now on only brokers of this cluster serve requests. Only the first call counts.
+    pub(crate) fn pin_cluster(&self, id: &str) {
+        if !id.is_empty()
+            && let Ok(id) = id.parse()
+        {
+            self.cluster.get_or_init(|| id);
+        }
+    }
+
+    /// Records that a response from `address` did not arrive in time, which may be due to a slow link.
+    pub(crate) fn mark_slow(&self, address: &str) -> Result<(), ClientError> {
+        let endpoint = endpoint(self.config.reached(address), &self.config)?.max_frame_size(SLOW_FRAME_BYTES);
+        let (now, mut slow) = (Instant::now(), self.slow.lock());
+        slow.retain(|_, (until, _)| *until > now);
+        let channel = Connection::new(net::lazy(&endpoint), self.cluster.clone());
+        slow.insert(address.to_owned(), (now + SLOW_FOR, channel));
+        Ok(())
+    }
+
+    /// The channel with small frames, while the link to `address` counts as slow.
+    pub(crate) fn slow_channel(&self, address: &str) -> Option<Connection> {
+        let mut slow = self.slow.lock();
+        let (until, channel) = slow.get(address)?;
+        if *until > Instant::now() && !channel.is_misdirected() {
+            return Some(channel.clone());
+        }
+        slow.remove(address);
+        None
     }
 
     /// The channel of an address; does not wait for a connection.
-    pub(crate) fn channel(&self, address: &str) -> Result<Channel, ClientError> {
+    pub(crate) fn channel(&self, address: &str) -> Result<Connection, ClientError> {
         let address = self.config.reached(address);
         let mut channels = self.channels.lock();
-        if let Some(c) = channels.get(address) {
+        if let Some(c) = channels.get(address).filter(|c| !c.is_misdirected()) {
             return Ok(c.clone());
         }
-        if channels.len() >= MAX_ADDRESSES {
+        if channels.len() >= MAX_ADDRESSES && !channels.contains_key(address) {
             return Err(ClientError::new(
                 ErrorCode::Overloaded,
-                format!("connect {address}: more than {MAX_ADDRESSES} addresses"),
+                format!(
+                    "connect to {address}: the client already has connections to {MAX_ADDRESSES} addresses"
+                ),
             ));
         }
-        let channel = net::lazy(&endpoint(address, &self.config)?);
+        let channel = Connection::new(net::lazy(&endpoint(address, &self.config)?), self.cluster.clone());
         channels.insert(Arc::from(address), channel.clone());
         Ok(channel)
     }
 }
 
 fn endpoint(address: &str, config: &ClientConfig) -> Result<Endpoint, ClientError> {
-    let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
-    let refuse = |why: String| {
-        ClientError::new(ErrorCode::InvalidArgument, format!("server address {address:?}: {why}"))
-    };
-    let endpoint = Endpoint::from_shared(url).map_err(|e| refuse(e.to_string()))?;
-    if endpoint.uri().scheme_str() != Some("http") {
-        return Err(refuse("only http:// is offered".to_owned()));
-    }
-    if endpoint.uri().port().is_none() {
-        return Err(refuse("a port is needed, as in http://127.0.0.1:7450".to_owned()));
-    }
-    Ok(endpoint
-        .connect_timeout(config.connect_timeout)
-        .tcp_nodelay(true)
-        .initial_stream_window_size(defaults::STREAM_WINDOW)
-        .initial_connection_window_size(defaults::CONNECTION_WINDOW)
-        .max_frame_size(defaults::FRAME_BYTES)
-        // What was on its way to a call that was given up counts as an error, over the whole life of a connection: consumers give up many.
-        .http2_max_local_error_reset_streams(None)
-        .http2_keep_alive_interval(defaults::KEEP_ALIVE)
-        .keep_alive_timeout(defaults::KEEP_ALIVE)
-        .keep_alive_while_idle(true))
+    let endpoint =
+        net::endpoint(address).map_err(|e| ClientError::new(ErrorCode::InvalidArgument, e.to_string()))?;
+    Ok(endpoint.connect_timeout(config.connect_timeout))
 }
 
 #[cfg(test)]

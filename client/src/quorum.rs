@@ -8,10 +8,10 @@ use tidemill_proto::{
 };
 use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio::time::timeout;
-use tonic::{Response, Status, transport::Channel};
+use tonic::{Response, Status};
 use uuid::Uuid;
 
-use crate::{ClientConfig, ClientError, pool::Pool};
+use crate::{ClientConfig, ClientError, connection::Connection, pool::Pool};
 
 /// A first election takes a second or two.
 const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,7 +50,7 @@ pub struct BookieReport {
     pub version: String,
 }
 
-fn channel(address: &str) -> Result<Channel, ClientError> {
+fn channel(address: &str) -> Result<Connection, ClientError> {
     Pool::new(ClientConfig::default()).channel(address)
 }
 
@@ -64,7 +64,7 @@ async fn ask<T>(
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(ClientError::from_status(what, &status)),
         Err(_) => {
-            Err(ClientError::new(ErrorCode::DeadlineExceeded, format!("{what}: no answer within {wait:?}")))
+            Err(ClientError::new(ErrorCode::DeadlineExceeded, format!("{what}: no response within {wait:?}")))
         }
     }
 }
@@ -76,7 +76,7 @@ fn id(bytes: &[u8]) -> Option<Uuid> {
 /// Asks the meta member at `address` (`host:port`); needs no leader and no cluster.
 ///
 /// # Errors
-/// An address that does not parse, or no answer within `wait`.
+/// An address that does not parse, or no response within `wait`.
 pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, ClientError> {
     let mut stub = MetaClient::new(channel(address)?);
     let s = ask(&format!("status of meta {address}"), wait, stub.status(StatusRequest {})).await?;
@@ -95,7 +95,7 @@ pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, Cl
 /// Asks the bookie at `address` (`host:port`); needs no quorum.
 ///
 /// # Errors
-/// An address that does not parse, or no answer within `wait`.
+/// An address that does not parse, or no response within `wait`.
 pub async fn bookie_report(address: &str, wait: Duration) -> Result<BookieReport, ClientError> {
     let mut stub = BookieControlClient::new(channel(address)?);
     let request = GetInfoRequest { identity: None };
@@ -119,7 +119,10 @@ pub async fn bookie_report(address: &str, wait: Duration) -> Result<BookieReport
 /// `CONFLICT` when a member is not empty, `WRONG_CLUSTER`, `INVALID_ARGUMENT`; retryable codes when a member did not answer.
 pub async fn initialize(cluster: ClusterId, voters: &[String]) -> Result<(), ClientError> {
     let Some(first) = voters.first() else {
-        return Err(ClientError::new(ErrorCode::InvalidArgument, "initialize: voters: 1, 3 or 5 addresses"));
+        return Err(ClientError::new(
+            ErrorCode::InvalidArgument,
+            "initialize: invalid voters: expected 1, 3 or 5 addresses",
+        ));
     };
     let mut stub = MetaClient::new(channel(first)?);
     let request = InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };

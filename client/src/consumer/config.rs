@@ -6,8 +6,7 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     /// Bytes on their way from one broker, a quarter of them in each of four fetches; at most 64 MiB.
-    /// Memory is about twice this per broker, more
-    /// when batches are compressed.
+    /// Memory is about twice this per broker, plus decompressed records.
     pub fetch_bytes: u32,
     /// Bytes of one partition in one fetch.
     pub partition_bytes: u32,
@@ -15,11 +14,12 @@ pub struct ConsumerConfig {
     pub min_bytes: u32,
     /// ... or after so long.
     pub max_wait: Duration,
-    /// A compressed batch may become so large, bytes.
+    /// Largest size of a batch after decompression, bytes. Also the budget for decompressed records that wait for a poll (at least
+    /// `fetch_bytes`), which up to four batches may exceed.
     pub max_inflated_bytes: usize,
     /// A partition that answers with retryable errors for so long is reported by an event (and tried further).
     pub report_after: Duration,
-    /// Topics whose partitions are all assigned are looked at for new ones so often.
+    /// How often the assigned topics are checked for added partitions and re-creation.
     pub follow_every: Duration,
 }
 
@@ -32,7 +32,7 @@ impl Default for ConsumerConfig {
             max_wait: Duration::from_millis(500),
             max_inflated_bytes: tidemill_runtime::defaults::MAX_INFLATED_BYTES,
             report_after: Duration::from_secs(30),
-            follow_every: Duration::from_secs(10),
+            follow_every: crate::topology::REFRESH_EVERY,
         }
     }
 }

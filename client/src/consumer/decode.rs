@@ -3,9 +3,11 @@
 use std::collections::VecDeque;
 
 use tidemill_proto::v1::{self, gap::Kind};
-use tidemill_record::{BatchHeader, Limits, check_stored, records};
+use tidemill_record::{BatchHeader, Compression, Limits, check_stored, records};
 
-use super::{ConsumedBatch, ConsumedRecords, Event, Gap, GapKind, TopicPartition, state::Staged};
+use super::{
+    ConsumedBatch, ConsumedRecords, Event, Gap, GapKind, TopicPartition, budget::Share, state::Staged,
+};
 
 /// What a fetched partition comes to.
 pub(super) struct Decoded {
@@ -16,13 +18,14 @@ pub(super) struct Decoded {
     pub(super) stop: bool,
 }
 
-/// Decodes what came for `source` from `from` on.
+/// Decodes what came for `source` from `from` on, as far as `share` reaches.
 pub(super) fn decode(
     source: &TopicPartition,
     generation: u64,
     from: i64,
     fetched: v1::FetchedPartition,
     limits: &Limits,
+    share: &mut Share,
 ) -> Decoded {
     let mut d = Decoded { events: VecDeque::new(), next: from, stop: false };
     if let Some(g) = &fetched.gap
@@ -38,7 +41,10 @@ pub(super) fn decode(
         d.stage(source, generation, Some(Event::Gap(gap)));
     }
     for b in fetched.batches {
-        match batch(source, fetched.high_watermark, d.next, &b, limits) {
+        if share.is_spent() {
+            return d;
+        }
+        match batch(source, fetched.high_watermark, d.next, &b, limits, share) {
             Ok((records, end)) => {
                 d.next = d.next.max(end);
                 d.stage(source, generation, records.map(Event::Batch));
@@ -91,6 +97,7 @@ fn batch(
     from: i64,
     b: &v1::FetchedBatch,
     limits: &Limits,
+    share: &mut Share,
 ) -> Result<(Option<ConsumedBatch>, i64), Damage> {
     let base = b.base_offset;
     // As far as the header can be read, a damaged batch can be stepped over as a whole.
@@ -102,6 +109,9 @@ fn batch(
         return Ok((None, end));
     }
     let opened = records(&b.batch, limits).map_err(|e| damage(None, base.max(from), e.to_string()))?;
+    if header.attributes.compression() != Ok(Compression::None) {
+        share.charge(opened.data().len());
+    }
     // The first batch can begin before the asked offset.
     let (records, error) = ConsumedRecords::read(opened, base, from);
     let reached = records.last().map_or(base.max(from), |r| r.offset.saturating_add(1));

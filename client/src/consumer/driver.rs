@@ -1,7 +1,7 @@
 //! The task of a consumer: finds owners, resolves starts, keeps one fetch per line on its way.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -16,13 +16,18 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    ConsumerConfig, Event, Start, TopicPartition,
+    ConsumerConfig, Start, TopicPartition,
+    budget::{Budget, Share},
     fetch::{self, Asked, Fetched},
     start,
-    state::{Line, Part, Ready, Staged, State},
+    state::{Line, Part, Ready, State},
     tail::Tail,
 };
-use crate::{At, Client, ClientError, offsets::MAX_PER_CALL};
+use crate::{
+    At, Client, ClientError,
+    offsets::{MAX_PER_CALL, unknown_partition},
+    topology::TopicFacts,
+};
 
 /// Partitions in one fetch, the protocol's ceiling.
 const MAX_PARTITIONS: usize = 10_000;
@@ -31,6 +36,7 @@ const MAX_PARTITIONS: usize = 10_000;
 pub(super) struct Shared {
     pub(super) client: Client,
     pub(super) config: ConsumerConfig,
+    pub(super) budget: Budget,
     pub(super) state: Mutex<State>,
     /// For the driver: something changed.
     pub(super) changed: Notify,
@@ -40,11 +46,11 @@ pub(super) struct Shared {
 }
 
 enum Done {
-    Fetched(Line, u64, Vec<Asked>, Result<(Vec<Fetched>, Tail), ClientError>),
+    Fetched(Line, u64, Vec<Asked>, Result<(Vec<Fetched>, Share, Tail), ClientError>),
     Started(Asked, Result<i64, ClientError>),
     StartedTogether(Vec<(Asked, Option<i64>)>),
-    Topic(Arc<str>, Option<ClientError>),
-    Followed(Vec<(Arc<str>, u32)>),
+    Topic(Arc<str>, Result<TopicFacts, ClientError>),
+    Checked(Vec<(Arc<str>, TopicFacts)>),
 }
 
 pub(super) struct Driver {
@@ -56,12 +62,13 @@ pub(super) struct Driver {
     /// Of the lines that have no fetch on its way.
     tails: HashMap<Line, Tail>,
     refreshing: HashSet<Arc<str>>,
-    follow_at: Instant,
+    /// When the topics are next checked for changes; `None` while a check runs.
+    follow_at: Option<Instant>,
 }
 
 impl Driver {
     pub(super) fn start(shared: Arc<Shared>) {
-        let follow_at = Instant::now() + shared.config.follow_every;
+        let follow_at = Some(Instant::now() + shared.config.follow_every);
         let driver = Self {
             shared,
             tasks: JoinSet::new(),
@@ -131,6 +138,7 @@ impl Driver {
         let mut fetches: HashMap<Line, Vec<(u64, Asked)>> = HashMap::new();
         let mut stale: HashMap<Arc<str>, u64> = HashMap::new();
         let mut starts: BTreeMap<Arc<str>, Vec<(Asked, At)>> = BTreeMap::new();
+        let mut recreated = Vec::new();
         for (source, part) in &mut state.partitions {
             if !part.wants(now) {
                 if let Some(t) = part.not_before.filter(|_| !part.busy && !part.paused && !part.stopped) {
@@ -142,7 +150,13 @@ impl Driver {
             let known = shared.client.inner.topology.route(&source.topic, source.partition);
             if let Some(from) = part.start {
                 part.busy = true;
-                let asked = Asked { source: source.clone(), generation: part.generation, from: 0, epoch: 0 };
+                let asked = Asked {
+                    source: source.clone(),
+                    generation: part.generation,
+                    topic_id: part.topic_id,
+                    from: 0,
+                    epoch: 0,
+                };
                 let owner = known.and_then(|(route, _)| route.owner).filter(|_| part.attempt == 0);
                 if let Some((owner, at)) = owner.zip(start::at_hand(from)) {
                     starts.entry(owner).or_default().push((asked, at));
@@ -156,31 +170,43 @@ impl Driver {
                 continue;
             }
             match known.filter(|(_, g)| part.stale.is_none_or(|s| *g > s)) {
-                Some((route, generation)) => match route.owner {
-                    Some(owner) => {
-                        part.stale = None;
-                        let asked = Asked {
-                            source: source.clone(),
-                            generation: part.generation,
-                            from: part.fetch_at,
-                            epoch: route.epoch,
-                        };
-                        fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
+                Some((route, _)) if !part.in_group && (1..route.topic_id).contains(&part.topic_id) => {
+                    recreated.push(source.clone());
+                }
+                // The owner of another topic of this name is no owner: either the cache or the group's assignment is behind.
+                Some((route, generation)) => {
+                    match route.owner.filter(|_| same_topic(part.topic_id, route.topic_id)) {
+                        Some(owner) => {
+                            part.topic_id = part.topic_id.max(route.topic_id);
+                            part.stale = None;
+                            let asked = Asked {
+                                source: source.clone(),
+                                generation: part.generation,
+                                topic_id: part.topic_id,
+                                from: part.fetch_at,
+                                epoch: route.epoch,
+                            };
+                            fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
+                        }
+                        None => {
+                            part.stale = Some(generation);
+                            let pause = shared.client.backoff().delay(part.attempt);
+                            part.attempt += 1;
+                            part.not_before = Some(now + pause);
+                            part.failing_since.get_or_insert(now);
+                            soonest(now + pause);
+                        }
                     }
-                    None => {
-                        part.stale = Some(generation);
-                        let pause = shared.client.backoff().wait(part.attempt);
-                        part.attempt += 1;
-                        part.not_before = Some(now + pause);
-                        part.failing_since.get_or_insert(now);
-                        soonest(now + pause);
-                    }
-                },
+                }
                 None => {
                     let seen = stale.entry(source.topic.clone()).or_default();
                     *seen = (*seen).max(part.stale.unwrap_or(0));
                 }
             }
+        }
+        for source in recreated {
+            self.restart(&mut state, source);
+            soonest(now);
         }
         for (owner, all) in starts {
             for some in all.chunks(MAX_PER_CALL) {
@@ -194,7 +220,7 @@ impl Driver {
                 let client = shared.client.clone();
                 self.tasks.spawn(async move {
                     let answer = client.inner.topology.refresh(&client, &topic, seen).await;
-                    Done::Topic(topic, answer.err())
+                    Done::Topic(topic, answer)
                 });
             }
         }
@@ -217,20 +243,26 @@ impl Driver {
             let number = self.fetches;
             let mut tail = self.tails.remove(&line).unwrap_or_default();
             let handle = self.tasks.spawn(async move {
-                let answer = fetch::fetch(&task.client, &task.config, &to.broker, &list, &mut tail).await;
-                Done::Fetched(to, number, list, answer.map(|fetched| (fetched, tail)))
+                let answer =
+                    fetch::fetch(&task.client, &task.config, &task.budget, &to.broker, &list, &mut tail)
+                        .await;
+                Done::Fetched(to, number, list, answer.map(|(fetched, share)| (fetched, share, tail)))
             });
             self.fetching.insert(line, (number, handle, asked));
         }
         // A stream that nobody reads would fill the window of the connection, which others share.
         self.tails.values_mut().for_each(Tail::close);
-        if !state.followed.is_empty() {
-            if self.follow_at <= now {
-                self.follow_at = now + shared.config.follow_every;
-                let (client, topics) = (shared.client.clone(), state.followed.clone());
-                self.tasks.spawn(async move { Done::Followed(fetch::counts(&client, topics).await) });
+        if let Some(at) = self.follow_at.filter(|_| !state.partitions.is_empty()) {
+            if at <= now {
+                self.follow_at = None;
+                let topics: BTreeSet<_> = state.partitions.keys().map(|p| p.topic.clone()).collect();
+                let (client, max_age) = (shared.client.clone(), shared.config.follow_every);
+                self.tasks.spawn(async move {
+                    Done::Checked(client.inner.topology.check(&client, Vec::from_iter(topics), max_age).await)
+                });
+            } else {
+                soonest(at);
             }
-            soonest(self.follow_at);
         }
         wake
     }
@@ -246,9 +278,9 @@ impl Driver {
                 }
                 self.fetching.remove(&line);
                 match answer {
-                    Ok((fetched, tail)) => {
+                    Ok((fetched, share, tail)) => {
                         self.tails.insert(line.clone(), tail);
-                        self.fetched(&mut state, line, asked, fetched);
+                        self.fetched(&mut state, line, asked, fetched, share);
                     }
                     Err(e) => {
                         for a in asked {
@@ -275,36 +307,14 @@ impl Driver {
                     }
                 }
             }
-            Done::Topic(topic, error) => {
+            Done::Topic(topic, described) => {
                 self.refreshing.remove(&topic);
-                if let Some(e) = error {
-                    let topology = &shared.client.inner.topology;
-                    let asked: Vec<Asked> = state
-                        .partitions
-                        .iter()
-                        .filter(|(s, p)| s.topic == topic && !p.busy && !p.stopped)
-                        .filter(|(s, p)| p.stale.is_some() || topology.route(&s.topic, s.partition).is_none())
-                        .map(|(s, p)| Asked {
-                            source: s.clone(),
-                            generation: p.generation,
-                            from: p.fetch_at,
-                            epoch: 0,
-                        })
-                        .collect();
-                    for a in asked {
-                        self.failed(&mut state, &a, &e);
-                    }
-                }
+                self.described(&mut state, &topic, &described);
             }
-            Done::Followed(counts) => {
-                for (topic, count) in counts {
-                    for partition in 0..count {
-                        let source = TopicPartition { topic: topic.clone(), partition };
-                        if !state.partitions.contains_key(&source) {
-                            let generation = state.generation();
-                            state.partitions.insert(source, Part::new(generation, Start::Earliest));
-                        }
-                    }
+            Done::Checked(topics) => {
+                self.follow_at = Some(Instant::now() + shared.config.follow_every);
+                for (topic, facts) in topics {
+                    state.follow(&topic, facts);
                 }
             }
         }
@@ -312,7 +322,51 @@ impl Driver {
         shared.came.notify_one();
     }
 
-    fn fetched(&self, state: &mut State, line: Line, asked: Vec<Asked>, fetched: Vec<Fetched>) {
+    /// Fails the partitions that waited for a description of `topic` and still have no route.
+    fn described(&self, state: &mut State, topic: &Arc<str>, described: &Result<TopicFacts, ClientError>) {
+        let topology = &self.shared.client.inner.topology;
+        let mut failures = Vec::new();
+        for (source, part) in
+            state.partitions.iter().filter(|(s, p)| s.topic == *topic && !p.busy && !p.stopped)
+        {
+            let error = match described {
+                Err(e) if part.stale.is_some() || topology.route(topic, source.partition).is_none() => {
+                    e.clone()
+                }
+                // Retryable, because this broker may not have seen the topic grow yet.
+                Ok(facts) if source.partition >= facts.partitions && part.not_before.is_none() => {
+                    ClientError {
+                        retryable: true,
+                        ..unknown_partition(topic, source.partition, facts.partitions)
+                    }
+                }
+                _ => continue,
+            };
+            let asked = Asked {
+                source: source.clone(),
+                generation: part.generation,
+                topic_id: part.topic_id,
+                from: part.fetch_at,
+                epoch: 0,
+            };
+            failures.push((asked, error));
+        }
+        for (asked, error) in failures {
+            self.failed(state, &asked, &error);
+        }
+    }
+
+    /// The partition's topic was re-created, so its offsets mean nothing any more: reads the new one from the start.
+    fn restart(&self, state: &mut State, source: TopicPartition) {
+        let generation = state.generation();
+        let message = format!("topic {} was deleted and re-created; reading it from the start", source.topic);
+        let error = ClientError { retryable: true, ..ClientError::new(ErrorCode::UnknownTopic, message) };
+        state.report(&source, generation, error);
+        state.partitions.insert(source, Part::new(generation, Start::Earliest));
+        self.shared.came.notify_one();
+    }
+
+    fn fetched(&self, state: &mut State, line: Line, asked: Vec<Asked>, fetched: Vec<Fetched>, share: Share) {
         let mut events = VecDeque::new();
         let mut missing: HashMap<TopicPartition, Asked> =
             asked.into_iter().map(|a| (a.source.clone(), a)).collect();
@@ -337,11 +391,13 @@ impl Driver {
             }
         }
         for a in missing.into_values() {
-            let e =
-                ClientError::new(ErrorCode::NotReady, format!("fetch {}: missing in the answer", a.source));
+            let e = ClientError::new(
+                ErrorCode::NotReady,
+                format!("fetch {}: the partition is missing from the response", a.source),
+            );
             self.failed(state, &a, &e);
         }
-        state.stage(Ready { line: Some(line), events });
+        state.stage(Ready { line: Some(line), events, share });
     }
 
     /// A partition could not be served: learn from it, wait, and tell the caller when it matters.
@@ -366,7 +422,7 @@ impl Driver {
             let pause = if e.owner.is_some() && part.attempt == 0 {
                 Duration::ZERO
             } else {
-                self.shared.client.backoff().wait(part.attempt)
+                self.shared.client.backoff().delay(part.attempt)
             };
             part.attempt = part.attempt.saturating_add(1);
             part.not_before = Some(now + pause.max(e.retry_after.unwrap_or_default()));
@@ -376,13 +432,11 @@ impl Driver {
             }
             part.failing_since = Some(now);
         }
-        let event = Event::Failed { source: source.clone(), error: e.clone() };
-        let staged = Staged {
-            source: source.clone(),
-            generation: asked.generation,
-            position: None,
-            event: Some(event),
-        };
-        state.stage(Ready { line: None, events: VecDeque::from([staged]) });
+        state.report(source, asked.generation, e.clone());
     }
+}
+
+/// Whether two topic ids can be the same topic; 0 is unknown.
+fn same_topic(a: u64, b: u64) -> bool {
+    a == b || a == 0 || b == 0
 }

@@ -120,7 +120,7 @@ pub enum Event {
         log_end: i64,
     },
     /// A failure of one partition. When retryable the consumer goes on trying; else the partition stops until
-    /// [`crate::Consumer::seek`].
+    /// [`crate::Consumer::seek`]. A retryable `UNKNOWN_TOPIC` reports that the topic was re-created and is read from its start.
     Failed {
         /// The partition.
         source: TopicPartition,

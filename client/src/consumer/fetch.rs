@@ -5,10 +5,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use tidemill_proto::v1;
 use tidemill_record::Limits;
 use tidemill_types::ErrorCode;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{
     ConsumerConfig, Event, Gap, GapKind, TopicPartition,
+    budget::{Budget, Share},
     decode::{Decoded, decode},
     records::MAX_BYTES,
     state::{LINES, Staged},
@@ -19,11 +20,20 @@ use crate::{Client, ClientError};
 /// Decoding is the only long work here: after so many bytes others run. Each such pause is a system call, too much for each partition.
 const YIELD_AFTER_BYTES: usize = 64 << 10;
 
+/// The size of a fetch over a slow link, in bytes. A response still holds at least one batch.
+const SLOW_FETCH_BYTES: u32 = 64 << 10;
+/// The extra time for a response over a slow link. Keepalive still detects a dead or frozen broker.
+const SLOW_TRANSFER: Duration = Duration::from_secs(120);
+/// A fetch that fails after this long may have been too large for the link.
+const STALLED_AFTER: Duration = tidemill_runtime::defaults::KEEP_ALIVE;
+
 /// A partition in a fetch.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     pub(super) source: TopicPartition,
     pub(super) generation: u64,
+    /// The topic that `from` belongs to; 0 if unknown.
+    pub(super) topic_id: u64,
     pub(super) from: i64,
     pub(super) epoch: u64,
 }
@@ -38,18 +48,25 @@ pub(super) struct Fetched {
 pub(super) async fn fetch(
     client: &Client,
     config: &ConsumerConfig,
+    budget: &Budget,
     broker: &Arc<str>,
     asked: &[Asked],
     tail: &mut Tail,
-) -> Result<Vec<Fetched>, ClientError> {
+) -> Result<(Vec<Fetched>, Share), ClientError> {
     let what = format!("fetch from {broker}");
     let wait = config.max_wait.min(Duration::from_secs(300));
-    let patience = client.inner.config.attempt_timeout + wait;
-    let call = client.call_to(broker, patience)?;
+    let mut patience = client.inner.config.attempt_timeout + wait;
+    let mut call = client.call_to(broker, patience)?;
+    let mut max_bytes = config.fetch_bytes.min(64 << 20).div_ceil(LINES);
+    if let Some(channel) = client.inner.pool.slow_channel(broker) {
+        (patience, max_bytes) = (patience + SLOW_TRANSFER, max_bytes.min(SLOW_FETCH_BYTES));
+        call = call.over(channel, patience);
+    }
     let partitions = asked
         .iter()
         .map(|a| v1::FetchPartition {
             topic: a.source.topic.to_string(),
+            topic_id: a.topic_id,
             partition: a.source.partition,
             epoch: a.epoch,
             offset: a.from,
@@ -59,19 +76,27 @@ pub(super) async fn fetch(
     let request = v1::FetchRequest {
         partitions,
         min_bytes: config.min_bytes,
-        max_bytes: config.fetch_bytes.min(64 << 20).div_ceil(LINES),
+        max_bytes,
         max_wait_ms: u32::try_from(wait.as_millis()).unwrap_or(300_000),
         as_records: false,
+        isolation: client.isolation.wire(),
     };
     let answer = match tail.answer(&call, &request, wait).await {
         Some(answer) => answer,
-        None => match timeout(patience, call.fetch(request)).await {
-            Err(_) => return Err(ClientError::deadline(&what, None)),
-            Ok(Err(status)) => return Err(ClientError::from_status(&what, &status)),
-            Ok(Ok(answer)) => answer,
-        },
+        None => {
+            let started = Instant::now();
+            let answer = match timeout(patience, call.fetch(request)).await {
+                Ok(answer) => answer.map_err(|status| ClientError::from_status(&what, &status)),
+                Err(_) => Err(ClientError::deadline(&what, None)),
+            };
+            if answer.is_err() && started.elapsed() >= STALLED_AFTER {
+                client.inner.pool.mark_slow(broker)?;
+            }
+            answer?
+        }
     };
     tail.saw(&answer);
+    let mut share = budget.share_for(&answer).await;
     let limits =
         Limits { batch: 64 << 20, inflated: config.max_inflated_bytes.min(MAX_BYTES), ..Limits::DEFAULT };
     let by_name: HashMap<(&str, u32), &Asked> =
@@ -85,14 +110,20 @@ pub(super) async fn fetch(
             tokio::task::yield_now().await;
         }
         decoded += p.batches.iter().map(|b| b.batch.len()).sum::<usize>();
-        out.push(Fetched { asked: (*asked).clone(), result: one(asked, p, &limits) });
+        out.push(Fetched { asked: (*asked).clone(), result: one(asked, p, &limits, &mut share) });
     }
-    Ok(out)
+    share.release_unused();
+    Ok((out, share))
 }
 
-fn one(asked: &Asked, p: v1::FetchedPartition, limits: &Limits) -> Result<Decoded, ClientError> {
+fn one(
+    asked: &Asked,
+    p: v1::FetchedPartition,
+    limits: &Limits,
+    share: &mut Share,
+) -> Result<Decoded, ClientError> {
     let Some(e) = &p.error else {
-        return Ok(decode(&asked.source, asked.generation, asked.from, p, limits));
+        return Ok(decode(&asked.source, asked.generation, asked.from, p, limits, share));
     };
     let error = ClientError::from_item(&format!("fetch {}", asked.source), e);
     let staged = |position, event| Staged {
@@ -116,18 +147,8 @@ fn one(asked: &Asked, p: v1::FetchedPartition, limits: &Limits) -> Result<Decode
             };
             Ok(Decoded { events: [staged(asked.from, event)].into(), next: asked.from, stop: true })
         }
+        // The retry describes the topic first, which shows whether it is gone or was re-created.
+        Some(ErrorCode::UnknownTopic) => Err(ClientError { retryable: true, ..error }),
         _ => Err(error),
     }
-}
-
-/// Partitions of topics now; topics that do not answer are left out.
-pub(super) async fn counts(client: &Client, topics: Vec<Arc<str>>) -> Vec<(Arc<str>, u32)> {
-    let mut out = Vec::with_capacity(topics.len());
-    for topic in topics {
-        let seen = client.inner.topology.route(&topic, 0).map_or(0, |(_, generation)| generation);
-        if let Ok(facts) = client.inner.topology.refresh(client, &topic, seen).await {
-            out.push((topic, facts.partitions));
-        }
-    }
-    out
 }

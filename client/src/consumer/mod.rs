@@ -5,6 +5,7 @@
 //! seek makes a new generation of the partition, and whatever was fetched for an older one is dropped. While records come one by
 //! one, a stream takes the place of the calls.
 
+mod budget;
 mod config;
 mod decode;
 mod driver;
@@ -26,6 +27,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    budget::Budget,
     driver::{Driver, Shared},
     state::{Part, State},
 };
@@ -54,6 +56,7 @@ impl Consumer {
     pub(crate) fn start(client: Client, config: ConsumerConfig) -> Self {
         let shared = Arc::new(Shared {
             client,
+            budget: Budget::new(&config),
             config,
             state: Mutex::new(State::default()),
             changed: Notify::new(),
@@ -67,7 +70,7 @@ impl Consumer {
     /// Replaces the assignment.
     ///
     /// # Errors
-    /// More than 100 000 partitions, a partition that is named twice, or a negative offset.
+    /// More than 100 000 partitions, a partition that is listed twice, or a negative offset.
     pub fn assign<T: AsRef<str>>(
         &mut self,
         partitions: impl IntoIterator<Item = (T, u32, Start)>,
@@ -115,7 +118,7 @@ impl Consumer {
             }
             let part = Part::new(state.generation(), start);
             if partitions.insert(source.clone(), part).is_some() {
-                return refuse(format!("partition {source} is named twice"));
+                return refuse(format!("partition {source} is listed twice"));
             }
         }
         state.partitions = partitions;
@@ -125,10 +128,10 @@ impl Consumer {
         Ok(())
     }
 
-    /// Adds a partition beside the others, which go on untouched.
-    pub(crate) fn add(&mut self, source: &TopicPartition, start: Start) {
+    /// Adds a partition that a group assigned; the others continue untouched.
+    pub(crate) fn add(&mut self, source: &TopicPartition, topic_id: u64, start: Start) {
         let mut state = self.shared.state.lock();
-        let part = Part::new(state.generation(), start);
+        let part = Part { topic_id, in_group: true, ..Part::new(state.generation(), start) };
         state.partitions.insert(source.clone(), part);
         drop(state);
         self.shared.changed.notify_one();
@@ -206,6 +209,10 @@ impl Consumer {
             if let Some(part) = state.partitions.get_mut(source) {
                 part.generation = generation;
                 part.begin(to);
+                if !part.in_group {
+                    // The caller's position refers to the topic as it is now.
+                    part.topic_id = 0;
+                }
             }
             Ok(())
         })
@@ -270,7 +277,7 @@ fn check(source: &TopicPartition, start: Start) -> Result<(), ClientError> {
     match start {
         Start::Offset(offset) if offset < 0 => Err(ClientError::new(
             ErrorCode::InvalidArgument,
-            format!("partition {source}: offset {offset} is below 0"),
+            format!("invalid offset {offset} for partition {source}: expected 0 or more"),
         )),
         _ => Ok(()),
     }

@@ -1,11 +1,8 @@
 //! Turning starts into offsets.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use super::{
-    Start, TopicPartition,
-    fetch::{self, Asked},
-};
+use super::{Start, TopicPartition, fetch::Asked};
 use crate::{At, Client, ClientError, OffsetQuery, offsets};
 
 /// Of one partition, following its owner until the client's deadline.
@@ -48,7 +45,7 @@ pub(super) async fn together(
     if answers.iter().all(|(_, answer)| answer.is_err()) {
         // The owner may be silent, and nobody should wait for it a second time.
         let topics: BTreeSet<_> = queries.into_iter().map(|q| q.topic).collect();
-        fetch::counts(client, topics.into_iter().collect()).await;
+        client.inner.topology.check(client, topics.into_iter().collect(), Duration::ZERO).await;
     }
     let found = answers.into_iter().map(|(_, answer)| answer.ok().and_then(|a| a.offset));
     asked.into_iter().map(|(a, _)| a).zip(found).collect()

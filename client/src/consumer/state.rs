@@ -7,7 +7,8 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Event, Start, TopicPartition};
+use super::{Event, Start, TopicPartition, budget::Share};
+use crate::{ClientError, topology::TopicFacts};
 
 /// Fetches of one line that may be on their way or buffered.
 const PER_LINE: usize = 2;
@@ -47,6 +48,7 @@ pub(super) struct State {
 pub(super) struct Ready {
     pub(super) line: Option<Line>,
     pub(super) events: VecDeque<Staged>,
+    pub(super) share: Share,
 }
 
 /// An event and what it moves.
@@ -65,6 +67,10 @@ pub(super) struct Staged {
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) generation: u64,
+    /// The id of the topic that the offsets belong to; 0 until the first fetch.
+    pub(super) topic_id: u64,
+    /// A group assigned it for this topic id only, and revokes it when the topic is re-created.
+    pub(super) in_group: bool,
     /// Where to begin, until it is resolved to an offset.
     pub(super) start: Option<Start>,
     /// The next fetch begins here.
@@ -89,6 +95,8 @@ impl Part {
     pub(super) fn new(generation: u64, start: Start) -> Self {
         let mut part = Self {
             generation,
+            topic_id: 0,
+            in_group: false,
             start: None,
             fetch_at: 0,
             position: None,
@@ -154,6 +162,32 @@ impl State {
         self.ready.push_back(ready);
     }
 
+    /// Queues an [`Event::Failed`] for the caller.
+    pub(super) fn report(&mut self, source: &TopicPartition, generation: u64, error: ClientError) {
+        let event = Some(Event::Failed { source: source.clone(), error });
+        let events = VecDeque::from([Staged { source: source.clone(), generation, position: None, event }]);
+        self.stage(Ready { line: None, events, share: Share::default() });
+    }
+
+    /// If all partitions of `topic` are wanted, assigns those that were added and drops those that it lost by being re-created.
+    pub(super) fn follow(&mut self, topic: &Arc<str>, facts: TopicFacts) {
+        if !self.followed.contains(topic) {
+            return;
+        }
+        self.partitions.retain(|source, part| {
+            source.topic != *topic
+                || source.partition < facts.partitions
+                || !(1..facts.id).contains(&part.topic_id)
+        });
+        for partition in 0..facts.partitions {
+            let source = TopicPartition { topic: topic.clone(), partition };
+            if !self.partitions.contains_key(&source) {
+                let generation = self.generation();
+                self.partitions.insert(source, Part::new(generation, Start::Earliest));
+            }
+        }
+    }
+
     /// Everything for the caller that is not paused; moves the positions.
     pub(super) fn take(&mut self) -> Vec<Event> {
         let mut out = Vec::new();
@@ -178,6 +212,7 @@ impl State {
                 if let Some(n) = ready.line.take().as_ref().and_then(|b| self.buffered.get_mut(b)) {
                     *n = n.saturating_sub(1);
                 }
+                ready.share = Share::default();
                 ready.events = left;
                 kept.push_back(ready);
             }

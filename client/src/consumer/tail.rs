@@ -78,7 +78,9 @@ impl Tail {
                 }
                 return Some(answer);
             }
-            Ok(Err(status)) => tracing::debug!(%status, "a stream of fetches ended; a call asks instead"),
+            Ok(Err(status)) => {
+                tracing::debug!(%status, "the fetch stream ended; falling back to unary fetches");
+            }
             Ok(Ok(None)) | Err(_) => {}
         }
         self.close();
@@ -139,7 +141,7 @@ impl Open {
         // What cannot be placed must not be skipped: the broker goes on behind it.
         if let Some(p) = news.next() {
             return Err(Status::internal(format!(
-                "partition {} of {} was not asked for",
+                "partition {} of {} was not requested",
                 p.partition, p.topic
             )));
         }
@@ -159,5 +161,5 @@ fn bytes(partitions: &[v1::FetchedPartition]) -> usize {
 }
 
 fn ended() -> Status {
-    Status::unavailable("the stream takes no more requests")
+    Status::unavailable("the fetch stream is closed")
 }

@@ -171,7 +171,7 @@ impl Groups {
     /// Declares a group for an object.
     ///
     /// # Errors
-    /// `GROUP_CLAIMED`, `INVALID_ARGUMENT`, `UNSUPPORTED` (queues), `STALE_OPERATOR_EPOCH`, or no answer within the deadline.
+    /// `GROUP_CLAIMED`, `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or no answer within the deadline.
     pub async fn declare(
         &self,
         request: v1::DeclareGroupRequest,
@@ -222,7 +222,7 @@ impl Groups {
     /// Sets the configuration of a group (`None` removes it), only at this version when one is named; answers the new one.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`, `UNSUPPORTED` (queues), `CONFLICT` (another version), `UNKNOWN_GROUP`, or no answer within the
+    /// `INVALID_ARGUMENT`, `CONFLICT` (another version), `UNKNOWN_GROUP`, or no answer within the
     /// deadline.
     pub async fn configure(
         &self,

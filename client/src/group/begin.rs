@@ -49,7 +49,9 @@ pub(super) async fn find(
             Ok(Done::Superseded) => {}
             // An offset that was named and is not there: the reader is told so.
             Err(e) if e.code == Some(ErrorCode::OffsetOutOfRange) => drop(all.insert(p, None)),
-            Err(error) => tracing::debug!(group, partition = %p, %error, "its beginning is committed later"),
+            Err(error) => {
+                tracing::debug!(group, partition = %p, %error, "cannot commit the start offset; retrying");
+            }
         }
     }
     Ok(all)
@@ -91,7 +93,7 @@ async fn list(client: &Client, parts: &[Part], at: At) -> Vec<Option<OffsetResul
         let queries: Vec<OffsetQuery> = of.iter().map(query).collect();
         let mut done = vec![None; of.len()];
         if let Err(error) = crate::offsets::fill(client, &queries, until, &mut done).await {
-            tracing::debug!(%error, "not every partition says where it begins");
+            tracing::debug!(%error, "cannot find the start offset of every partition");
         }
         of.into_iter().zip(done)
     });

@@ -69,9 +69,12 @@ impl GroupConsumerConfig {
         }
     }
 
-    pub(super) fn check(&self) -> Result<(), ClientError> {
+    pub(crate) fn check(&self) -> Result<(), ClientError> {
         let refuse = |what: &str, why: &str| {
-            Err(ClientError::new(ErrorCode::InvalidArgument, format!("group {}: {what}: {why}", self.group)))
+            Err(ClientError::new(
+                ErrorCode::InvalidArgument,
+                format!("group {}: invalid {what}: expected {why}", self.group),
+            ))
         };
         if self.topics.is_empty() && self.pattern.is_none() {
             return refuse("topics", "at least one topic or a pattern");

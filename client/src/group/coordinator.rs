@@ -93,7 +93,7 @@ impl Client {
             self.inner.coordinators.learn(group, &error);
             // A hint is followed at once, the first time.
             let free = error.owner.is_some() && attempt == 0;
-            let pause = error.retry_after.unwrap_or_default().max(self.backoff().wait(attempt));
+            let pause = error.retry_after.unwrap_or_default().max(self.backoff().delay(attempt));
             attempt += 1;
             last = Some(error);
             if !free {

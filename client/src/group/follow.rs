@@ -83,7 +83,7 @@ impl GroupConsumer {
                 begin::find(&client, &group, By { member: &member, epoch, number }, &new, start).await;
             if offsets.as_ref().map_or(0, BTreeMap::len) < new.len() {
                 // The rest is asked for again after a while.
-                tokio::time::sleep(client.backoff().wait(4)).await;
+                tokio::time::sleep(client.backoff().delay(4)).await;
             }
             let parts = new.into_iter().map(|(p, _)| p).collect();
             Found { life, question, parts, start, offsets }
@@ -102,7 +102,7 @@ impl GroupConsumer {
             Ok(all) => all,
             Err(error) => {
                 // Never "no offset": the coordinator is asked again, or the member is told that it is out.
-                tracing::debug!(group = self.config.group, %error, "committed offsets are asked for again");
+                tracing::debug!(group = self.config.group, %error, "cannot fetch committed offsets; retrying");
                 self.ask_again(parts);
                 return Vec::new();
             }
@@ -121,7 +121,7 @@ impl GroupConsumer {
             if let Some(offset) = committed {
                 self.committed.insert(p.clone(), offset);
             }
-            self.consumer.add(&p, committed.map_or(found.start, Start::Offset));
+            self.consumer.add(&p, held.topic_id, committed.map_or(found.start, Start::Offset));
             begun.push(p);
         }
         self.ask_again(open);
@@ -145,7 +145,7 @@ impl GroupConsumer {
         if matches!(self.config.commit, CommitMode::Auto { .. }) {
             let all = self.positions(self.leaving.iter());
             if let Err(error) = self.commit_positions(all).await {
-                tracing::warn!(group = self.config.group, %error, "partitions are given up without a commit");
+                tracing::warn!(group = self.config.group, %error, "cannot commit offsets of revoked partitions");
             }
         }
         for p in std::mem::take(&mut self.leaving) {

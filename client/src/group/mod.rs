@@ -11,6 +11,7 @@ mod coordinator;
 mod follow;
 mod member;
 mod offsets;
+mod transactional;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -103,8 +104,18 @@ impl Client {
     /// A configuration outside its limits, `INSTANCE_IN_USE`, `MEMBER_IN_USE`, `UNSUPPORTED` (a group of another mode), or no
     /// answer within the deadline.
     pub async fn group_consumer(&self, config: GroupConsumerConfig) -> Result<GroupConsumer, ClientError> {
+        self.join_group(config, false).await
+    }
+
+    /// With `replace`, the member takes the place of a live one with the same id. It fails when it is removed from the group
+    /// instead of rejoining, which would displace its own successor.
+    pub(crate) async fn join_group(
+        &self,
+        config: GroupConsumerConfig,
+        replace: bool,
+    ) -> Result<GroupConsumer, ClientError> {
         config.check()?;
-        let member = Member::start(self.clone(), config.clone());
+        let member = Member::start(self.clone(), config.clone(), replace);
         let consumer = self.consumer(config.fetch.clone());
         let group = GroupConsumer {
             client: self.clone(),
@@ -172,7 +183,7 @@ impl GroupConsumer {
                 Some(commit) = self.commits.join_next(), if !self.commits.is_empty() => {
                     // One that fails is tried again with the next; what it costs is that records are read twice.
                     if let Err(error) = self.noted(commit) {
-                        tracing::debug!(group = self.config.group, %error, "offsets are committed later");
+                        tracing::debug!(group = self.config.group, %error, "cannot commit offsets; retrying");
                     }
                 }
                 events = self.consumer.poll(left), if reading => {
@@ -291,7 +302,7 @@ impl GroupConsumer {
             Some((life, epoch)) if life == self.life => Ok((self.member.id().to_owned(), epoch)),
             _ => Err(ClientError::new(
                 ErrorCode::UnknownMember,
-                format!("group {}: this member is not in the group now", self.config.group),
+                format!("group {}: this member is not currently in the group", self.config.group),
             )),
         }
     }
@@ -363,7 +374,7 @@ impl GroupConsumer {
         self.commit_at = Instant::now() + every;
         let all = self.positions(self.held.keys());
         if let Err(error) = self.begin_commit(all) {
-            tracing::debug!(group = self.config.group, %error, "offsets are committed later");
+            tracing::debug!(group = self.config.group, %error, "cannot commit offsets; retrying");
         }
     }
 }

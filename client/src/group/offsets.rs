@@ -100,9 +100,10 @@ pub(super) async fn commit(
                         }
                         Err(e)
                     }
-                    None => {
-                        Err(ClientError::new(ErrorCode::Internal, format!("{what}: {p} is not answered")))
-                    }
+                    None => Err(ClientError::new(
+                        ErrorCode::Internal,
+                        format!("{what}: {p} is missing from the response"),
+                    )),
                 };
             }
         }
@@ -111,7 +112,7 @@ pub(super) async fn commit(
             break;
         }
         if !later.is_empty() {
-            tokio::time::sleep(client.backoff().wait(attempt)).await;
+            tokio::time::sleep(client.backoff().delay(attempt)).await;
         }
         open = later;
     }
@@ -139,8 +140,13 @@ pub(super) async fn fetch(
                 topic_id: *topic_id,
             })
             .collect();
-        let request =
-            v1::FetchOffsetsRequest { group: group.to_owned(), member: member.clone(), epoch, partitions };
+        let request = v1::FetchOffsetsRequest {
+            group: group.to_owned(),
+            member: member.clone(),
+            epoch,
+            partitions,
+            require_stable: false,
+        };
         let answer = client
             .call_coordinator(group, &what, |call| {
                 let request = call.request(request.clone());

@@ -4,7 +4,9 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tidemill_record::{BatchBuilder, BatchError, Compression, HEADER_BYTES, Limits, ProducerFields};
+use tidemill_record::{
+    BatchBuilder, BatchError, BatchOptions, Compression, HEADER_BYTES, Limits, ProducerFields,
+};
 use tidemill_runtime::defaults;
 use tokio::time::Instant;
 
@@ -15,7 +17,7 @@ use super::{SendRecord, delivery::BatchState, topic::Sticky};
 const IDLE_IDENTITY: Duration = Duration::from_secs(defaults::PRODUCER_EXPIRY.as_secs() / 2);
 
 /// Only so many records of a batch look whether it is overdue. The clock is slow beside a small record, and a producer that has more within
-/// its linger loses by twice as many batches what it would gain by their leaving sooner (ADR 0018).
+/// its linger loses by twice as many batches what it would gain by their leaving sooner (docs/data-path.md).
 const LOOKING: u32 = 64;
 
 /// Who the batches of a partition are from.
@@ -32,6 +34,13 @@ pub(super) enum Identity {
         /// Its epoch.
         epoch: i16,
     },
+    /// Batches belong to the transaction of this producer id and epoch. Only the coordinator replaces them.
+    Transactional {
+        /// Producer id.
+        id: i64,
+        /// Its epoch.
+        epoch: i16,
+    },
 }
 
 /// A partition as `send` sees it.
@@ -40,6 +49,7 @@ pub(super) struct Partition {
     /// Place among all partitions of the producer.
     pub(super) lane: usize,
     pub(super) topic: Arc<str>,
+    pub(super) topic_id: u64,
     pub(super) index: u32,
     pub(super) sticky: Arc<Sticky>,
     pub(super) acc: Mutex<Accumulator>,
@@ -59,6 +69,8 @@ pub(super) struct Accumulator {
     /// The driver was told that there is something to look at.
     pub(super) announced: bool,
     last_size: usize,
+    /// The size limit of the last append, which compression must not exceed either.
+    max_bytes: usize,
     last_closed: Instant,
     /// Records taken so far.
     pub(super) taken: u64,
@@ -133,6 +145,7 @@ impl Accumulator {
             closed: VecDeque::new(),
             announced: false,
             last_size: 0,
+            max_bytes: 0,
             last_closed: Instant::now(),
             taken: 0,
         }
@@ -148,6 +161,7 @@ impl Accumulator {
         reserved: usize,
         max_bytes: usize,
     ) -> Result<Appended, BatchError> {
+        self.max_bytes = max_bytes;
         let mut closed = false;
         if self.open.is_some() {
             let more = self.builder.record_size(timestamp, record.key, record.value, record.headers);
@@ -238,7 +252,13 @@ impl Accumulator {
         let body = if self.identity == Identity::Wanted {
             Body::Raw(Box::new(std::mem::replace(&mut self.builder, builder())))
         } else {
-            let sealed = seal(&mut self.builder, self.identity, &mut self.next_sequence, self.compression);
+            let sealed = seal(
+                &mut self.builder,
+                self.identity,
+                &mut self.next_sequence,
+                self.compression,
+                self.max_bytes,
+            );
             if matches!(sealed, Body::Refused(_)) {
                 self.builder.clear();
             }
@@ -253,13 +273,20 @@ impl Accumulator {
         });
     }
 
+    /// Starts the sequences of the next transaction.
+    pub(super) fn restart(&mut self, identity: Identity) {
+        self.identity = identity;
+        self.next_sequence = 0;
+    }
+
     /// A new producer id: sequences begin at 0, and the batches that waited for it are sealed, in order.
     pub(super) fn adopt<'a>(&mut self, id: i64, epoch: i16, waiting: impl Iterator<Item = &'a mut Closed>) {
         self.identity = Identity::Known { id, epoch };
         self.next_sequence = 0;
         for batch in waiting {
             if let Body::Raw(b) = &mut batch.body {
-                batch.body = seal(b, self.identity, &mut self.next_sequence, self.compression);
+                batch.body =
+                    seal(b, self.identity, &mut self.next_sequence, self.compression, self.max_bytes);
             }
         }
     }
@@ -271,13 +298,18 @@ fn seal(
     identity: Identity,
     next_sequence: &mut i32,
     compression: Compression,
+    max_bytes: usize,
 ) -> Body {
     let last = builder.count() - 1;
     let producer = match identity {
-        Identity::Known { id, epoch } => Some(ProducerFields { id, epoch, base_sequence: *next_sequence }),
+        Identity::Known { id, epoch } | Identity::Transactional { id, epoch } => {
+            Some(ProducerFields { id, epoch, base_sequence: *next_sequence })
+        }
         Identity::Anonymous | Identity::Wanted => None,
     };
-    match builder.finish(compression, producer) {
+    let transactional = matches!(identity, Identity::Transactional { .. });
+    let options = BatchOptions { compression, producer, transactional, ..BatchOptions::default() };
+    match builder.finish_with_limit(max_bytes, &options) {
         Ok(bytes) => {
             if let Some(p) = producer {
                 *next_sequence = p.next_sequence(last);

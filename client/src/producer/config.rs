@@ -56,7 +56,7 @@ impl Default for ProducerConfig {
 impl ProducerConfig {
     pub(crate) fn check(&self) -> Result<(), ClientError> {
         let refuse = |field: &str, found: String, allowed: &str| {
-            let message = format!("producer configuration: {field} is {found}, allowed is {allowed}");
+            let message = format!("producer configuration: invalid {field} {found}: expected {allowed}");
             Err(ClientError::new(ErrorCode::InvalidArgument, message))
         };
         if !(1 << 10..=1 << 20).contains(&self.batch_bytes) {
@@ -70,10 +70,10 @@ impl ProducerConfig {
         }
         if self.linger >= self.delivery_timeout || self.delivery_timeout > MAX_DELIVERY_TIMEOUT {
             let found = format!("{:?} with linger {:?}", self.delivery_timeout, self.linger);
-            return refuse("delivery_timeout", found, "above linger, at most 6 h");
+            return refuse("delivery_timeout", found, "more than linger and at most 6 h");
         }
         if self.request_timeout.is_zero() {
-            return refuse("request_timeout", "0".to_owned(), "above 0");
+            return refuse("request_timeout", "0".to_owned(), "more than 0");
         }
         Ok(())
     }

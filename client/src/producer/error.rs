@@ -9,7 +9,7 @@ use tidemill_types::ErrorCode;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerError {
     /// The memory bound is reached (`try_send` only).
-    #[error("send to {topic}: the producer's memory is full ({limit} bytes) ({})", ErrorCode::Overloaded)]
+    #[error("send to {topic}: the producer's buffer is full ({limit} bytes) ({})", ErrorCode::Overloaded)]
     Full {
         /// The topic.
         topic: Arc<str>,
@@ -18,7 +18,7 @@ pub enum ProducerError {
     },
     /// Larger than a batch may be.
     #[error(
-        "send to {topic}: the record needs {bytes} bytes, allowed are {max} ({})",
+        "send to {topic}: the record needs {bytes} bytes; the limit is {max} ({})",
         ErrorCode::MessageTooLarge
     )]
     TooLarge {
@@ -51,7 +51,7 @@ pub enum ProducerError {
         why: BatchError,
     },
     /// The handle was made by another producer.
-    #[error("send to {topic}: the topic handle is another producer's ({})", ErrorCode::InvalidArgument)]
+    #[error("send to {topic}: the topic handle belongs to another producer ({})", ErrorCode::InvalidArgument)]
     ForeignHandle {
         /// The topic.
         topic: Arc<str>,
@@ -64,7 +64,7 @@ pub enum ProducerError {
     },
     /// No room within the delivery time-out.
     #[error(
-        "send to {topic}: no memory became free within the delivery time-out ({})",
+        "send to {topic}: the buffer stayed full for the whole delivery timeout ({})",
         ErrorCode::DeadlineExceeded
     )]
     TimedOut {

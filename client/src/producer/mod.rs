@@ -23,6 +23,7 @@ mod record;
 mod send;
 mod shared;
 mod topic;
+mod transactional;
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -58,14 +59,14 @@ impl Producer {
         config.check()?;
         let identity = if config.idempotent {
             let answer = client
-                .call_any("ask for a producer id", |call| {
+                .call_any("get a producer id", |call| {
                     let request = call.request(v1::InitProducerRequest::default());
                     async move { call.producer().init_producer(request).await }
                 })
                 .await?;
             let epoch = i16::try_from(answer.epoch).ok().filter(|e| *e >= 0 && answer.producer_id >= 0);
             let Some(epoch) = epoch else {
-                let message = "ask for a producer id: the answer is out of range";
+                let message = "get a producer id: the broker returned an invalid id";
                 return Err(ClientError::new(ErrorCode::Internal, message));
             };
             Identity::Known { id: answer.producer_id, epoch }
@@ -82,7 +83,14 @@ impl Producer {
     /// # Errors
     /// `UNKNOWN_TOPIC`, or no answer within the client's deadline.
     pub async fn topic(&self, name: &str) -> Result<TopicHandle, ClientError> {
-        let facts = self.client.inner.topology.topic(&self.client, name).await?;
+        let topology = &self.client.inner.topology;
+        // The driver keeps the topics that are already in use up to date.
+        let in_use = self.shared.topics.lock().contains_key(name);
+        let facts = if in_use {
+            topology.topic(&self.client, name).await?
+        } else {
+            topology.recent(&self.client, name).await?
+        };
         Ok(TopicHandle { state: self.shared.topic(name, facts) })
     }
 

@@ -40,7 +40,7 @@ pub(super) enum Fate {
 /// Asks until an owner answers or the time is over.
 pub(super) async fn ask(
     client: &Client,
-    topic: &Arc<str>,
+    (topic, topic_id): (&Arc<str>, u64),
     partition: u32,
     doubt: Doubt,
     deadline: Instant,
@@ -54,10 +54,11 @@ pub(super) async fn ask(
         let fresh = known.filter(|(_, generation)| stale.is_none_or(|s| *generation > s));
         let error = match fresh.map(|(route, generation)| (route.owner, route.epoch, generation)) {
             Some((Some(owner), epoch, generation)) => {
-                match once(client, &what, &owner, (topic, partition, epoch), doubt, deadline).await {
+                match once(client, &what, &owner, (topic, topic_id, partition, epoch), doubt, deadline).await
+                {
                     Ok(Some(fate)) => return Ok(fate),
                     Ok(None) => {
-                        let why = format!("{what}: the broker has forgotten it");
+                        let why = format!("{what}: the broker no longer remembers the batch");
                         return Err(ClientError::new(ErrorCode::OutcomeUnknown, why));
                     }
                     Err(e) if !e.retryable => return Err(e),
@@ -83,7 +84,7 @@ pub(super) async fn ask(
         };
         if error.is_some() {
             last = error;
-            let pause = client.backoff().wait(attempt);
+            let pause = client.backoff().delay(attempt);
             attempt += 1;
             sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         }
@@ -95,7 +96,7 @@ async fn once(
     client: &Client,
     what: &str,
     owner: &str,
-    (topic, partition, epoch): (&Arc<str>, u32, u64),
+    (topic, topic_id, partition, epoch): (&Arc<str>, u64, u32, u64),
     doubt: Doubt,
     deadline: Instant,
 ) -> Result<Option<Fate>, ClientError> {
@@ -103,6 +104,7 @@ async fn once(
     let call = client.call_to(owner, left)?;
     let request = call.request(v1::ProducerOutcomeRequest {
         topic: topic.to_string(),
+        topic_id,
         partition,
         epoch,
         producer_id: doubt.producer_id,

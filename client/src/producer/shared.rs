@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 use super::{
-    ProducerConfig,
+    DeliveryError, ProducerConfig,
     accumulator::{Accumulator, Identity, Partition},
     counters::Counting,
     topic::{Sticky, TopicState},
@@ -39,7 +39,10 @@ pub(super) struct Shared {
     pub(super) partitions: Mutex<Vec<Arc<Partition>>>,
     pub(super) topics: Mutex<HashMap<Arc<str>, Arc<TopicState>>>,
     /// The id that partitions begin with.
-    first_identity: Identity,
+    pub(super) first_identity: Mutex<Identity>,
+    pub(super) transactional: bool,
+    /// The first batch of the current transaction that was not acknowledged.
+    pub(super) failure: Mutex<Option<DeliveryError>>,
 }
 
 impl Shared {
@@ -54,7 +57,9 @@ impl Shared {
             wake: Notify::new(),
             partitions: Mutex::new(Vec::new()),
             topics: Mutex::new(HashMap::new()),
-            first_identity,
+            first_identity: Mutex::new(first_identity),
+            transactional: matches!(first_identity, Identity::Transactional { .. }),
+            failure: Mutex::new(None),
         })
     }
 
@@ -74,30 +79,48 @@ impl Shared {
         self.wake.notify_one();
     }
 
-    /// The topic with at least as many partitions as `facts` says.
+    /// The topic with at least as many partitions as `facts` says. A re-created topic gets new partitions.
     pub(super) fn topic(self: &Arc<Self>, name: &str, facts: TopicFacts) -> Arc<TopicState> {
         let mut topics = self.topics.lock();
         let state = topics.entry(Arc::from(name)).or_insert_with_key(|name| {
             Arc::new(TopicState {
                 name: name.clone(),
+                id: facts.id.into(),
+                recreated: AtomicBool::new(false),
                 producer: Arc::as_ptr(self) as usize,
                 partitions: arc_swap::ArcSwap::default(),
                 sticky: Arc::new(Sticky::default()),
                 max_message_bytes: facts.max_message_bytes.into(),
             })
         });
+        let previous_id = state.id.fetch_max(facts.id, Ordering::Relaxed);
+        if facts.id < previous_id {
+            // From a broker that has not seen the re-creation yet.
+            return state.clone();
+        }
         state.max_message_bytes.store(facts.max_message_bytes, Ordering::Relaxed);
+        let recreated = facts.id > previous_id;
+        if recreated {
+            tracing::warn!(topic = name, "the topic was deleted and re-created; producing to the new topic");
+            state.recreated.store(true, Ordering::Relaxed);
+        }
+        let identity = match *self.first_identity.lock() {
+            // Batches that were meant for the old topic may have reached the new one under the first id.
+            Identity::Known { .. } if state.recreated.load(Ordering::Relaxed) => Identity::Wanted,
+            first => first,
+        };
         let known = state.partitions.load();
-        if (known.len() as u64) < u64::from(facts.partitions) {
-            let mut grown = known.to_vec();
+        if recreated || (known.len() as u64) < u64::from(facts.partitions) {
+            let mut grown = if recreated { Vec::new() } else { known.to_vec() };
             let mut all = self.partitions.lock();
             while let Ok(index) = u32::try_from(grown.len())
                 && index < facts.partitions
             {
-                let acc = Accumulator::new(self.first_identity, self.config.compression, self.config.linger);
+                let acc = Accumulator::new(identity, self.config.compression, self.config.linger);
                 let partition = Arc::new(Partition {
                     lane: all.len(),
                     topic: state.name.clone(),
+                    topic_id: facts.id,
                     index,
                     sticky: state.sticky.clone(),
                     acc: Mutex::new(acc),

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering},
 };
 
 use arc_swap::ArcSwap;
@@ -32,6 +32,10 @@ impl TopicHandle {
 #[derive(Debug)]
 pub(super) struct TopicState {
     pub(super) name: Arc<str>,
+    /// The id of the topic that `partitions` belong to.
+    pub(super) id: AtomicU64,
+    /// Whether `id` has ever changed.
+    pub(super) recreated: AtomicBool,
     /// Identity of the producer that made it.
     pub(super) producer: usize,
     pub(super) partitions: ArcSwap<Vec<Arc<Partition>>>,
@@ -49,7 +53,9 @@ pub(super) struct Sticky {
 
 impl Sticky {
     pub(super) fn current(&self) -> u32 {
-        self.current.load(Ordering::Relaxed)
+        let current = self.current.load(Ordering::Relaxed);
+        // A re-created topic may have fewer partitions.
+        if current < self.count.load(Ordering::Relaxed) { current } else { 0 }
     }
 
     pub(super) fn set_count(&self, count: u32) {

@@ -3,8 +3,10 @@
 mod client_tests;
 mod commit_tests;
 mod consumer_tests;
+mod follow_tests;
 mod group_tests;
 pub(crate) mod groups;
+mod limit_tests;
 mod producer_tests;
 mod services;
 mod tail_tests;
@@ -69,6 +71,8 @@ impl Cluster {
         let world = Arc::new(Mutex::new(World {
             addresses: addresses.iter().map(ToString::to_string).collect(),
             topics: [("t".to_owned(), logs.collect())].into(),
+            topic_id: 0,
+            max_message_bytes: 1 << 20,
             dice: Dice(seed | 1),
             fault_every: 0,
             always: Fault::None,

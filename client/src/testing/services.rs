@@ -39,7 +39,14 @@ fn describe(world: &World, name: &str) -> Option<v1::Topic> {
         epoch: p.epoch,
         owner_name: String::new(),
     });
-    Some(v1::Topic { name: name.into(), partitions: partitions.collect(), ..v1::Topic::default() })
+    let config = [("max.message.bytes".to_owned(), world.max_message_bytes.to_string())].into();
+    Some(v1::Topic {
+        name: name.into(),
+        id: world.topic_id,
+        config,
+        partitions: partitions.collect(),
+        ..v1::Topic::default()
+    })
 }
 
 #[tonic::async_trait]
@@ -80,6 +87,7 @@ impl Broker {
         let addresses = world.addresses.clone();
         match fault {
             Fault::NotWritten => return refuse(error(ErrorCode::NotWritten)),
+            Fault::Refused(code) => return refuse(error(code)),
             Fault::NoOwner => return refuse(error(ErrorCode::NoOwner)),
             Fault::Silent => {
                 world.silent += 1;
@@ -93,6 +101,9 @@ impl Broker {
             Fault::Drop { written: false } => return Err(Status::unavailable("test")),
             Fault::Unknown { written: false } => return refuse(error(ErrorCode::OutcomeUnknown)),
             Fault::None | Fault::Drop { .. } | Fault::Unknown { .. } => {}
+        }
+        if f.batches.len() > world.max_message_bytes {
+            return refuse(error(ErrorCode::MessageTooLarge));
         }
         let Some(p) = world.partition(&f.topic, f.partition) else {
             return refuse(error(ErrorCode::UnknownPartition));

@@ -37,6 +37,8 @@ pub(crate) enum Fault {
         hint: bool,
     },
     NotWritten,
+    /// Refused with this code.
+    Refused(ErrorCode),
     NoOwner,
     /// Never answered, never written.
     Silent,
@@ -68,6 +70,10 @@ pub(crate) struct PartitionLog {
 pub(crate) struct World {
     pub(crate) addresses: Vec<String>,
     pub(crate) topics: BTreeMap<String, Vec<PartitionLog>>,
+    /// The id of every topic; 0 = not told.
+    pub(crate) topic_id: u64,
+    /// `max.message.bytes` of every topic.
+    pub(crate) max_message_bytes: usize,
     pub(crate) dice: Dice,
     /// One in so many frames is hit; 0 = none.
     pub(crate) fault_every: u64,

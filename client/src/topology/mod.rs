@@ -7,6 +7,9 @@ use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_proto::v1;
+use tokio::time::Instant;
+
+pub(crate) use self::refresh::REFRESH_EVERY;
 
 /// Most topics in the cache; the rest is asked for each time.
 const MAX_TOPICS: usize = 100_000;
@@ -35,6 +38,8 @@ struct State {
 
 #[derive(Debug)]
 struct Entry {
+    id: u64,
+    learned: Instant,
     generation: u64,
     max_message_bytes: usize,
     partitions: Vec<Route>,
@@ -46,11 +51,16 @@ pub(crate) struct Route {
     /// `None`: nobody, as far as is known.
     pub(crate) owner: Option<Arc<str>>,
     pub(crate) epoch: u64,
+    /// The topic that `epoch` belongs to; a re-created topic has a higher id. 0 if unknown.
+    pub(crate) topic_id: u64,
 }
 
 /// What a producer or consumer needs of a topic.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TopicFacts {
+    pub(crate) id: u64,
+    /// When a broker last described it.
+    pub(crate) learned: Instant,
     pub(crate) partitions: u32,
     pub(crate) max_message_bytes: usize,
     pub(crate) generation: u64,
@@ -124,7 +134,7 @@ impl Topology {
             return;
         };
         if epoch == 0 || epoch >= route.epoch {
-            *route = Route { owner: Some(Arc::from(owner)), epoch: epoch.max(route.epoch) };
+            (route.owner, route.epoch) = (Some(Arc::from(owner)), epoch.max(route.epoch));
         }
     }
 
@@ -139,6 +149,8 @@ impl Topology {
         let state = self.state.lock();
         let entry = state.topics.get(topic)?;
         Some(TopicFacts {
+            id: entry.id,
+            learned: entry.learned,
             partitions: u32::try_from(entry.partitions.len()).unwrap_or(u32::MAX),
             max_message_bytes: entry.max_message_bytes,
             generation: entry.generation,
@@ -152,11 +164,12 @@ impl State {
             return;
         }
         let mut partitions = vec![Route::default(); topic.partitions.len()];
-        let old = self.topics.get(topic.name.as_str());
+        // Epochs start again in a re-created topic.
+        let old = self.topics.get(topic.name.as_str()).filter(|old| old.id == topic.id);
         for p in &topic.partitions {
             let Some(slot) = partitions.get_mut(p.index as usize) else { continue };
             let owner = (!p.owner.is_empty()).then(|| Arc::from(p.owner.as_str()));
-            *slot = Route { owner, epoch: p.epoch };
+            *slot = Route { owner, epoch: p.epoch, topic_id: topic.id };
             // A broker that is behind must not undo a hint of a newer epoch.
             if let Some(newer) = old.and_then(|t| t.partitions.get(p.index as usize))
                 && newer.epoch > p.epoch
@@ -169,7 +182,13 @@ impl State {
             .get("max.message.bytes")
             .and_then(|v| v.parse().ok())
             .unwrap_or(tidemill_runtime::defaults::MAX_MESSAGE_BYTES as usize);
-        let entry = Entry { generation: self.generation, max_message_bytes, partitions };
+        let entry = Entry {
+            id: topic.id,
+            learned: Instant::now(),
+            generation: self.generation,
+            max_message_bytes,
+            partitions,
+        };
         self.topics.insert(Arc::from(topic.name.as_str()), entry);
     }
 }
@@ -194,9 +213,12 @@ mod tests {
         assert_eq!(t.route("t", 0).unwrap().0.owner.as_deref(), Some("b:1"));
         t.hint("t", 0, "c:1", 2);
         t.learn_topic(&topic("a:1", 3));
-        assert_eq!(t.route("t", 0).unwrap().0, Route { owner: Some("b:1".into()), epoch: 4 });
+        assert_eq!(t.route("t", 0).unwrap().0, Route { owner: Some("b:1".into()), epoch: 4, topic_id: 0 });
         t.learn_topic(&topic("", 5));
-        assert_eq!(t.route("t", 0).unwrap().0, Route { owner: None, epoch: 5 });
+        assert_eq!(t.route("t", 0).unwrap().0, Route { owner: None, epoch: 5, topic_id: 0 });
+        t.learn_topic(&v1::Topic { id: 2, ..topic("a:1", 1) });
+        let recreated = Route { owner: Some("a:1".into()), epoch: 1, topic_id: 2 };
+        assert_eq!(t.route("t", 0).unwrap().0, recreated);
     }
 
     #[test]

@@ -70,12 +70,12 @@ pub(super) struct Seen {
 }
 
 impl Member {
-    pub(super) fn start(client: Client, config: GroupConsumerConfig) -> Arc<Self> {
+    pub(super) fn start(client: Client, config: GroupConsumerConfig, replace: bool) -> Arc<Self> {
         let now = Instant::now();
         let member = Arc::new(Self {
             id: config.member.clone().unwrap_or_else(|| format!("{:032x}", rand::random::<u128>())),
-            // Never 0: that means "not told".
-            incarnation: rand::random::<u64>() | 1,
+            // With 0, a join replaces any member that has the same id.
+            incarnation: if replace { 0 } else { rand::random::<u64>() | 1 },
             state: Mutex::new(State {
                 current: None,
                 life: 0,

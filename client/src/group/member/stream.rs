@@ -81,7 +81,7 @@ impl Member {
                 () = sleep_until(poll_by), if in_group => {
                     let mut state = self.state.lock();
                     if state.polled.elapsed() >= self.config.max_poll_interval {
-                        tracing::warn!(group = self.config.group, "nobody polls: the member leaves");
+                        tracing::warn!(group = self.config.group, "leaving the group: poll was not called within max_poll_interval");
                         state.away = true;
                         return Ok(Ended::Away);
                     }
@@ -129,7 +129,7 @@ impl Member {
             rebalance_timeout_ms: ms(c.rebalance_timeout),
             client: c.client.clone(),
         };
-        v1::SubscribeRequest { request: Some(Request::Join(join)) }
+        v1::SubscribeRequest { request: Some(Request::Join(join)), leave_on_disconnect: true }
     }
 
     fn heartbeat(&self) -> Option<v1::SubscribeRequest> {
@@ -153,7 +153,7 @@ impl Member {
             owned: Some(v1::OwnedPartitions { partitions }),
             subscription: None,
         };
-        Some(v1::SubscribeRequest { request: Some(Request::Heartbeat(beat)) })
+        Some(v1::SubscribeRequest { request: Some(Request::Heartbeat(beat)), leave_on_disconnect: true })
     }
 
     /// An assignment came. Streams keep order, and one that was replaced is not read any more: it is never an older one.

@@ -36,8 +36,10 @@ impl Member {
                     continue;
                 }
                 Ended::Failed(e) => match e.code {
-                    Some(ErrorCode::UnknownMember | ErrorCode::FencedMember | ErrorCode::UnknownGroup) => {
-                        tracing::debug!(group = self.config.group, error = %e, "joins again");
+                    Some(ErrorCode::UnknownMember | ErrorCode::FencedMember | ErrorCode::UnknownGroup)
+                        if self.incarnation != 0 =>
+                    {
+                        tracing::debug!(group = self.config.group, error = %e, "rejoining the group");
                         self.state.lock().out();
                         self.news.notify_waiters();
                     }
@@ -50,7 +52,7 @@ impl Member {
                         self.state.lock().last = Some(e.clone());
                         self.client.inner.coordinators.learn(&self.config.group, &e);
                         let pause =
-                            e.retry_after.unwrap_or_default().max(self.client.backoff().wait(attempt));
+                            e.retry_after.unwrap_or_default().max(self.client.backoff().delay(attempt));
                         attempt = if heard && attempt > 4 { 0 } else { attempt + 1 };
                         tokio::select! {
                             () = sleep(if e.owner.is_some() && attempt == 1 { Duration::ZERO } else { pause }) => {}

@@ -15,7 +15,7 @@ impl Driver {
                 return;
             }
             let Some(frame) = link.take(r.correlation) else {
-                tracing::warn!(address = %link.address, correlation = r.correlation, "answer to no frame");
+                tracing::warn!(address = %link.address, correlation = r.correlation, "received a result for an unknown frame");
                 continue;
             };
             let result = self.read(frame.lane, &r);
@@ -36,7 +36,9 @@ impl Driver {
         match error.code {
             // Written, only its place is forgotten.
             Some(ErrorCode::DuplicateSequence) => return Ok((None, r.append_time_ms)),
-            Some(ErrorCode::NotOwner | ErrorCode::NoOwner | ErrorCode::StaleEpoch) => {
+            Some(
+                ErrorCode::NotOwner | ErrorCode::NoOwner | ErrorCode::StaleEpoch | ErrorCode::UnknownTopic,
+            ) => {
                 let stale = self.generation_of(lane);
                 let topology = &self.client.inner.topology;
                 let seat = &mut self.seats[lane];

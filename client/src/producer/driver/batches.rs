@@ -108,6 +108,19 @@ impl Driver {
         }
     }
 
+    /// Fails every undecided batch, and makes sure that no late response to one is taken for that of a later batch.
+    pub(super) fn discard(&mut self) {
+        self.abandon_all();
+        for link in self.links.iter_mut().filter(|link| !link.unanswered.is_empty()) {
+            link.cut();
+        }
+        let config = &self.shared.config;
+        for seat in &mut self.seats {
+            seat.lane = Lane::new(config.idempotent, config.max_in_flight, !config.outcome_timeout.is_zero());
+            seat.queued = None;
+        }
+    }
+
     /// Answers when what is undecided now is decided.
     pub(super) fn when_decided(&self, done: oneshot::Sender<()>) {
         let waiting: Vec<_> = self
@@ -141,7 +154,9 @@ impl Driver {
 
     /// Does what the lane asks for after an answer, a time-out or a cut.
     pub(super) fn act(&mut self, lane: usize, todo: &Todo) {
-        if todo.fenced {
+        // Only the coordinator can tell a fenced transactional producer from one whose transaction timed out, or give it a new epoch.
+        let transactional = self.shared.transactional;
+        if todo.fenced && !transactional {
             self.fence();
         }
         let seat = &mut self.seats[lane];
@@ -149,7 +164,9 @@ impl Driver {
             let mut acc = seat.partition.acc.lock();
             // It shares the fate of those that it waited behind.
             acc.close_held();
-            acc.identity = Identity::Wanted;
+            if !transactional {
+                acc.identity = Identity::Wanted;
+            }
             let closed = std::mem::take(&mut acc.closed);
             drop(acc);
             for batch in closed {
@@ -182,15 +199,23 @@ impl Driver {
         for (ordinal, doubt) in std::mem::take(&mut self.seats[lane].lane.questions) {
             let (client, partition) = (self.client.clone(), self.seats[lane].partition.clone());
             self.questions.spawn(async move {
-                let found = outcome::ask(&client, &partition.topic, partition.index, doubt, deadline).await;
+                let found = outcome::ask(
+                    &client,
+                    (&partition.topic, partition.topic_id),
+                    partition.index,
+                    doubt,
+                    deadline,
+                )
+                .await;
                 Found::Fate(lane, ordinal, found)
             });
         }
     }
 
     pub(super) fn fate_found(&mut self, lane: usize, ordinal: u64, found: Result<Fate, ClientError>) {
-        let fate =
-            found.inspect_err(|error| tracing::debug!(%error, "the outcome of a batch stays unknown")).ok();
+        let fate = found
+            .inspect_err(|error| tracing::debug!(%error, "cannot determine the outcome of a batch"))
+            .ok();
         self.seats[lane].lane.found(ordinal, fate);
         self.report(lane);
         self.release(lane);
@@ -207,6 +232,11 @@ impl Driver {
                 Err(_) => &counting.not_written,
             };
             Counting::add(counter, u64::from(d.batch.count.unsigned_abs()));
+            if self.shared.transactional
+                && let Err(e) = &d.outcome
+            {
+                self.shared.failure.lock().get_or_insert_with(|| e.clone());
+            }
             // In this order: whoever waits for the memory of a batch sees that it failed before it sends more.
             d.batch.state.resolve(d.outcome);
             self.shared.memory.add_permits(d.batch.reserved);
@@ -224,7 +254,7 @@ impl Driver {
         let client = self.client.clone();
         self.questions.spawn(async move {
             let answer = client
-                .call_any("ask for a producer id", |call| {
+                .call_any("get a producer id", |call| {
                     let request = call.request(v1::InitProducerRequest::default());
                     async move { call.producer().init_producer(request).await }
                 })
@@ -242,7 +272,10 @@ impl Driver {
         let seat = &mut self.seats[lane];
         let good = result.and_then(|r| match i16::try_from(r.epoch) {
             Ok(epoch) if r.producer_id >= 0 && epoch >= 0 => Ok((r.producer_id, epoch)),
-            _ => Err(ClientError::new(tidemill_types::ErrorCode::Internal, "a producer id out of range")),
+            _ => Err(ClientError::new(
+                tidemill_types::ErrorCode::Internal,
+                "the broker returned an invalid producer id",
+            )),
         });
         match good {
             Ok((id, epoch)) => {
@@ -259,7 +292,7 @@ impl Driver {
             Err(e) => {
                 seat.lane.no_route(e);
                 // Batches wait until their delivery time-out, the question is asked on.
-                let pause = backoff.wait(seat.identity_attempt);
+                let pause = backoff.delay(seat.identity_attempt);
                 seat.identity_attempt += 1;
                 self.timers.at(Instant::now() + pause, Timer::Identity(lane));
             }

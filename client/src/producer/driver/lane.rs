@@ -9,7 +9,7 @@ use bytes::Bytes;
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
-use super::verdict::{failure, says_not_written};
+use super::verdict::failure;
 use crate::{
     ClientError,
     producer::{
@@ -117,7 +117,7 @@ impl Lane {
             let error = DeliveryError {
                 kind: NotDelivered::NotWritten,
                 code: Some(ErrorCode::InvalidBatch),
-                message: Arc::from(format!("batch: {e}")),
+                message: Arc::from(format!("invalid batch: {e}")),
             };
             batch.body = Body::Sealed(Bytes::new());
             self.decided.push(Decided { batch, outcome: Err(error) });
@@ -238,7 +238,7 @@ impl Lane {
 
     fn refused(&mut self, at: usize, e: ClientError, todo: &mut Todo) {
         let Some(item) = self.items.get_mut(at) else { return };
-        item.doubt |= !says_not_written(e.code);
+        item.doubt |= e.outcome_unknown();
         // Behind a batch that failed, a gap in the sequence is what has to come: it says nothing of this batch.
         let follows =
             self.broken && matches!(e.code, Some(ErrorCode::OutOfOrderSequence | ErrorCode::UnknownProducer));

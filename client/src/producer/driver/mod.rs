@@ -34,7 +34,10 @@ use super::{
     outcome::Fate,
     shared::{CLOSED, FENCED, OPEN, Shared},
 };
-use crate::{Client, ClientError, topology::TopicFacts};
+use crate::{
+    Client, ClientError,
+    topology::{REFRESH_EVERY, TopicFacts},
+};
 
 /// Events that wait for the driver.
 const EVENTS: usize = 256;
@@ -53,6 +56,7 @@ pub(super) enum Event {
 #[derive(Debug)]
 enum Found {
     Topic(Arc<str>, Result<TopicFacts, ClientError>),
+    Refreshed(Vec<(Arc<str>, TopicFacts)>),
     Identity(usize, Result<v1::InitProducerResponse, ClientError>),
     Fate(usize, u64, Result<Fate, ClientError>),
 }
@@ -66,6 +70,8 @@ pub(super) enum Command {
     Close(Option<oneshot::Sender<()>>),
     /// Ends now.
     Abort(oneshot::Sender<()>),
+    /// Fails all undecided batches and keeps running.
+    Discard(oneshot::Sender<()>),
 }
 
 /// A lane and what the driver does with it.
@@ -133,6 +139,7 @@ impl Driver {
     async fn run(mut self, mut commands: mpsc::Receiver<Command>, mut events: mpsc::Receiver<Event>) {
         let shared = self.shared.clone();
         let mut callers = true;
+        self.timers.at(Instant::now() + REFRESH_EVERY, Timer::Refresh);
         loop {
             let next = self.timers.next();
             tokio::select! {
@@ -190,6 +197,7 @@ impl Driver {
     fn found(&mut self, found: Found) {
         match found {
             Found::Topic(topic, result) => self.topic_found(&topic, &result),
+            Found::Refreshed(topics) => self.refreshed(&topics),
             Found::Identity(lane, result) => self.identity_found(lane, result),
             Found::Fate(lane, ordinal, found) => self.fate_found(lane, ordinal, found),
         }
@@ -211,6 +219,10 @@ impl Driver {
                 self.abandon_all();
                 self.closing.get_or_insert_default().push(done);
             }
+            Command::Discard(done) => {
+                self.discard();
+                let _ = done.send(());
+            }
         }
     }
 
@@ -230,6 +242,7 @@ impl Driver {
                 self.want_identity(lane);
             }
             Timer::Stall(link) => self.stalled(link, now),
+            Timer::Refresh => self.refresh(),
         }
     }
 

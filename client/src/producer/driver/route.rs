@@ -6,7 +6,10 @@ use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use super::{Driver, Found, Timer};
-use crate::{ClientError, topology::TopicFacts};
+use crate::{
+    ClientError,
+    topology::{REFRESH_EVERY, TopicFacts},
+};
 
 impl Driver {
     /// What the topology knows now.
@@ -31,7 +34,7 @@ impl Driver {
             self.offer(lane);
             return;
         }
-        let pause = backoff.wait(attempt).max(asked.unwrap_or_default());
+        let pause = backoff.delay(attempt).max(asked.unwrap_or_default());
         let when = Instant::now() + pause;
         seat.not_before = Some(when);
         self.timers.at(when, Timer::Retry(lane));
@@ -61,7 +64,7 @@ impl Driver {
                 return;
             }
             let what = format!("partition {topic}/{index}");
-            seat.lane.no_route(ClientError::new(ErrorCode::NoOwner, format!("{what}: nobody owns it")));
+            seat.lane.no_route(ClientError::new(ErrorCode::NoOwner, format!("{what} has no owner")));
             // Nobody owns it as of now: ask again, but not at once.
             if seat.stale.replace(generation).is_some() {
                 self.again(lane);
@@ -77,6 +80,21 @@ impl Driver {
                 Found::Topic(topic, facts)
             });
         }
+    }
+
+    /// Checks the topics for added partitions, a new size limit and re-creation, none of which makes a produce request fail in time.
+    pub(super) fn refresh(&mut self) {
+        let (client, topics) = (self.client.clone(), self.shared.topics.lock().keys().cloned().collect());
+        self.questions.spawn(async move {
+            Found::Refreshed(client.inner.topology.check(&client, topics, REFRESH_EVERY).await)
+        });
+    }
+
+    pub(super) fn refreshed(&mut self, topics: &[(Arc<str>, TopicFacts)]) {
+        for (topic, facts) in topics {
+            self.shared.topic(topic, *facts);
+        }
+        self.timers.at(Instant::now() + REFRESH_EVERY, Timer::Refresh);
     }
 
     pub(super) fn topic_found(&mut self, topic: &Arc<str>, result: &Result<TopicFacts, ClientError>) {

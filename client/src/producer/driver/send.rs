@@ -103,6 +103,7 @@ impl Driver {
             permit.send(v1::ProduceFrame {
                 correlation,
                 topic: seat.partition.topic.to_string(),
+                topic_id: seat.partition.topic_id,
                 partition: seat.partition.index,
                 epoch,
                 batches: sending.bytes,

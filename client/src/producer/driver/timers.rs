@@ -16,6 +16,8 @@ pub(super) enum Timer {
     Identity(usize),
     /// The oldest frame of a link has no answer.
     Stall(usize),
+    /// The topics are checked for changes.
+    Refresh,
 }
 
 #[derive(Debug, Default)]

@@ -57,8 +57,8 @@ impl Lane {
 
     /// The producer ends without waiting: what was never sent is not written, what has no definite answer stays unknown.
     pub(in super::super) fn abandon(&mut self) {
-        let last = self.last.as_ref().map_or_else(String::new, |e| format!("; last answer: {e}"));
-        let message = format!("given up before it was acknowledged{last}");
+        let last = self.last.as_ref().map_or_else(String::new, |e| format!("; last error: {e}"));
+        let message = format!("aborted before it was acknowledged{last}");
         for at in 0..self.items.len() {
             let item = &self.items[at];
             if !item.decided {
@@ -90,15 +90,15 @@ impl Lane {
             sealed_failed |= matches!(item.batch.body, Body::Sealed(_));
             let in_doubt = item.doubt || item.asked;
             let (code, last) = match &self.last {
-                Some(e) => (e.code, format!("; last answer: {e}")),
+                Some(e) => (e.code, format!("; last error: {e}")),
                 None => (None, String::new()),
             };
-            let message = format!("not acknowledged within the delivery time-out{last}");
+            let message = format!("not acknowledged within the delivery timeout{last}");
             let error = failure(in_doubt, if in_doubt { None } else { code }, &message);
             self.fail(at, error);
         }
         if sealed_failed && self.idempotent {
-            let mut why = ClientError::deadline("the delivery time-out passed", self.last.as_ref());
+            let mut why = ClientError::deadline("delivery", self.last.as_ref());
             // What kept the partition waiting says more than that the time is over.
             why.code = self.last.as_ref().and_then(|e| e.code).or(why.code);
             self.spend(&why, &mut todo);

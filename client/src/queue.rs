@@ -1,0 +1,280 @@
+//! Work queues.
+
+use std::{collections::HashMap, time::Duration};
+
+use tidemill_proto::v1::{self, queues_client::QueuesClient};
+use tidemill_types::ErrorCode;
+use tonic::{Request, Response, Status};
+
+use crate::{Client, ClientError, connection::Connection};
+
+/// How a worker settles the messages that it received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Settlement {
+    /// The work is done, and the message is removed.
+    Acknowledge,
+    /// The work failed. The message is delivered again, or becomes a dead letter at the delivery limit.
+    Release {
+        /// Replaces the queue's backoff.
+        delay: Option<Duration>,
+        /// The reason, which is kept for the dead letter.
+        error: String,
+    },
+    /// The work never began. The message is available again at once, and the delivery does not count.
+    Return,
+    /// The work cannot succeed. The message becomes a dead letter at once.
+    Reject {
+        /// The reason, which is kept for the dead letter.
+        error: String,
+    },
+    /// The work needs more time. The lease ends this long from now; `None` is the queue's lease duration.
+    Extend(Option<Duration>),
+}
+
+/// Manages and uses queues through any broker. Each method retries within the client's timeout, and returns the broker's error
+/// or `DEADLINE_EXCEEDED` otherwise.
+///
+/// ```no_run
+/// # async fn f(client: tidemill_client::Client) -> Result<(), tidemill_client::ClientError> {
+/// use std::time::Duration;
+/// use tidemill_client::Settlement;
+///
+/// let queues = client.queues();
+/// for message in queues.receive("jobs", 10, Duration::from_secs(20)).await?.messages {
+///     println!("{} bytes", message.body.len());
+///     queues.settle("jobs", &message.receipt, Settlement::Acknowledge).await?;
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Queues {
+    client: Client,
+}
+
+impl Client {
+    /// Work queues.
+    #[must_use]
+    pub fn queues(&self) -> Queues {
+        Queues { client: self.clone() }
+    }
+}
+
+impl Queues {
+    /// Creates a queue. A retry after a lost response succeeds if the queue exists as requested.
+    pub async fn create(&self, request: v1::CreateQueueRequest) -> Result<v1::Queue, ClientError> {
+        let what = format!("create queue {}", request.name);
+        self.client
+            .call_any_patiently(&what, Duration::ZERO, |call| {
+                let if_not_exists = request.if_not_exists || call.repeated;
+                let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
+                async move { call.queues().create_queue(request).await }
+            })
+            .await
+    }
+
+    /// Changes settings. An empty value resets a key.
+    pub async fn alter(
+        &self,
+        name: &str,
+        settings: HashMap<String, String>,
+    ) -> Result<v1::Queue, ClientError> {
+        let request = v1::AlterQueueRequest { name: name.to_owned(), settings };
+        self.call("alter", name, request, |mut stub, r| async move { stub.alter_queue(r).await }).await
+    }
+
+    /// All queues by name, without their counts.
+    pub async fn list(&self) -> Result<Vec<v1::Queue>, ClientError> {
+        let list = self.client.call_any("list queues", |call| {
+            let request = call.request(v1::ListQueuesRequest {});
+            async move { call.queues().list_queues(request).await }
+        });
+        Ok(list.await?.queues)
+    }
+
+    /// A queue with its counts.
+    pub async fn describe(&self, name: &str) -> Result<v1::Queue, ClientError> {
+        let request = v1::DescribeQueueRequest { name: name.to_owned() };
+        self.call("describe", name, request, |mut stub, r| async move { stub.describe_queue(r).await }).await
+    }
+
+    /// Removes all messages, and returns how many there were.
+    pub async fn purge(&self, name: &str) -> Result<u64, ClientError> {
+        let request = v1::PurgeQueueRequest { name: name.to_owned() };
+        Ok(self
+            .call("purge", name, request, |mut stub, r| async move { stub.purge_queue(r).await })
+            .await?
+            .purged)
+    }
+
+    /// Moves up to `max` messages from the dead-letter queue `name` to `destination`, or each back to its origin. Returns how many
+    /// it moved. Without `max`, it stops after as many messages as the queue held at the start, because they may fail again.
+    pub async fn redrive(
+        &self,
+        name: &str,
+        destination: Option<&str>,
+        max: Option<u64>,
+    ) -> Result<u64, ClientError> {
+        let counts = self.describe(name).await?.counts.unwrap_or_default();
+        let (max, mut total) = (max.unwrap_or(counts.available + counts.unread), 0);
+        while total < max {
+            let destination = destination.unwrap_or_default().to_owned();
+            let request =
+                v1::RedriveQueueRequest { name: name.to_owned(), destination, max_messages: max - total };
+            let response =
+                self.call("redrive", name, request, |mut stub, r| async move { stub.redrive_queue(r).await });
+            match response.await?.moved {
+                0 => break,
+                moved => total += moved,
+            }
+        }
+        Ok(total)
+    }
+
+    /// Deletes a queue, and its topic if that was created with it.
+    pub async fn delete(&self, name: &str) -> Result<(), ClientError> {
+        let what = format!("delete queue {name}");
+        let deleted = self.client.call_any_patiently(&what, Duration::ZERO, |call| {
+            let request = call.request(v1::DeleteQueueRequest { name: name.to_owned() });
+            async move {
+                match call.queues().delete_queue(request).await {
+                    // An earlier attempt deleted it.
+                    Err(status)
+                        if call.repeated
+                            && ClientError::from_status("", &status).code
+                                == Some(ErrorCode::UnknownQueue) =>
+                    {
+                        Ok(Response::new(v1::DeleteQueueResponse {}))
+                    }
+                    other => other,
+                }
+            }
+        });
+        deleted.await.map(drop)
+    }
+
+    /// Stores messages, and returns one result for each. A retry after a lost response stores a message twice unless it has a
+    /// `dedup_id`.
+    pub async fn send(
+        &self,
+        queue: &str,
+        messages: Vec<v1::OutgoingMessage>,
+    ) -> Result<Vec<Result<v1::SendResult, ClientError>>, ClientError> {
+        let request = v1::SendRequest { queue: queue.to_owned(), messages };
+        let response =
+            self.call("send to", queue, request, |mut stub, r| async move { stub.send(r).await }).await?;
+        let result = |r: v1::SendResult| match &r.error {
+            Some(error) => Err(ClientError::from_item(&format!("send to queue {queue}"), error)),
+            None => Ok(r),
+        };
+        Ok(response.results.into_iter().map(result).collect())
+    }
+
+    /// Leases up to `max_messages` for the queue's lease duration, and waits up to `wait` (at most 5 minutes) for the first.
+    pub async fn receive(
+        &self,
+        queue: &str,
+        max_messages: u32,
+        wait: Duration,
+    ) -> Result<v1::ReceiveResponse, ClientError> {
+        let (queue, wait_ms) = (queue.to_owned(), millis(wait));
+        self.receive_with(v1::ReceiveRequest {
+            queue,
+            max_messages,
+            wait_ms,
+            ..v1::ReceiveRequest::default()
+        })
+        .await
+    }
+
+    /// Like [`Self::receive`], with all options.
+    pub async fn receive_with(
+        &self,
+        request: v1::ReceiveRequest,
+    ) -> Result<v1::ReceiveResponse, ClientError> {
+        let (what, wait) =
+            (format!("receive from queue {}", request.queue), Duration::from_millis(request.wait_ms.into()));
+        self.client
+            .call_any_patiently(&what, wait, |call| {
+                let request = call.request(request.clone());
+                async move { call.queues().receive(request).await }
+            })
+            .await
+    }
+
+    /// Settles one message. It fails with `RECEIPT_EXPIRED` if the lease is over.
+    pub async fn settle(
+        &self,
+        queue: &str,
+        receipt: &str,
+        settlement: Settlement,
+    ) -> Result<(), ClientError> {
+        let refused = self.settle_all(queue, vec![receipt.to_owned()], settlement).await?;
+        refused.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
+    /// Settles up to 10 000 messages in the same way. Returns the index and the error of each receipt that was refused.
+    pub async fn settle_all(
+        &self,
+        name: &str,
+        receipts: Vec<String>,
+        settlement: Settlement,
+    ) -> Result<Vec<(usize, ClientError)>, ClientError> {
+        let (queue, what) = (name.to_owned(), "settle a message of");
+        let release = async |request| {
+            self.call(what, name, request, |mut stub, r| async move { stub.release(r).await }).await
+        };
+        let response = match settlement {
+            Settlement::Acknowledge => {
+                let request = v1::AcknowledgeRequest { queue, receipts };
+                self.call(what, name, request, |mut stub, r| async move { stub.acknowledge(r).await }).await
+            }
+            Settlement::Release { delay, error } => {
+                let delay_ms = delay.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
+                release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false }).await
+            }
+            Settlement::Return => {
+                release(v1::ReleaseRequest {
+                    queue,
+                    receipts,
+                    not_started: true,
+                    ..v1::ReleaseRequest::default()
+                })
+                .await
+            }
+            Settlement::Reject { error } => {
+                let request = v1::RejectRequest { queue, receipts, error };
+                self.call(what, name, request, |mut stub, r| async move { stub.reject(r).await }).await
+            }
+            Settlement::Extend(lease) => {
+                let request = v1::ExtendRequest { queue, receipts, lease_ms: lease.map(millis) };
+                self.call(what, name, request, |mut stub, r| async move { stub.extend(r).await }).await
+            }
+        }?;
+        let what = format!("{what} queue {name}");
+        let refusal = |r: v1::RefusedReceipt| {
+            (r.index as usize, ClientError::from_item(&what, &r.error.unwrap_or_default()))
+        };
+        Ok(response.refused.into_iter().map(refusal).collect())
+    }
+
+    async fn call<Q: Clone, R, A: Future<Output = Result<Response<R>, Status>>>(
+        &self,
+        action: &str,
+        queue: &str,
+        request: Q,
+        method: impl Fn(QueuesClient<Connection>, Request<Q>) -> A,
+    ) -> Result<R, ClientError> {
+        let what = format!("{action} queue {queue}");
+        self.client
+            .call_any_patiently(&what, Duration::ZERO, |call| {
+                method(call.queues(), call.request(request.clone()))
+            })
+            .await
+    }
+}
+
+/// Saturates, so that the broker refuses a value that is too large.
+fn millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
+}
