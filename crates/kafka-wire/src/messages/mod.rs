@@ -1,0 +1,13 @@
+//! The bodies of requests and responses. Structures with the same layout are shared between APIs.
+
+#![expect(missing_docs, reason = "the fields are those of the protocol")]
+
+mod admin;
+mod cluster;
+mod consumers;
+mod groups;
+mod log;
+mod offsets;
+mod transactions;
+
+pub use self::{admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, transactions::*};

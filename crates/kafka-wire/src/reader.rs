@@ -1,0 +1,107 @@
+//! Reads the primitives of a message from a frame.
+
+use bytes::{Buf, Bytes};
+
+/// Maximum number of array elements in one message, over all its arrays.
+pub const MAX_ELEMENTS: usize = 200_000;
+/// Maximum length of a string, in bytes. Versions without compact lengths cannot express more.
+pub(crate) const MAX_STRING: usize = 32_767;
+
+/// Why a frame is not a valid message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecodeError {
+    /// A field or a length reaches past the end of the frame.
+    #[error("the message ends inside a field")]
+    Truncated,
+    /// A length is below -1 or above its limit.
+    #[error("a field has an invalid length")]
+    Length,
+    /// See [`MAX_ELEMENTS`].
+    #[error("the message has more than {MAX_ELEMENTS} array elements")]
+    TooManyElements,
+    /// A string is not UTF-8.
+    #[error("a string is not valid UTF-8")]
+    Utf8,
+}
+
+/// A position in a frame.
+#[derive(Debug)]
+pub struct Reader {
+    rest: Bytes,
+    pub(crate) version: i16,
+    pub(crate) flexible: bool,
+    elements_left: usize,
+}
+
+impl Reader {
+    pub(crate) fn new(frame: Bytes, version: i16, flexible: bool) -> Self {
+        Self { rest: frame, version, flexible, elements_left: MAX_ELEMENTS }
+    }
+
+    pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let bytes = *self.rest.first_chunk().ok_or(DecodeError::Truncated)?;
+        self.rest.advance(N);
+        Ok(bytes)
+    }
+
+    pub(crate) fn take(&mut self, len: usize) -> Result<Bytes, DecodeError> {
+        if len > self.rest.len() {
+            return Err(DecodeError::Truncated);
+        }
+        Ok(self.rest.split_to(len))
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rest.is_empty()
+    }
+
+    fn varint(&mut self) -> Result<usize, DecodeError> {
+        let mut value = 0_u64;
+        for shift in [0, 7, 14, 21, 28] {
+            let [byte] = self.fixed()?;
+            value |= u64::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return u32::try_from(value).map(|v| v as usize).map_err(|_| DecodeError::Length);
+            }
+        }
+        Err(DecodeError::Length)
+    }
+
+    /// The length of a string if `short`, otherwise of bytes or an array. `None` is null.
+    pub(crate) fn length(&mut self, short: bool) -> Result<Option<usize>, DecodeError> {
+        if self.flexible {
+            return Ok(self.varint()?.checked_sub(1));
+        }
+        let len =
+            if short { i16::from_be_bytes(self.fixed()?).into() } else { i32::from_be_bytes(self.fixed()?) };
+        if len == -1 { Ok(None) } else { usize::try_from(len).map(Some).map_err(|_| DecodeError::Length) }
+    }
+
+    /// The number of elements of an array, each of which takes at least one byte. `None` is null.
+    pub(crate) fn count(&mut self) -> Result<Option<usize>, DecodeError> {
+        let Some(count) = self.length(false)? else { return Ok(None) };
+        if count > self.rest.len() {
+            return Err(DecodeError::Truncated);
+        }
+        self.elements_left = self.elements_left.checked_sub(count).ok_or(DecodeError::TooManyElements)?;
+        Ok(Some(count))
+    }
+
+    /// Reads the tagged fields that end a structure. `field` gets each tag with a reader of its value.
+    pub(crate) fn tagged(
+        &mut self,
+        field: &mut dyn FnMut(usize, &mut Self) -> Result<(), DecodeError>,
+    ) -> Result<(), DecodeError> {
+        if !self.flexible {
+            return Ok(());
+        }
+        for _ in 0..self.varint()? {
+            let (tag, len) = (self.varint()?, self.varint()?);
+            let value = self.take(len)?;
+            let rest = std::mem::replace(&mut self.rest, value);
+            field(tag, self)?;
+            self.rest = rest;
+        }
+        Ok(())
+    }
+}

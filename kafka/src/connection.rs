@@ -1,0 +1,230 @@
+//! One connection: a reader that accepts requests, and a writer that sends their responses in the same order.
+//!
+//! The reader hands writes to their partitions as they arrive, so that several are in flight. Any other request runs when all
+//! earlier ones have their responses, as in Kafka.
+
+use std::{
+    io::{self, IoSlice},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use tidemill_broker_core::{Broker, Deadline, FrontContext, RequestCharge, RequestContext, RequestError};
+use tidemill_kafka_wire::{ApiKey, DecodeError, RequestHeader};
+use tidemill_runtime::net::Socket;
+use tokio::{
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    sync::{Semaphore, mpsc},
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    call::{Call, Settings},
+    dispatch::{self, Pending, Reply},
+};
+
+/// Largest produce request, in bytes. It is Kafka's default limit.
+const MAX_PRODUCE_FRAME: usize = 100 << 20;
+/// Largest request of any other API, in bytes.
+const MAX_FRAME: usize = 8 << 20;
+/// API key, version, correlation id and the length of the client id.
+const MIN_FRAME: usize = 10;
+/// Requests of one connection that may wait for their responses.
+const MAX_IN_FLIGHT: usize = 64;
+/// The same for requests other than writes. They hold their decoded bodies while they wait.
+const MAX_WAITING_READS: usize = 2;
+/// A response from this size on is charged to the broker's memory while it is sent.
+const CHARGE_FROM: usize = 64 << 10;
+/// A connection without requests is closed after this time, as in Kafka.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+/// Time for a client to send the rest of a request, or to accept more of a response.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a new connection waits for the broker to publish its addresses.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a connection is closed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Closed {
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    #[error("the connection was idle or stalled")]
+    Timeout(#[from] tokio::time::error::Elapsed),
+    #[error("{0}")]
+    Broker(#[from] RequestError),
+    #[error(
+        "a request has {found} bytes; expected {MIN_FRAME} to {max}. This listener uses neither TLS nor SASL"
+    )]
+    Length { found: i32, max: usize },
+    #[error("version {version} of API {key} is not supported")]
+    Unsupported { key: i16, version: i16 },
+    #[error("malformed request: {0}")]
+    Malformed(#[from] DecodeError),
+    #[error("a write with acks=0 failed: {0}")]
+    Unacknowledged(String),
+}
+
+struct Connection {
+    front: FrontContext,
+    settings: Arc<Settings>,
+    ctx: RequestContext,
+}
+
+pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontContext) {
+    let remote = if let Socket::Kernel(stream) = &socket { stream.peer_addr().ok() } else { None };
+    // A dual-stack listener sees IPv4 clients as `::ffff:a.b.c.d`.
+    let remote = remote.map(|at| std::net::SocketAddr::new(at.ip().to_canonical(), at.port()));
+    let disconnect = CancellationToken::new();
+    let anonymous = RequestContext::anonymous(settings.listener, Deadline::NONE);
+    let ctx = RequestContext { remote, disconnect: Some(disconnect.clone()), ..anonymous };
+    let connection = Connection { front, settings, ctx };
+    match disconnect.run_until_cancelled(connection.run(socket)).await {
+        None | Some(Ok(())) => {}
+        Some(Err(error @ (Closed::Io(_) | Closed::Timeout(_) | Closed::Broker(_)))) => {
+            tracing::debug!(?remote, %error, "closing a Kafka connection");
+        }
+        Some(Err(error)) => {
+            connection
+                .settings
+                .metrics
+                .rejected
+                .inc_by(u64::from(!matches!(error, Closed::Unacknowledged(_))));
+            tracing::info!(?remote, %error, "closing a Kafka connection");
+        }
+    }
+}
+
+impl Connection {
+    async fn run(&self, socket: Socket) -> Result<(), Closed> {
+        let broker = self.front.slot.get()?.clone();
+        broker.listeners_advertised(Deadline::within(STARTUP_TIMEOUT)).await?;
+        let (input, output) = tokio::io::split(socket);
+        let (queue, responses) = mpsc::channel(MAX_IN_FLIGHT);
+        // A stopping broker reads no more requests, but sends the responses that it owes.
+        let read = async {
+            let stopping = &self.front.tokens.stopping;
+            stopping
+                .run_until_cancelled(self.read(&broker, BufReader::new(input), queue))
+                .await
+                .unwrap_or(Ok(()))
+        };
+        tokio::try_join!(read, self.write(&broker, output, responses)).map(drop)
+    }
+
+    async fn read(
+        &self,
+        broker: &Arc<Broker>,
+        mut input: BufReader<impl AsyncRead + Unpin>,
+        queue: mpsc::Sender<Pending>,
+    ) -> Result<(), Closed> {
+        let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
+        loop {
+            if input.fill_buf().await?.is_empty() {
+                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+            }
+            let (api, len, start) = timeout(TRANSFER_TIMEOUT, read_start(&mut input)).await??;
+            let Ok(place) = queue.reserve().await else { return Ok(()) };
+            let turn = match api {
+                ApiKey::Produce => None,
+                _ => waiting_reads.clone().acquire_owned().await.ok(),
+            };
+            let mut charge = self.reserve(broker, len).await;
+            let frame = timeout(TRANSFER_TIMEOUT, read_rest(&mut input, start, len)).await??;
+            self.settings.metrics.count_request(api);
+            let (header, mut body) = RequestHeader::decode(api, frame)?;
+            let call = Call {
+                broker: broker.clone(),
+                settings: self.settings.clone(),
+                header,
+                ctx: self.ctx.clone(),
+            };
+            if api == ApiKey::Produce {
+                charge.received();
+                // Once they are submitted, the bytes are charged as unacknowledged writes instead.
+                place.send(dispatch::produce(call, &mut body).await?);
+                continue;
+            }
+            let pending = dispatch::other(call, &mut body)?;
+            place.send(Box::pin(async move {
+                // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
+                charge.received();
+                // These wait for a long time, and what they keep is limited by the core.
+                let parks = matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
+                let _held = (turn, (!parks).then_some(charge));
+                pending.await
+            }));
+        }
+    }
+
+    /// Waits for memory. Meanwhile the socket is not read, which slows the client down.
+    async fn reserve(&self, broker: &Broker, bytes: usize) -> RequestCharge {
+        loop {
+            match broker.reserve_request(&self.ctx, bytes).await {
+                Ok(charge) => return charge,
+                Err(error) => tracing::debug!(%error, "a Kafka request waits for memory"),
+            }
+        }
+    }
+
+    async fn write(
+        &self,
+        broker: &Broker,
+        mut output: impl AsyncWrite + Unpin,
+        mut responses: mpsc::Receiver<Pending>,
+    ) -> Result<(), Closed> {
+        while let Some(pending) = timeout(IDLE_TIMEOUT, responses.recv()).await? {
+            let Reply { buffers, mut charge } = pending.await?;
+            let bytes: usize = buffers.iter().map(Bytes::len).sum();
+            if charge.is_none() && bytes >= CHARGE_FROM {
+                charge = Some(broker.reserve_response(&self.ctx, bytes).await?);
+            }
+            write_all(&mut output, &buffers).await?;
+            drop(charge);
+        }
+        Ok(())
+    }
+}
+
+/// Reads a frame's length, API key and version, and checks them before anything is allocated.
+async fn read_start(input: &mut (impl AsyncRead + Unpin)) -> Result<(ApiKey, usize, [u8; 4]), Closed> {
+    let found = input.read_i32().await?;
+    let within = |max| {
+        usize::try_from(found)
+            .ok()
+            .filter(|n| (MIN_FRAME..=max).contains(n))
+            .ok_or(Closed::Length { found, max })
+    };
+    within(MAX_PRODUCE_FRAME)?;
+    let mut start = [0; 4];
+    input.read_exact(&mut start).await?;
+    let (key, version) = (i16::from_be_bytes([start[0], start[1]]), i16::from_be_bytes([start[2], start[3]]));
+    let api = ApiKey::from_number(key)
+        .filter(|api| *api == ApiKey::ApiVersions || dispatch::versions(*api).contains(&version))
+        .ok_or(Closed::Unsupported { key, version })?;
+    Ok((api, within(if api == ApiKey::Produce { MAX_PRODUCE_FRAME } else { MAX_FRAME })?, start))
+}
+
+async fn read_rest(input: &mut (impl AsyncRead + Unpin), start: [u8; 4], len: usize) -> io::Result<Bytes> {
+    let mut frame = Vec::with_capacity(len);
+    frame.extend_from_slice(&start);
+    let mut rest = input.take((len - start.len()) as u64);
+    while frame.len() < len {
+        if rest.read_buf(&mut frame).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(frame.into())
+}
+
+async fn write_all(output: &mut (impl AsyncWrite + Unpin), buffers: &[Bytes]) -> Result<(), Closed> {
+    let mut slices: Vec<IoSlice<'_>> = buffers.iter().map(|buffer| IoSlice::new(buffer)).collect();
+    let mut left = slices.as_mut_slice();
+    while !left.is_empty() {
+        match timeout(TRANSFER_TIMEOUT, output.write_vectored(left)).await?? {
+            0 => return Err(io::Error::from(io::ErrorKind::WriteZero).into()),
+            written => IoSlice::advance_slices(&mut left, written),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! Decodes a request and chooses its handler.
+
+use std::{future::ready, ops::RangeInclusive};
+
+use bytes::Bytes;
+use futures::{FutureExt, future::BoxFuture};
+use tidemill_broker_core::ResponseCharge;
+use tidemill_kafka_wire::{
+    ApiKey, Code, DecodeError, Reader, Request, RequestHeader, Wire, encode_response,
+    messages::{ApiRange, ApiVersionsResponse, DescribeAclsRequest, FetchRequest, ProduceRequest},
+};
+
+use crate::{
+    call::Call,
+    connection::Closed,
+    handlers::{
+        configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, tools, topics,
+        transactions,
+    },
+};
+
+/// An encoded response. It is empty for a request that gets none.
+#[derive(Default)]
+pub(crate) struct Reply {
+    pub(crate) buffers: Vec<Bytes>,
+    /// The memory that it holds, if that is charged already.
+    pub(crate) charge: Option<ResponseCharge>,
+}
+
+impl Reply {
+    fn new(header: &RequestHeader, body: &dyn Wire) -> Self {
+        Self { buffers: encode_response(header, body), charge: None }
+    }
+}
+
+/// A response that is not ready yet.
+pub(crate) type Pending = BoxFuture<'static, Result<Reply, Closed>>;
+
+/// The versions that are served.
+pub(crate) fn versions(api: ApiKey) -> RangeInclusive<i16> {
+    match api {
+        // The later versions belong to version 2 of the transaction protocol.
+        ApiKey::Produce => 3..=11,
+        ApiKey::EndTxn | ApiKey::TxnOffsetCommit => 0..=3,
+        _ => api.versions(),
+    }
+}
+
+fn api_versions(mut header: RequestHeader) -> Reply {
+    let range = |api: &ApiKey| {
+        let (min, max) = versions(*api).into_inner();
+        // librdkafka turns gzip, snappy and lz4 off unless Produce is advertised from version 0.
+        ApiRange { key: *api as i16, min: if *api == ApiKey::Produce { 0 } else { min }, max }
+    };
+    let mut response =
+        ApiVersionsResponse { apis: ApiKey::ALL.iter().map(range).collect(), ..Default::default() };
+    if !versions(header.api).contains(&header.version) {
+        // Every client can read version 0, and then retries with a version that is listed.
+        (header.version, response.error) = (0, Code::UNSUPPORTED_VERSION);
+    }
+    Reply::new(&header, &response)
+}
+
+/// Submits the writes of a produce request. The result waits for their acknowledgements.
+pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, DecodeError> {
+    let request = ProduceRequest::read(body)?;
+    let (call, acks) = (call.with_timeout(request.timeout_ms), request.acks);
+    let submitted = produce::submit(&call, request).await;
+    Ok(Box::pin(async move {
+        let response = produce::finish(&call, submitted).await;
+        if acks != 0 {
+            return Ok(Reply::new(&call.header, &response));
+        }
+        // Closing the connection is the only way to make such a client refresh its metadata.
+        match response.topics.into_iter().flat_map(|t| t.partitions).find_map(|p| p.message) {
+            Some(why) => Err(Closed::Unacknowledged(why)),
+            None => Ok(Reply::default()),
+        }
+    }))
+}
+
+/// Decodes any other request. Its handler starts when the result is first polled.
+pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
+    match call.header.api {
+        ApiKey::Produce => Err(Closed::Unsupported { key: 0, version: call.header.version }),
+        ApiKey::ApiVersions => Ok(ready(Ok(api_versions(call.header))).boxed()),
+        ApiKey::Fetch => {
+            let request = FetchRequest::read(body)?;
+            Ok(Box::pin(async move {
+                let header = call.header.clone();
+                let (response, charge) = fetch::fetch(call, request).await;
+                Ok(Reply { charge: Some(charge), ..Reply::new(&header, &response) })
+            }))
+        }
+        ApiKey::ListOffsets => run(call, body, positions::list_offsets),
+        ApiKey::OffsetForLeaderEpoch => run(call, body, positions::offset_for_leader_epoch),
+        ApiKey::DeleteRecords => run(call, body, positions::delete_records),
+        ApiKey::Metadata => run(call, body, metadata::metadata),
+        ApiKey::DescribeCluster => run(call, body, metadata::describe_cluster),
+        ApiKey::FindCoordinator => run(call, body, metadata::find_coordinator),
+        ApiKey::JoinGroup => run(call, body, members::join),
+        ApiKey::SyncGroup => run(call, body, members::sync),
+        ApiKey::Heartbeat => run(call, body, members::heartbeat),
+        ApiKey::LeaveGroup => run(call, body, members::leave),
+        ApiKey::ConsumerGroupHeartbeat => run(call, body, consumers::heartbeat),
+        ApiKey::ConsumerGroupDescribe => run(call, body, consumers::describe),
+        ApiKey::OffsetCommit => run(call, body, offsets::commit),
+        ApiKey::OffsetFetch => run(call, body, offsets::fetch),
+        ApiKey::OffsetDelete => run(call, body, offsets::delete),
+        ApiKey::DescribeGroups => run(call, body, groups::describe),
+        ApiKey::ListGroups => run(call, body, groups::list),
+        ApiKey::DeleteGroups => run(call, body, groups::delete),
+        ApiKey::CreateTopics => run(call, body, topics::create),
+        ApiKey::DeleteTopics => run(call, body, topics::delete),
+        ApiKey::CreatePartitions => run(call, body, topics::add_partitions),
+        ApiKey::DescribeConfigs => run(call, body, configs::describe),
+        ApiKey::AlterConfigs => run(call, body, configs::replace),
+        ApiKey::IncrementalAlterConfigs => run(call, body, configs::alter),
+        ApiKey::DescribeAcls => run(call, body, |_, _: DescribeAclsRequest| ready(tools::describe_acls())),
+        ApiKey::DescribeLogDirs => run(call, body, tools::describe_log_dirs),
+        ApiKey::InitProducerId => run(call, body, transactions::init_producer),
+        ApiKey::AddPartitionsToTxn => run(call, body, transactions::add_partitions),
+        ApiKey::AddOffsetsToTxn => run(call, body, transactions::add_group),
+        ApiKey::TxnOffsetCommit => run(call, body, transactions::commit_offsets),
+        ApiKey::EndTxn => run(call, body, transactions::end),
+        ApiKey::ListTransactions => run(call, body, tools::list_transactions),
+        ApiKey::DescribeTransactions => run(call, body, tools::describe_transactions),
+        ApiKey::DescribeProducers => run(call, body, tools::describe_producers),
+    }
+}
+
+fn run<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>
+where
+    R: Request + Send + 'static,
+    F: Future<Output = R::Response> + Send + 'static,
+{
+    let request = R::read(body)?;
+    Ok(Box::pin(async move {
+        let header = call.header.clone();
+        let response = handler(call.started(), request).await;
+        Ok(Reply::new(&header, &response))
+    }))
+}

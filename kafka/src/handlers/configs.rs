@@ -1,0 +1,165 @@
+//! `DescribeConfigs`, `AlterConfigs` and `IncrementalAlterConfigs`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidemill_kafka_wire::{Code, messages::*};
+use tidemill_types::TopicConfig;
+
+use super::topics::{self, DEFAULT_PARTITIONS};
+use crate::{
+    call::Call,
+    codes::{self, Refusal},
+    topic_config::{self, Entry},
+};
+
+/// Kinds of resources.
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+/// Operations of an incremental change.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+const APPEND: i8 = 2;
+const SUBTRACT: i8 = 3;
+
+/// Broker keys that tools read, and the topic key whose default each shows.
+const BROKER_DEFAULTS: [(&str, &str); 8] = [
+    ("default.replication.factor", "copies"),
+    ("log.cleanup.policy", "cleanup.policy"),
+    ("log.message.timestamp.type", "message.timestamp.type"),
+    ("log.retention.bytes", "retention.bytes"),
+    ("log.retention.ms", "retention.ms"),
+    ("log.segment.bytes", "segment.bytes"),
+    ("message.max.bytes", "max.message.bytes"),
+    ("min.insync.replicas", "min.insync.replicas"),
+];
+
+fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
+    topic_config::describe(config, &call.broker.effective_topic_config(config))
+}
+
+async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+    match kind {
+        TOPIC => Ok(topic_entries(call, &topics::existing(call, name).await?.0.config)),
+        // The cluster-wide dynamic defaults, of which there are none.
+        BROKER if name.is_empty() => Ok(BTreeMap::new()),
+        BROKER
+            if call.broker.listener_addresses(&call.ctx).await.iter().any(|b| b.id.to_string() == name) =>
+        {
+            let defaults = topic_entries(call, &TopicConfig::default());
+            let shared = BROKER_DEFAULTS
+                .into_iter()
+                .filter_map(|(key, of)| Some((key, defaults.get(of)?.value.clone())));
+            let own = [
+                ("auto.create.topics.enable", call.settings.auto_create_topics.to_string()),
+                ("broker.id", name.to_owned()),
+                ("delete.topic.enable", "true".to_owned()),
+                ("num.partitions", DEFAULT_PARTITIONS.to_string()),
+            ];
+            Ok(shared.chain(own).map(|(key, value)| (key.to_owned(), Entry::fixed(value))).collect())
+        }
+        _ => Err(Refusal(
+            Code::INVALID_REQUEST,
+            "only topics and live brokers have a configuration".to_owned(),
+        )),
+    }
+}
+
+pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> DescribeConfigsResponse {
+    let (mut seen, mut resources) = (BTreeSet::new(), Vec::new());
+    for ConfigQuery { kind, name, keys } in request.resources {
+        if !seen.insert((kind, name.clone())) {
+            continue;
+        }
+        let found = entries(&call, kind, &name).await;
+        let is_wanted = |key: &String| keys.as_ref().is_none_or(|keys| keys.is_empty() || keys.contains(key));
+        let describe = |(key, e): (&String, &Entry)| {
+            let (name, value, source) = (key.clone(), Some(e.value.clone()), e.source());
+            let synonym = request.include_synonyms.then(|| ConfigSynonym {
+                name: name.clone(),
+                value: value.clone(),
+                source,
+            });
+            let synonyms = Vec::from_iter(synonym);
+            DescribedConfig {
+                name,
+                value,
+                read_only: e.read_only,
+                is_default: !e.is_set,
+                source,
+                synonyms,
+                ..Default::default()
+            }
+        };
+        let configs = found.iter().flatten().filter(|(key, _)| is_wanted(key)).map(describe).collect();
+        let (error, message) = codes::outcome(found);
+        resources.push(DescribedResource { error, message, kind, name, configs });
+    }
+    DescribeConfigsResponse { throttle_ms: 0, resources }
+}
+
+/// Sets the keys of the request, and resets all others that Kafka has.
+pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
+    let resource = |r: ReplacedConfig| {
+        let changes = topic_config::reset_all().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
+        let change = |(name, value): (String, Option<String>)| ConfigChange {
+            name,
+            operation: if value.is_some() { SET } else { DELETE },
+            value,
+        };
+        ConfigChanges { kind: r.kind, name: r.name, configs: changes.map(change).collect() }
+    };
+    let resources = request.resources.into_iter().map(resource).collect();
+    alter(call, IncrementalAlterConfigsRequest { resources, validate_only: request.validate_only }).await
+}
+
+pub(crate) async fn alter(call: Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
+    let mut resources = Vec::new();
+    for resource in request.resources {
+        let (error, message) = codes::outcome(alter_one(&call, &resource, request.validate_only).await);
+        resources.push(AlteredResource { error, message, kind: resource.kind, name: resource.name });
+    }
+    AlterConfigsResponse { throttle_ms: 0, resources }
+}
+
+async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -> Result<(), Refusal> {
+    if resource.kind != TOPIC {
+        return Err(Refusal(
+            Code::INVALID_REQUEST,
+            "only the configuration of topics can be changed".to_owned(),
+        ));
+    }
+    let current = topics::unclaimed(call, &resource.name).await?.config;
+    let policy = topic_entries(call, &current).remove("cleanup.policy").map(|e| e.value).unwrap_or_default();
+    let changes: Vec<_> = resource
+        .configs
+        .iter()
+        .map(|c| Ok((c.name.clone(), new_value(c, &policy)?)))
+        .collect::<Result<_, Refusal>>()?;
+    let changes = topic_config::translate(&changes, &current)?;
+    call.broker.validate_topic_changes(current, &changes)?;
+    if !validate_only && !changes.is_empty() {
+        call.broker.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
+    }
+    Ok(())
+}
+
+/// The value after a change. The topic's `cleanup.policy` is the only list.
+fn new_value(change: &ConfigChange, policy: &str) -> Result<Option<String>, Refusal> {
+    match (change.operation, &change.value) {
+        (DELETE, _) => Ok(None),
+        (SET, Some(value)) => Ok(Some(value.clone())),
+        (APPEND | SUBTRACT, Some(value)) if change.name == "cleanup.policy" => {
+            let (old, given): (BTreeSet<_>, BTreeSet<_>) =
+                (policy.split(',').collect(), value.split(',').map(str::trim).collect());
+            let new = if change.operation == APPEND { &old | &given } else { &old - &given };
+            Ok(Some(Vec::from_iter(new).join(",")))
+        }
+        _ => {
+            let key = tidemill_broker_core::quoted(&change.name);
+            Err(Refusal(
+                Code::INVALID_CONFIG,
+                format!("invalid change of {key}: expected a value to set, or a deletion"),
+            ))
+        }
+    }
+}

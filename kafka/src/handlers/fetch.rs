@@ -1,0 +1,161 @@
+//! `Fetch`. Stored batches are sent as they are, behind a new offset and epoch. Fetch sessions are declined.
+
+use std::time::Duration;
+
+use tidemill_broker_core::{
+    Deadline, ResponseCharge,
+    api::{self, Isolation},
+    limits,
+};
+use tidemill_kafka_wire::{
+    Code, RecordBatch, Records,
+    messages::{FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic},
+};
+use tidemill_partition_log::GapKind;
+use tidemill_record::{
+    BatchHeader,
+    control::{Marker, MarkerKind, marker_batch},
+};
+use tidemill_types::{Offset, TopicId};
+
+use crate::{call::Call, codes, names};
+
+/// The first version that names topics by id.
+const TOPIC_IDS: i16 = 13;
+/// Time for the reads themselves, after the wait for data.
+const READ_TIMEOUT: Duration = Duration::from_secs(25);
+
+pub(super) fn isolation(level: i8) -> Isolation {
+    if level == 0 { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
+}
+
+fn size(bytes: i32) -> u32 {
+    bytes.max(1).unsigned_abs().min(limits::MAX_FETCH_BYTES)
+}
+
+pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchResponse, ResponseCharge) {
+    if request.session_id != 0 {
+        let response = FetchResponse { error: Code::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
+        return (response, ResponseCharge::default());
+    }
+    let resolved: Vec<_> = request.topics.iter().map(|topic| resolve(&call, topic)).collect();
+    let mut partitions = Vec::new();
+    for (topic, (name, id)) in
+        request.topics.iter().zip(&resolved).filter_map(|(t, r)| Some((t, r.as_ref().ok()?)))
+    {
+        partitions.extend(topic.partitions.iter().map(|p| api::FetchPartition {
+            topic: name.clone(),
+            topic_id: *id,
+            partition: names::index(p.index),
+            epoch: names::epoch(p.current_leader_epoch),
+            offset: Offset(p.offset),
+            max_bytes: size(p.max_bytes),
+        }));
+    }
+    let waits = resolved.iter().all(Result::is_ok);
+    let max_wait_ms =
+        if waits { request.max_wait_ms.max(0).unsigned_abs().min(limits::MAX_FETCH_WAIT_MS) } else { 0 };
+    call.ctx.deadline = Deadline::within(Duration::from_millis(max_wait_ms.into()) + READ_TIMEOUT);
+    let read = api::FetchRequest {
+        partitions,
+        min_bytes: size(request.min_bytes),
+        max_bytes: size(request.max_bytes),
+        max_wait_ms,
+        isolation: isolation(request.isolation_level),
+        ..Default::default()
+    };
+    let (found, failure) = match call.broker.fetch(&call.ctx, read).await {
+        Ok(found) => (found, Code::UNKNOWN_SERVER_ERROR),
+        Err(e) => (api::FetchResponse::default(), codes::read(&e)),
+    };
+    let mut results = found.partitions.into_iter();
+    let mut topics = Vec::with_capacity(request.topics.len());
+    for (topic, resolved) in request.topics.into_iter().zip(resolved) {
+        let partitions = topic.partitions.iter().map(|p| {
+            let result = resolved.as_ref().map_err(|code| *code).and_then(|_| results.next().ok_or(failure));
+            let result = result.and_then(|found| translate(p.offset, found));
+            FetchedPartition {
+                index: p.index,
+                ..result.unwrap_or_else(|error| FetchedPartition { error, ..Default::default() })
+            }
+        });
+        topics.push(FetchedTopic { partitions: partitions.collect(), name: topic.name, id: topic.id });
+    }
+    (FetchResponse { topics, ..Default::default() }, found.charge)
+}
+
+fn resolve(call: &Call, topic: &FetchTopic) -> Result<(String, Option<TopicId>), Code> {
+    if call.header.version >= TOPIC_IDS {
+        let (name, id) = names::topic_of(&call.broker, topic.id).ok_or(Code::UNKNOWN_TOPIC_ID)?;
+        return Ok((name, Some(id)));
+    }
+    if names::is_internal(&topic.name) {
+        return Err(Code::UNKNOWN_TOPIC_OR_PARTITION);
+    }
+    Ok((topic.name.clone(), None))
+}
+
+fn translate(offset: i64, found: api::FetchedPartition) -> Result<FetchedPartition, Code> {
+    match (&found.error, found.gap) {
+        _ if offset < 0 => return Err(Code::OFFSET_OUT_OF_RANGE),
+        (Some(e), _) => return Err(codes::read(e)),
+        (None, Some(gap)) if gap.kind == GapKind::Trimmed => return Err(Code::OFFSET_OUT_OF_RANGE),
+        (None, Some(gap)) if gap.kind == GapKind::DataLoss => {
+            tracing::warn!(topic = found.topic, partition = found.partition, from = %gap.from, to = %gap.to, "a Kafka consumer skips lost records");
+        }
+        _ => {}
+    }
+    let leader_epoch = names::leader_epoch(found.epoch);
+    let mut batches = Vec::with_capacity(found.batches.len() + 1);
+    let mut end = offset;
+    for stored in found.batches {
+        let header = BatchHeader::parse(&stored.bytes).map_err(|_| Code::CORRUPT_MESSAGE)?;
+        let base_offset = stored.base_offset.0;
+        end = end.max(base_offset + i64::from(header.last_offset_delta) + 1);
+        batches.push(RecordBatch {
+            base_offset,
+            leader_epoch,
+            rest: stored.bytes.slice(RecordBatch::PREFIX..),
+        });
+    }
+    if found.next_offset.0 > end {
+        batches.push(skip_to(found.next_offset, leader_epoch)?);
+    }
+    Ok(FetchedPartition {
+        high_watermark: found.high_watermark.0,
+        last_stable_offset: found.last_stable_offset.0,
+        log_start: found.log_start.0,
+        records: Records(batches),
+        ..Default::default()
+    })
+}
+
+/// A batch without records for the application that moves a consumer to `next`, past markers, aborted records or a gap.
+///
+/// It is a commit marker of producer 0, which is never allocated. Not every client advances on an empty batch.
+fn skip_to(next: Offset, leader_epoch: i32) -> Result<RecordBatch, Code> {
+    let (marker, base_offset) = (Marker { kind: MarkerKind::Commit, coordinator_epoch: 0 }, next.0 - 1);
+    let batch = marker_batch(marker, 0, 0, 0, Offset(base_offset), leader_epoch)
+        .map_err(|_| Code::UNKNOWN_SERVER_ERROR)?;
+    Ok(RecordBatch { base_offset, leader_epoch, rest: batch.slice(RecordBatch::PREFIX..) })
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_partition_log::Gap;
+
+    use super::*;
+
+    #[test]
+    fn a_consumer_passes_a_gap_but_not_the_log_start() {
+        let fetch = |kind| {
+            let gap = Some(Gap { kind, from: Offset(3), to: Offset(9) });
+            translate(3, api::FetchedPartition { next_offset: Offset(9), gap, ..Default::default() })
+        };
+        for kind in [GapKind::Compacted, GapKind::DataLoss] {
+            let batches = fetch(kind).unwrap().records.0;
+            assert_eq!(batches.iter().map(|batch| batch.base_offset).collect::<Vec<_>>(), [8]);
+        }
+        assert_eq!(fetch(GapKind::Trimmed), Err(Code::OFFSET_OUT_OF_RANGE));
+    }
+}

@@ -1,0 +1,139 @@
+//! `ListGroups`, `DescribeGroups` and `DeleteGroups`. Groups of gRPC members appear as consumer groups.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use tidemill_broker_core::GroupStatus;
+use tidemill_group::{Member, MemberId, classic::Phase};
+use tidemill_kafka_wire::{Code, encode_embedded, messages::*};
+
+use super::members::CONSUMER;
+use crate::{call::Call, codes, names};
+
+/// A group's type, and its state in the terms of that type.
+pub(super) fn kind_and_state(group: &GroupStatus) -> (&'static str, &'static str) {
+    match (&group.classic, group.phase) {
+        (Some(_), phase) | (None, phase @ Phase::Empty) => ("classic", state(phase)),
+        (None, Phase::Stable) => ("consumer", "Stable"),
+        (None, _) => ("consumer", "Reconciling"),
+    }
+}
+
+fn state(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Empty => "Empty",
+        Phase::Preparing => "PreparingRebalance",
+        Phase::Completing => "CompletingRebalance",
+        Phase::Stable => "Stable",
+    }
+}
+
+/// A group that only has offsets has no protocol type, as in Kafka.
+fn protocol_type(group: &GroupStatus) -> String {
+    match &group.classic {
+        Some(classic) => classic.protocol_type.clone(),
+        None if group.phase == Phase::Empty => String::new(),
+        None => CONSUMER.to_owned(),
+    }
+}
+
+/// Lists this broker's groups only, because clients ask every broker.
+pub(crate) async fn list(call: Call, request: ListGroupsRequest) -> ListGroupsResponse {
+    let allows = |filter: &[String], value: &str| {
+        filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(value))
+    };
+    let Ok(all) = call.broker.coordinated_groups(&call.ctx).await else {
+        return ListGroupsResponse { error: Code::COORDINATOR_LOAD_IN_PROGRESS, ..Default::default() };
+    };
+    let groups = all.iter().filter_map(|g| {
+        let (kind, state) = kind_and_state(g);
+        (allows(&request.states, state) && allows(&request.types, kind)).then(|| ListedGroup {
+            group: names::group_id(&g.name),
+            protocol_type: protocol_type(g),
+            state: state.to_owned(),
+            group_type: kind.to_owned(),
+        })
+    });
+    ListGroupsResponse { groups: groups.collect(), ..Default::default() }
+}
+
+pub(crate) async fn describe(call: Call, request: DescribeGroupsRequest) -> DescribeGroupsResponse {
+    let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
+    for group in request.groups {
+        if seen.insert(group.clone()) {
+            let described = describe_one(&call, &group).await;
+            groups.push(DescribedGroup {
+                group,
+                ..described.unwrap_or_else(|error| DescribedGroup { error, ..Default::default() })
+            });
+        }
+    }
+    DescribeGroupsResponse { throttle_ms: 0, groups }
+}
+
+async fn describe_one(call: &Call, id: &str) -> Result<DescribedGroup, Code> {
+    let found =
+        call.broker.group_members(&call.ctx, &names::group(id)?).await.map_err(|e| codes::coordinator(&e))?;
+    let Some((group, members)) = found else {
+        return Ok(DescribedGroup { state: "Dead".to_owned(), ..Default::default() });
+    };
+    let is_stable = group.phase == Phase::Stable;
+    let protocol =
+        group.classic.as_ref().filter(|_| is_stable).map(|c| c.protocol.clone()).unwrap_or_default();
+    let member = |(id, m): (MemberId, Member)| {
+        let (client_host, metadata, assignment) = match &m.classic {
+            None => (String::new(), subscription_of(&m), assignment_of(call, &m)),
+            Some(c) if is_stable => {
+                let metadata = Bytes::copy_from_slice(c.metadata(&protocol).unwrap_or_default());
+                (format!("/{}", c.host), metadata, c.assignment.clone().into())
+            }
+            Some(c) => (format!("/{}", c.host), Bytes::new(), Bytes::new()),
+        };
+        DescribedMember {
+            member: id.to_string(),
+            instance: m.instance,
+            client_id: m.client,
+            client_host,
+            metadata,
+            assignment,
+        }
+    };
+    let members = members.into_iter().map(member).collect();
+    Ok(DescribedGroup {
+        state: state(group.phase).to_owned(),
+        protocol_type: protocol_type(&group),
+        protocol,
+        members,
+        ..Default::default()
+    })
+}
+
+fn subscription_of(member: &Member) -> Bytes {
+    let topics = member.subscription.topics.iter().map(ToString::to_string).collect();
+    encode_embedded(&ConsumerSubscription { topics, ..Default::default() })
+}
+
+fn assignment_of(call: &Call, member: &Member) -> Bytes {
+    let named = member
+        .assigned
+        .keys()
+        .filter_map(|p| Some((call.broker.topic_name_of(p.topic)?, p.index.cast_signed())));
+    let topics =
+        names::by_topic(named).into_iter().map(|(name, partitions)| TopicPartitions { name, partitions });
+    encode_embedded(&ConsumerAssignment { topics: topics.collect(), ..Default::default() })
+}
+
+pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGroupsResponse {
+    let mut groups = Vec::new();
+    for group in request.groups {
+        let deleted = async {
+            call.broker
+                .delete_group(&call.ctx, &names::group(&group)?)
+                .await
+                .map_err(|e| codes::coordinator(&e))
+        };
+        let error = deleted.await.err().unwrap_or_default();
+        groups.push(DeletedGroup { group, error });
+    }
+    DeleteGroupsResponse { throttle_ms: 0, groups }
+}

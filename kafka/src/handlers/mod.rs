@@ -1,0 +1,14 @@
+//! One function for each API.
+
+pub(crate) mod configs;
+pub(crate) mod consumers;
+pub(crate) mod fetch;
+pub(crate) mod groups;
+pub(crate) mod members;
+pub(crate) mod metadata;
+pub(crate) mod offsets;
+pub(crate) mod positions;
+pub(crate) mod produce;
+pub(crate) mod tools;
+pub(crate) mod topics;
+pub(crate) mod transactions;

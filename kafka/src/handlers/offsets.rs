@@ -1,0 +1,183 @@
+//! `OffsetCommit`, `OffsetFetch` and `OffsetDelete`.
+
+use std::collections::BTreeSet;
+
+use tidemill_broker_core::{
+    api::{FetchedOffset, PartitionRef},
+    limits::MAX_GROUP_PARTITIONS,
+};
+use tidemill_group::{Committed, GroupError};
+use tidemill_kafka_wire::{Code, messages::*};
+use tidemill_types::{Epoch, ErrorCode, PartitionId};
+
+use super::members::identity;
+use crate::{call::Call, codes, names};
+
+pub(super) fn committed(offset: i64, leader_epoch: i32, metadata: Option<&str>) -> Committed {
+    let metadata = metadata.unwrap_or_default().to_owned();
+    Committed { offset, epoch: names::epoch(leader_epoch).0, metadata, ..Committed::default() }
+}
+
+/// The partitions of a request in its order, with the id of each that exists.
+struct Partitions(Vec<(String, i32, Option<PartitionId>)>);
+
+impl Partitions {
+    fn resolve<'a>(call: &Call, all: impl Iterator<Item = (&'a String, i32)>) -> Self {
+        let id = |topic: &str, index| call.broker.partition_id(topic, names::index(index)).ok();
+        Self(all.map(|(topic, index)| (topic.clone(), index, id(topic, index))).collect())
+    }
+
+    fn ids(&self) -> impl Iterator<Item = Option<PartitionId>> {
+        self.0.iter().map(|(_, _, id)| *id)
+    }
+
+    /// The response, from one code for each partition that exists, or from one for the whole request.
+    fn respond(self, result: Result<Vec<Code>, Code>) -> Vec<TopicErrors> {
+        let mut result = result.map(Vec::into_iter);
+        let errors = self.0.into_iter().map(|(topic, index, id)| {
+            let error = match &mut result {
+                Ok(codes) => id.and_then(|_| codes.next()).unwrap_or(Code::UNKNOWN_TOPIC_OR_PARTITION),
+                Err(code) => *code,
+            };
+            (topic, PartitionError { index, error })
+        });
+        names::by_topic(errors)
+            .into_iter()
+            .map(|(name, partitions)| TopicErrors { name, partitions })
+            .collect()
+    }
+}
+
+pub(crate) async fn commit(call: Call, request: OffsetCommitRequest) -> OffsetCommitResponse {
+    let all: Vec<_> =
+        request.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (&t.name, p))).collect();
+    let partitions = Partitions::resolve(&call, all.iter().map(|(topic, p)| (*topic, p.index)));
+    let offset = |(id, (_, p)): (Option<PartitionId>, &(&String, &CommitPartition))| {
+        Some((id?, committed(p.offset, p.leader_epoch, p.metadata.as_deref())))
+    };
+    let offsets: Vec<_> = partitions.ids().zip(&all).filter_map(offset).collect();
+    let result = async {
+        let who = identity(&request.group, &request.member, request.instance.clone())?;
+        // A consumer that assigns partitions itself, or a tool, has no generation.
+        let generation = (request.generation >= 0).then(|| names::generation(request.generation));
+        if offsets.is_empty() {
+            return Ok(Vec::new());
+        }
+        let results =
+            codes::flatten(call.broker.commit_classic_offsets(&call.ctx, who, generation, offsets).await)?;
+        Ok(results.iter().map(|result| result.as_ref().map_or_else(codes::group, |_| Code::NONE)).collect())
+    };
+    let result = result.await;
+    OffsetCommitResponse { throttle_ms: 0, topics: partitions.respond(result) }
+}
+
+pub(crate) async fn delete(call: Call, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
+    let all = request.topics.iter().flat_map(|t| t.partitions.iter().map(move |index| (&t.name, *index)));
+    let partitions = Partitions::resolve(&call, all);
+    let ids: Vec<_> = partitions.ids().flatten().collect();
+    let result = async {
+        let deleted = call.broker.delete_offsets(&call.ctx, names::group(&request.group)?, ids).await;
+        deleted.map_err(|e| codes::coordinator(&e))?.map_err(|e| match e {
+            GroupError::UnknownGroup => Code::GROUP_ID_NOT_FOUND,
+            GroupError::NotEmpty { .. } => Code::NON_EMPTY_GROUP,
+            e => codes::group(&e),
+        })
+    };
+    match result.await {
+        Ok(deleted) => {
+            let codes =
+                deleted.into_iter().map(|ok| if ok { Code::NONE } else { Code::GROUP_SUBSCRIBED_TO_TOPIC });
+            OffsetDeleteResponse { topics: partitions.respond(Ok(codes.collect())), ..Default::default() }
+        }
+        Err(error) => OffsetDeleteResponse { error, ..Default::default() },
+    }
+}
+
+pub(crate) async fn fetch(call: Call, request: OffsetFetchRequest) -> OffsetFetchResponse {
+    let stable = request.require_stable;
+    if call.header.version < 8 {
+        let CommittedGroup { topics, error, .. } =
+            fetch_group(&call, request.group, request.topics, stable).await;
+        return OffsetFetchResponse { topics, error, ..Default::default() };
+    }
+    let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
+    for OffsetFetchGroup { group, topics, .. } in request.groups {
+        if seen.insert(group.clone()) {
+            groups.push(fetch_group(&call, group, topics, stable).await);
+        }
+    }
+    OffsetFetchResponse { groups, ..Default::default() }
+}
+
+async fn fetch_group(
+    call: &Call,
+    group: String,
+    topics: Option<Vec<TopicPartitions>>,
+    stable: bool,
+) -> CommittedGroup {
+    let wanted: Option<Vec<PartitionRef>> = topics.map(|topics| {
+        let all = topics.iter().flat_map(|t| t.partitions.iter().map(move |index| (t.name.as_str(), *index)));
+        all.collect::<BTreeSet<_>>()
+            .into_iter()
+            .map(|(topic, index)| names::partition(topic, index))
+            .collect()
+    });
+    let (partitions, error) = match read(call, &group, wanted.as_deref(), stable).await {
+        Ok(found) => (found.into_iter().map(translate).collect(), Code::NONE),
+        // Version 1 has only errors of partitions. Without them, a client would take the group to have no offsets.
+        Err(error) => {
+            let failed = |p: PartitionRef| {
+                (
+                    p.topic,
+                    CommittedPartition { index: p.partition.cast_signed(), error, ..Default::default() },
+                )
+            };
+            (wanted.unwrap_or_default().into_iter().map(failed).collect::<Vec<_>>(), error)
+        }
+    };
+    let topics =
+        names::by_topic(partitions).into_iter().map(|(name, partitions)| CommittedTopic { name, partitions });
+    CommittedGroup { group, topics: topics.collect(), error }
+}
+
+/// The offsets of `wanted`, or all of them.
+async fn read(
+    call: &Call,
+    group: &str,
+    wanted: Option<&[PartitionRef]>,
+    stable: bool,
+) -> Result<Vec<FetchedOffset>, Code> {
+    let group = names::group(group)?;
+    let chunks: Vec<Vec<PartitionRef>> = match wanted {
+        Some(wanted) => wanted.chunks(MAX_GROUP_PARTITIONS).map(<[_]>::to_vec).collect(),
+        None => vec![Vec::new()],
+    };
+    let mut found = Vec::new();
+    for chunk in chunks {
+        let result = if stable {
+            call.broker.fetch_stable_offsets(&call.ctx, &group, None, chunk).await
+        } else {
+            call.broker.fetch_offsets(&call.ctx, &group, None, chunk).await
+        };
+        found.extend(result.map_err(|e| match e.code() {
+            // Clients expect that code only for a partition, and retry this one for a group.
+            ErrorCode::UnstableOffsets => Code::COORDINATOR_LOAD_IN_PROGRESS,
+            _ => codes::coordinator(&e),
+        })?);
+    }
+    Ok(found)
+}
+
+fn translate(found: FetchedOffset) -> (String, CommittedPartition) {
+    let mut partition = CommittedPartition { index: found.partition.cast_signed(), ..Default::default() };
+    match found.result.map_err(|e| codes::coordinator(&e)) {
+        Ok((_, Some(c))) => {
+            (partition.offset, partition.metadata) = (c.offset, c.metadata);
+            partition.leader_epoch = names::leader_epoch(Epoch(c.epoch));
+        }
+        // A partition that does not exist simply has no offset.
+        Ok((_, None)) | Err(Code::UNKNOWN_TOPIC_OR_PARTITION | Code::INVALID_TOPIC_EXCEPTION) => {}
+        Err(error) => partition.error = error,
+    }
+    (found.topic, partition)
+}

@@ -1,0 +1,146 @@
+//! `InitProducerId`, and the requests of a transaction.
+
+use tidemill_broker_core::{
+    RequestError,
+    api::{Decision, EndTransaction, Flow, InitTransactions, Producer, TransactionOffsets, TransactionalId},
+};
+use tidemill_kafka_wire::{Code, messages::*};
+use tidemill_types::ErrorCode;
+
+use super::offsets::committed;
+use crate::{call::Call, codes, names};
+
+pub(super) fn transactional_id(id: &str) -> Result<TransactionalId, Code> {
+    TransactionalId::new(id).map_err(|_| Code::INVALID_REQUEST)
+}
+
+/// `fenced_from` is the first version of the API whose clients know `PRODUCER_FENCED`.
+fn code(call: &Call, fenced_from: i16, e: &RequestError) -> Code {
+    match (e.code(), e.violation()) {
+        (ErrorCode::ProducerFenced, _) if call.header.version >= fenced_from => Code::PRODUCER_FENCED,
+        (ErrorCode::InvalidArgument, Some(("timeout_ms", _))) => Code::INVALID_TRANSACTION_TIMEOUT,
+        (ErrorCode::InvalidArgument, Some(("metadata", _))) => Code::OFFSET_METADATA_TOO_LARGE,
+        (ErrorCode::UnknownGroup, _) => Code::UNKNOWN_MEMBER_ID,
+        _ => codes::coordinator(e),
+    }
+}
+
+pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) -> InitProducerIdResponse {
+    let producer = async {
+        let Some(id) = &request.transactional_id else {
+            // An idempotent producer always gets a new id, as in Kafka.
+            let new = call
+                .broker
+                .init_producer(&call.ctx, None)
+                .await
+                .map_err(|_| Code::COORDINATOR_LOAD_IN_PROGRESS)?;
+            return Ok(Producer { id: new.id, epoch: 0 });
+        };
+        let init = InitTransactions {
+            id: transactional_id(id)?,
+            flow: Flow::Explicit,
+            timeout_ms: Some(request.timeout_ms.try_into().map_err(|_| Code::INVALID_TRANSACTION_TIMEOUT)?),
+            current: (request.producer_id >= 0)
+                .then_some(Producer { id: request.producer_id, epoch: request.producer_epoch }),
+        };
+        call.broker.init_transactions(&call.ctx, init).await.map_err(|e| code(&call, 4, &e))
+    };
+    match producer.await {
+        Ok(Producer { id, epoch }) => {
+            InitProducerIdResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
+        }
+        Err(error) => InitProducerIdResponse { error, ..Default::default() },
+    }
+}
+
+/// The response to a request that succeeds for all its partitions or for none.
+fn respond(call: &Call, partitions: Vec<(String, i32)>, result: Result<(), Code>) -> Vec<TopicErrors> {
+    let errors = partitions.into_iter().map(|(topic, index)| {
+        let exists = || call.broker.partition_id(&topic, names::index(index)).is_ok();
+        let error = match result {
+            Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
+                if call.header.api == tidemill_kafka_wire::ApiKey::AddPartitionsToTxn && exists() =>
+            {
+                Code::OPERATION_NOT_ATTEMPTED
+            }
+            _ => result.err().unwrap_or_default(),
+        };
+        (topic, PartitionError { index, error })
+    });
+    names::by_topic(errors).into_iter().map(|(name, partitions)| TopicErrors { name, partitions }).collect()
+}
+
+pub(crate) async fn add_partitions(
+    call: Call,
+    request: AddPartitionsToTxnRequest,
+) -> AddPartitionsToTxnResponse {
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+    let all: Vec<_> = request
+        .topics
+        .iter()
+        .flat_map(|t| t.partitions.iter().map(move |index| (t.name.clone(), *index)))
+        .collect();
+    let partitions: Vec<_> = all.iter().map(|(topic, index)| names::partition(topic, *index)).collect();
+    let result = async {
+        let id = transactional_id(&request.transactional_id)?;
+        call.broker
+            .add_partitions_to_transaction(&call.ctx, &id, producer, &partitions)
+            .await
+            .map_err(|e| code(&call, 2, &e))
+    };
+    AddPartitionsToTxnResponse { throttle_ms: 0, topics: respond(&call, all, result.await) }
+}
+
+pub(crate) async fn add_group(call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+    let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
+    let result = async {
+        let (id, group) = (transactional_id(&request.transactional_id)?, names::group(&request.group)?);
+        call.broker
+            .add_group_to_transaction(&call.ctx, &id, producer, &group)
+            .await
+            .map_err(|e| code(&call, 2, &e))
+    };
+    AddOffsetsToTxnResponse { throttle_ms: 0, error: result.await.err().unwrap_or_default() }
+}
+
+pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) -> TxnOffsetCommitResponse {
+    let (mut all, mut offsets) = (Vec::new(), Vec::new());
+    for topic in &request.topics {
+        for p in &topic.partitions {
+            all.push((topic.name.clone(), p.index));
+            offsets.push((
+                names::partition(&topic.name, p.index),
+                committed(p.offset, p.leader_epoch, p.metadata.as_deref()),
+            ));
+        }
+    }
+    let result = async {
+        let is_member = request.generation >= 0 || !request.member.is_empty();
+        let offsets = TransactionOffsets {
+            id: transactional_id(&request.transactional_id)?,
+            producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
+            group: names::group(&request.group)?,
+            member: is_member
+                .then(|| (request.member.as_str().into(), names::generation(request.generation))),
+            offsets,
+        };
+        call.broker
+            .commit_transaction_offsets(&call.ctx, offsets)
+            .await
+            .map_err(|e| code(&call, i16::MAX, &e))
+    };
+    TxnOffsetCommitResponse { throttle_ms: 0, topics: respond(&call, all, result.await) }
+}
+
+pub(crate) async fn end(call: Call, request: EndTxnRequest) -> EndTxnResponse {
+    let result = async {
+        let end = EndTransaction {
+            id: transactional_id(&request.transactional_id)?,
+            producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
+            decision: if request.commit { Decision::Commit } else { Decision::Abort },
+            wait_for_markers: false,
+        };
+        call.broker.end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))
+    };
+    EndTxnResponse { error: result.await.err().unwrap_or_default(), ..Default::default() }
+}

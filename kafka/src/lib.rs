@@ -1,0 +1,21 @@
+//! The Kafka front of the broker.
+//!
+//! ```text
+//! server ──> connection ── frames ──> dispatch ──> handlers ──> Broker
+//!                ^──────── responses, in the order of the requests ──┘
+//! ```
+//!
+//! A handler translates one request into operations of [`tidemill_broker_core`], and their results into Kafka's terms. The APIs
+//! and the differences from Kafka are documented in `docs/guides/from-kafka.md`.
+
+mod call;
+mod codes;
+mod connection;
+mod dispatch;
+mod handlers;
+mod metrics;
+mod names;
+mod server;
+mod topic_config;
+
+pub use server::{DEFAULT_PORT, external_front, front};

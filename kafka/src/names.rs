@@ -1,0 +1,120 @@
+//! Names, ids and numbers in Kafka's terms and in the core's.
+
+use std::fmt::Write;
+
+use tidemill_broker_core::{Broker, api::PartitionRef};
+use tidemill_kafka_wire::{Code, Uuid};
+use tidemill_types::{Epoch, GroupName, TopicId, TopicName};
+
+/// The group that a Kafka client means. Bytes that a group name cannot contain are percent-encoded.
+pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
+    let mut name = String::with_capacity(id.len());
+    for (at, byte) in id.bytes().enumerate() {
+        if byte.is_ascii_graphic() && escaped(&id.as_bytes()[at..]).is_none() {
+            name.push(byte.into());
+        } else {
+            write!(name, "%{byte:02X}").map_err(|_| Code::INVALID_GROUP_ID)?;
+        }
+    }
+    GroupName::new(&name).map_err(|_| Code::INVALID_GROUP_ID)
+}
+
+/// The id by which Kafka clients know a group.
+pub(crate) fn group_id(name: &GroupName) -> String {
+    let (mut rest, mut id) = (name.as_str().as_bytes(), Vec::new());
+    while let Some(first) = rest.first() {
+        let (byte, len) = escaped(rest).map_or((*first, 1), |byte| (byte, 3));
+        id.push(byte);
+        rest = &rest[len..];
+    }
+    String::from_utf8(id).unwrap_or_else(|_| name.to_string())
+}
+
+/// The byte whose escape starts `text`. Only `%` and the bytes that need an escape have one.
+fn escaped(text: &[u8]) -> Option<u8> {
+    let [b'%', high, low, ..] = text else { return None };
+    let digit = |c: &u8| b"0123456789ABCDEF".iter().position(|d| d == c);
+    u8::try_from(digit(high)? * 16 + digit(low)?)
+        .ok()
+        .filter(|byte| *byte == b'%' || !byte.is_ascii_graphic())
+}
+
+/// Whether a topic is one of Tidemill's own. Their formats are not Kafka's, so they are hidden.
+pub(crate) fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__") && TopicName::new(topic).is_ok_and(|name| name.is_internal())
+}
+
+/// A topic's 128-bit id: half of the cluster id, then the topic id.
+pub(crate) fn topic_uuid(broker: &Broker, id: TopicId) -> Uuid {
+    Uuid(broker.cluster_id().0.as_u128() >> 64 << 64 | u128::from(id.0))
+}
+
+/// The half of a 128-bit id that names the topic.
+pub(crate) fn topic_id(uuid: Uuid) -> TopicId {
+    TopicId(u64::try_from(uuid.0 & u128::from(u64::MAX)).unwrap_or(0))
+}
+
+/// The topic with a 128-bit id.
+pub(crate) fn topic_of(broker: &Broker, uuid: Uuid) -> Option<(String, TopicId)> {
+    let id = topic_id(uuid);
+    let name =
+        broker.topic_name_of(id).filter(|name| topic_uuid(broker, id) == uuid && !is_internal(name))?;
+    Some((name, id))
+}
+
+/// A partition index. A negative one becomes one that no topic has.
+pub(crate) fn index(partition: i32) -> u32 {
+    partition.cast_unsigned()
+}
+
+pub(crate) fn partition(topic: &str, partition: i32) -> PartitionRef {
+    PartitionRef { topic: topic.to_owned(), topic_id: None, partition: index(partition) }
+}
+
+/// The ownership epoch for a leader epoch. Kafka's -1 for "unknown" is the core's 0.
+pub(crate) fn epoch(leader_epoch: i32) -> Epoch {
+    Epoch(leader_epoch.try_into().unwrap_or(0))
+}
+
+pub(crate) fn leader_epoch(epoch: Epoch) -> i32 {
+    i32::try_from(epoch.0).ok().filter(|epoch| *epoch > 0).unwrap_or(-1)
+}
+
+/// A group's generation. A negative one becomes one that no group has.
+pub(crate) fn generation(generation: i32) -> u64 {
+    generation.try_into().unwrap_or(u64::MAX)
+}
+
+/// Groups items by topic. Items of one topic must be adjacent.
+pub(crate) fn by_topic<T>(items: impl IntoIterator<Item = (String, T)>) -> Vec<(String, Vec<T>)> {
+    let mut topics: Vec<(String, Vec<T>)> = Vec::new();
+    for (topic, item) in items {
+        match topics.last_mut() {
+            Some((last, items)) if *last == topic => items.push(item),
+            _ => topics.push((topic, vec![item])),
+        }
+    }
+    topics
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_group_id_has_its_own_name() {
+        for (id, name) in [
+            ("billing", "billing"),
+            ("100%", "100%"),
+            ("a%41", "a%41"),
+            ("my group", "my%20group"),
+            ("my%20group", "my%2520group"),
+            ("% ", "%%20"),
+            ("größe", "gr%C3%B6%C3%9Fe"),
+        ] {
+            assert_eq!(group(id).unwrap().as_str(), name);
+            assert_eq!(group_id(&group(id).unwrap()), id);
+        }
+        assert_eq!(group(""), Err(Code::INVALID_GROUP_ID));
+    }
+}

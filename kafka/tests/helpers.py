@@ -1,0 +1,107 @@
+"""Clusters and clients for the tests. Every client is given the address of a listener that the test started."""
+
+import os
+import subprocess
+import time
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from cluster import WAIT_LIMIT_SECONDS, Cluster, free_addresses, is_ready, wait_until
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+BINARY = Path(os.environ["TIDEMILL_TEST_BINARY"])
+WAIT = WAIT_LIMIT_SECONDS
+COORDINATOR_ERRORS = {
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.NOT_COORDINATOR,
+    KafkaError._TIMED_OUT,
+    KafkaError._TIMED_OUT_QUEUE,
+    KafkaError._TRANSPORT,
+    KafkaError._WAIT_COORD,
+}
+
+
+class KafkaCluster(Cluster):
+    """A cluster whose first Kafka listener is at `kafka`."""
+
+    def connect(self, kafka):
+        self.kafka = kafka
+        self.admin = AdminClient({"bootstrap.servers": kafka})
+
+    def create(self, topic, partitions=1, **config):
+        config = {key.replace("_", "."): value for key, value in config.items()}
+        self.admin.create_topics([NewTopic(topic, partitions, 1, config=config)])[topic].result()
+
+    def producer(self, **config):
+        return Producer(self._config({"enable_idempotence": True, **config}))
+
+    def consumer(self, group, **config):
+        defaults = {"auto_offset_reset": "earliest", "enable_auto_commit": False, "heartbeat_interval_ms": 200}
+        return closing(Consumer(self._config({"group_id": group, "fetch_wait_max_ms": 100, **defaults, **config})))
+
+    def write(self, topic, values, partition=0, **config):
+        producer, errors = self.producer(**config), []
+        for value in values:
+            producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(WAIT) == 0
+        assert not any(errors), errors
+
+    def _config(self, config):
+        given = {key.replace("_", "."): value for key, value in config.items() if value is not None}
+        return {"bootstrap.servers": self.kafka, **given}
+
+
+@contextmanager
+def start(data_dir, *flags):
+    grpc, http, kafka = free_addresses(3)
+    addresses = [f"--listen={grpc}", f"--http={http}", f"--kafka={kafka}", "--sqs=off"]
+    command = [BINARY, "up", f"--data-dir={data_dir}", "--bookies=1", "--set=broker.internal-partitions=4"]
+    with subprocess.Popen([*command, *addresses, *flags]) as process:
+        try:
+            wait_until("the cluster", lambda: process.poll() is not None or is_ready(http))
+            assert process.returncode is None
+            cluster = KafkaCluster(BINARY, data_dir, [grpc])
+            cluster.connect(kafka)
+            cluster.http = http
+            yield cluster
+        finally:
+            process.terminate()
+
+
+def poll_until(consumers, condition):
+    """Poll the consumers until `condition` holds for the messages so far, and return those."""
+    messages, deadline = [], time.monotonic() + WAIT
+    while not condition(messages):
+        assert time.monotonic() < deadline, f"timed out after {len(messages)} messages"
+        for consumer in consumers:
+            for message in consumer.consume(1000, 0.05):
+                assert message.error() is None, message.error()
+                messages.append(message)
+    return messages
+
+
+def retried(request):
+    """Return the result of a request, which may have to wait for a coordinator."""
+    deadline = time.monotonic() + WAIT
+    while True:
+        try:
+            return request()
+        except KafkaException as error:
+            if error.args[0].code() not in COORDINATOR_ERRORS or time.monotonic() > deadline:
+                raise
+            time.sleep(0.1)
+
+
+def read(consumer, count):
+    return [message.value() for message in poll_until([consumer], lambda messages: len(messages) >= count)]
+
+
+def error_of(futures):
+    """Return the error of the only future of an administrative request."""
+    (future,) = futures.values()
+    error = future.exception()
+    assert isinstance(error, KafkaException), "the request succeeded"
+    assert isinstance(error.args[0], KafkaError)
+    return error.args[0]

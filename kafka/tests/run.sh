@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Tests the Kafka listener with real clients against temporary clusters on loopback. Arguments are passed to pytest.
+# TIDEMILL_BIN names the binary; the default is the debug build.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+clients=$target/kafka-clients
+here=kafka/tests
+
+# The clients are installed again when the files that pin their versions change.
+pins=$(cat "$here/requirements.txt" "$here/node/package-lock.json")
+if [[ ! -e $clients/installed || $(<"$clients/installed") != "$pins" ]]; then
+    rm -rf "$clients"
+    python3 -m venv "$clients/venv"
+    "$clients/venv/bin/python" -m pip --quiet --disable-pip-version-check install --no-compile -r "$here/requirements.txt"
+    cp "$here"/node/package{,-lock}.json "$clients/"
+    (cd "$clients" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
+    echo "$pins" >"$clients/installed"
+fi
+
+TIDEMILL_TEST_BINARY=$(realpath -m "${TIDEMILL_BIN:-$target/debug/tidemill}") NODE_PATH=$clients/node_modules \
+    PYTHONPATH=$PWD/examples/check PYTHONPYCACHEPREFIX=$clients/pycache \
+    exec "$clients/venv/bin/python" -m pytest --quiet -p no:cacheprovider --rootdir "$here" "$here" "$@"
