@@ -1,0 +1,51 @@
+//! `ListQueues` and `ListDeadLetterSourceQueues`.
+
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use serde_json::Value;
+use tidemill_broker_core::{api::QueueInfo, quoted};
+
+use super::{Call, is_addressable, object, unless_empty};
+use crate::{
+    error::{Result, SqsError},
+    limits::MAX_RESULTS,
+    params::Params,
+};
+
+pub(super) async fn queues(call: &Call, params: &mut Params) -> Result<Value> {
+    let prefix = params.string("QueueNamePrefix")?.unwrap_or_default();
+    let (urls, next) = page(call, params, |queue| queue.name.starts_with(&prefix)).await?;
+    Ok(object([("QueueUrls", unless_empty(urls)), ("NextToken", next.into())]))
+}
+
+pub(super) async fn dead_letter_sources(call: &Call, params: &mut Params) -> Result<Value> {
+    let target = call.queue(params).await?;
+    let (urls, next) = page(call, params, |queue| is_source(queue, &target)).await?;
+    Ok(object([("queueUrls", urls.into()), ("NextToken", next.into())]))
+}
+
+/// Whether `queue` moves its dead letters to `target`.
+pub(super) fn is_source(queue: &QueueInfo, target: &QueueInfo) -> bool {
+    let topic = queue.options.dead_letter_topic.as_ref();
+    topic.is_some_and(|topic| target.topics.iter().any(|own| own.name == topic.as_str()))
+}
+
+/// The URLs of one page, and the token of the next. The token is the last name, so it works on any broker.
+async fn page(
+    call: &Call,
+    params: &mut Params,
+    keep: impl Fn(&QueueInfo) -> bool,
+) -> Result<(Vec<String>, Option<String>)> {
+    let max = params.number("MaxResults", 1..=MAX_RESULTS)?;
+    let token = params.string("NextToken")?.unwrap_or_default();
+    let after = BASE64_URL_SAFE_NO_PAD.decode(&token).map_err(|_| {
+        SqsError::invalid("NextToken", quoted(&token), "Must be the token of an earlier response")
+    })?;
+    let queues = call.broker.list_queues(&call.ctx).await?;
+    let mut rest =
+        queues.iter().filter(|q| q.name.as_bytes() > after.as_slice() && is_addressable(&q.name) && keep(q));
+    let listed: Vec<&QueueInfo> = rest.by_ref().take(max.unwrap_or(MAX_RESULTS) as usize).collect();
+    // As in SQS, only a client that sets MaxResults gets a token.
+    let last = listed.last().filter(|_| max.is_some() && rest.next().is_some());
+    let next = last.map(|queue| BASE64_URL_SAFE_NO_PAD.encode(&queue.name));
+    Ok((listed.iter().map(|queue| call.endpoint.url(&queue.name)).collect(), next))
+}

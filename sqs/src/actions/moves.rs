@@ -1,0 +1,105 @@
+//! `StartMessageMoveTask`, `CancelMessageMoveTask` and `ListMessageMoveTasks`.
+
+use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
+use serde_json::{Value, json};
+use tidemill_broker_core::{api::QueueInfo, quoted};
+
+use super::{
+    Call,
+    list::is_source,
+    move_task::{CANCEL, Status, Task},
+    now_ms, object,
+};
+use crate::{
+    address::name_in_arn,
+    error::{Kind, Result, SqsError},
+    params::Params,
+};
+
+/// Tasks that are kept for each queue.
+const MAX_TASKS: u32 = 10;
+const MAX_RATE: u32 = 500;
+
+pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
+    let source_arn = params.required("SourceArn")?;
+    let destination = params.string("DestinationArn")?.filter(|arn| !arn.is_empty());
+    let rate = params.number("MaxNumberOfMessagesPerSecond", 1..=MAX_RATE)?;
+    let source = queue(call, "SourceArn", &source_arn).await?;
+    if !call.broker.list_queues(&call.ctx).await?.iter().any(|queue| is_source(queue, &source)) {
+        let reason = "Source queue must be configured as a Dead Letter Queue";
+        return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
+    }
+    if let Some(arn) = &destination {
+        let target = queue(call, "DestinationArn", arn).await?;
+        if target.fifo != source.fifo || target.name == source.name {
+            return Err(SqsError::invalid(
+                "DestinationArn",
+                quoted(arn),
+                "Must be another queue of the same type",
+            ));
+        }
+    }
+    let (source, stats) = call.broker.describe_queue(&call.ctx, &source.name).await?;
+    let earlier = Task::all(&source.settings, now_ms());
+    if earlier.iter().any(|task| task.status.is_active()) {
+        let reason = "There is already a task running. Only one active task is allowed for each source queue";
+        return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
+    }
+    let task = Task::new(earlier.first(), destination, rate, stats.available + stats.unread, now_ms());
+    let forgotten = earlier.iter().skip(MAX_TASKS as usize - 1).map(|old| (old.key(), None));
+    let changes: Vec<_> = forgotten.chain([task.change()]).collect();
+    call.configure(&source, &changes).await?;
+    let output = json!({ "TaskHandle": handle(&source, &task) });
+    tokio::spawn(task.run(call.clone(), source));
+    Ok(output)
+}
+
+pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
+    let given = params.required("TaskHandle")?;
+    let not_found = || SqsError::new(Kind::ResourceNotFound, "No running task has this TaskHandle.");
+    let decoded = BASE64_URL_SAFE_NO_PAD.decode(&given).ok().and_then(|bytes| String::from_utf8(bytes).ok());
+    let (name, id) = decoded.as_deref().and_then(|text| text.split_once(' ')).ok_or_else(not_found)?;
+    let source = call.queue_at(&call.endpoint.arn(name)).await?.ok_or_else(not_found)?;
+    let task = Task::all(&source.settings, now_ms())
+        .into_iter()
+        .find(|task| task.id == id && task.status.is_active());
+    let task = task.ok_or_else(not_found)?;
+    call.configure(&source, &[(CANCEL.to_owned(), Some(task.id))]).await?;
+    Ok(json!({ "ApproximateNumberOfMessagesMoved": task.moved }))
+}
+
+pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
+    let arn = params.required("SourceArn")?;
+    let max = params.number("MaxResults", 1..=MAX_TASKS)?.unwrap_or(1);
+    let source = queue(call, "SourceArn", &arn).await?;
+    let entry = |task: Task| {
+        object([
+            ("TaskHandle", (task.status == Status::Running).then(|| handle(&source, &task)).into()),
+            ("Status", json!(task.status)),
+            ("SourceArn", arn.as_str().into()),
+            ("DestinationArn", task.destination.into()),
+            ("MaxNumberOfMessagesPerSecond", task.rate.into()),
+            ("ApproximateNumberOfMessagesMoved", task.moved.into()),
+            ("ApproximateNumberOfMessagesToMove", task.total.into()),
+            ("FailureReason", task.failure.into()),
+            ("StartedTimestamp", task.started_ms.into()),
+        ])
+    };
+    let results: Vec<Value> =
+        Task::all(&source.settings, now_ms()).into_iter().take(max as usize).map(entry).collect();
+    Ok(json!({ "Results": results }))
+}
+
+async fn queue(call: &Call, parameter: &str, arn: &str) -> Result<QueueInfo> {
+    if name_in_arn(arn).is_none() {
+        return Err(SqsError::invalid(parameter, quoted(arn), "Must be the ARN of a queue"));
+    }
+    call.queue_at(arn).await?.ok_or_else(|| {
+        let message = format!("The resource that you specified for the {parameter} parameter doesn't exist.");
+        SqsError::new(Kind::ResourceNotFound, message)
+    })
+}
+
+fn handle(source: &QueueInfo, task: &Task) -> String {
+    BASE64_URL_SAFE_NO_PAD.encode(format!("{} {}", source.name, task.id))
+}

@@ -1,0 +1,201 @@
+//! Creating, configuring, describing, purging and deleting a queue.
+
+use serde_json::{Map, Value, json};
+use tidemill_broker_core::{
+    api::{QueueInfo, QueueSpec, queue_keys},
+    quoted,
+};
+use tidemill_types::{ErrorCode, Settings};
+
+use super::{Call, now_ms, object, tags, unless_empty};
+use crate::{
+    address,
+    error::{Kind, Result, SqsError},
+    params::Params,
+    queue_attributes::{self, Change, DEFAULT_RETENTION_MS, RedrivePolicy, render, stored_key},
+};
+
+/// When the attributes were last set, in seconds since the Unix epoch.
+const MODIFIED: &str = "sqs.modified";
+const COUNTS: [&str; 3] = [
+    "ApproximateNumberOfMessages",
+    "ApproximateNumberOfMessagesNotVisible",
+    "ApproximateNumberOfMessagesDelayed",
+];
+/// Attributes that a client may ask for although the queue does not have them.
+const OPTIONAL: [&str; 9] = [
+    "Policy",
+    "RedrivePolicy",
+    "RedriveAllowPolicy",
+    "KmsMasterKeyId",
+    "KmsDataKeyReusePeriodSeconds",
+    "FifoQueue",
+    "ContentBasedDeduplication",
+    "DeduplicationScope",
+    "FifoThroughputLimit",
+];
+
+pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
+    let name = params.required("QueueName")?;
+    let attributes = params.string_map("Attributes")?;
+    let fifo = attributes.iter().find(|(name, _)| name == "FifoQueue");
+    let fifo = fifo.map_or(Ok(false), |(name, value)| queue_attributes::boolean(name, value))?;
+    address::check_name(&name, fifo)?;
+    if name.starts_with("__") {
+        return Err(SqsError::invalid(
+            "QueueName",
+            &name,
+            "Names that start with two underscores are reserved",
+        ));
+    }
+    let changes = changes(call, &name, fifo, attributes).await?;
+    // Only this action spells the parameter in lower case, and only in JSON.
+    let tags = tags::changes(
+        [params.string_map("tags")?, params.string_map("Tags")?].concat(),
+        &Settings::default(),
+    )?;
+    let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
+    let settings = with(with(defaults, &changes), &tags);
+    let spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
+    match call.broker.create_queue(&call.ctx, spec).await {
+        Ok(_) => {}
+        Err(error) if error.code() == ErrorCode::QueueExists => {
+            check_same(call, &call.queue_named(&name).await?, fifo, &changes)?;
+        }
+        Err(error) => return Err(error.into()),
+    }
+    Ok(json!({ "QueueUrl": call.endpoint.url(&name) }))
+}
+
+/// Creating an existing queue succeeds if the attributes that the request names have the same values.
+fn check_same(call: &Call, queue: &QueueInfo, fifo: bool, changes: &[Change]) -> Result<()> {
+    let existing = render(&queue.settings, queue.fifo, &call.endpoint);
+    let requested = render(&with(queue.settings.clone(), changes), fifo, &call.endpoint);
+    match requested.keys().chain(existing.keys()).find(|name| existing.get(*name) != requested.get(*name)) {
+        None => Ok(()),
+        Some(name) => {
+            let message = format!(
+                "A queue already exists with the same name and a different value for attribute {name}."
+            );
+            Err(SqsError::new(Kind::QueueNameExists, message))
+        }
+    }
+}
+
+fn with(mut settings: Settings, changes: &[Change]) -> Settings {
+    for (key, value) in changes {
+        settings.set(key, value.clone());
+    }
+    settings
+}
+
+pub(super) async fn set_attributes(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue(params).await?;
+    let attributes = params.string_map("Attributes")?;
+    if attributes.is_empty() {
+        return Err(SqsError::missing("Attributes"));
+    }
+    let mut changes = changes(call, &queue.name, queue.fifo, attributes).await?;
+    changes.push((MODIFIED.to_owned(), Some((now_ms() / 1_000).to_string())));
+    call.configure(&queue, &changes).await
+}
+
+async fn changes(
+    call: &Call,
+    queue: &str,
+    fifo: bool,
+    attributes: Vec<(String, String)>,
+) -> Result<Vec<Change>> {
+    let mut changes = Vec::new();
+    for (name, value) in attributes {
+        match name.as_str() {
+            "FifoQueue" if queue_attributes::boolean(&name, &value)? == fifo => {}
+            "FifoQueue" => {
+                return Err(queue_attributes::invalid_value(
+                    &name,
+                    "the type that the queue was created with",
+                ));
+            }
+            "RedrivePolicy" => match RedrivePolicy::parse(&value)? {
+                None => changes.extend(RedrivePolicy::changes(None)),
+                Some(policy) => {
+                    let topic = dead_letter_topic(call, queue, fifo, &policy.arn).await?;
+                    changes.extend(RedrivePolicy::changes(Some((&policy, &topic))));
+                }
+            },
+            _ => changes.push(queue_attributes::change(&name, &value, fifo)?),
+        }
+    }
+    Ok(changes)
+}
+
+/// The topic of the queue `arn`, if that may be the dead-letter queue of `source`.
+async fn dead_letter_topic(call: &Call, source: &str, fifo: bool, arn: &str) -> Result<String> {
+    let invalid = |reason: &str| SqsError::invalid("RedrivePolicy", quoted(arn), reason);
+    let missing = || invalid("Dead letter target does not exist");
+    let target = call.queue_at(arn).await?.ok_or_else(missing)?;
+    if target.fifo != fifo {
+        return Err(invalid("Dead-letter queue must be same type of queue as the source"));
+    }
+    if target.name == source {
+        return Err(invalid("A queue cannot be its own dead-letter queue"));
+    }
+    let allow_policy = target.settings.get(&stored_key("RedriveAllowPolicy"));
+    if allow_policy.and_then(|policy| queue_attributes::allows(policy, source)) == Some(false) {
+        return Err(invalid("The RedriveAllowPolicy of the dead-letter queue does not allow this queue"));
+    }
+    target.topics.into_iter().next().map(|topic| topic.name).ok_or_else(missing)
+}
+
+pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<Value> {
+    let mut queue = call.queue(params).await?;
+    let names = params.strings("AttributeNames")?;
+    let wanted = |name: &str| names.iter().any(|asked| asked == "All" || asked == name);
+    let mut counts = None;
+    if COUNTS.into_iter().any(wanted) {
+        let stats;
+        (queue, stats) = call.broker.describe_queue(&call.ctx, &queue.name).await?;
+        counts = Some([stats.available + stats.unread, stats.in_flight, stats.delayed]);
+    }
+    let created = (queue.created_ms / 1_000).to_string();
+    let mut attributes = render(&queue.settings, queue.fifo, &call.endpoint);
+    attributes.insert("QueueArn".to_owned(), call.endpoint.arn(&queue.name));
+    attributes.insert(
+        "LastModifiedTimestamp".to_owned(),
+        queue.settings.get(MODIFIED).unwrap_or(&created).to_owned(),
+    );
+    attributes.insert("CreatedTimestamp".to_owned(), created);
+    attributes.extend(
+        COUNTS
+            .into_iter()
+            .zip(counts.into_iter().flatten())
+            .map(|(name, n)| (name.to_owned(), n.to_string())),
+    );
+    let is_known = |name: &str| name == "All" || attributes.contains_key(name) || OPTIONAL.contains(&name);
+    if let Some(name) = names.iter().find(|name| !is_known(name)) {
+        return Err(queue_attributes::unknown(name));
+    }
+    let selected: Map<String, Value> = attributes
+        .into_iter()
+        .filter(|(name, _)| wanted(name))
+        .map(|(name, value)| (name, value.into()))
+        .collect();
+    Ok(object([("Attributes", unless_empty(selected))]))
+}
+
+pub(super) async fn get_url(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue_named(&params.required("QueueName")?).await?;
+    Ok(json!({ "QueueUrl": call.endpoint.url(&queue.name) }))
+}
+
+pub(super) async fn purge(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue(params).await?;
+    call.broker.purge_queue(&call.ctx, &queue.name).await?;
+    Ok(Value::Null)
+}
+
+pub(super) async fn delete(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue(params).await?;
+    call.broker.delete_queue(&call.ctx, &queue.name).await?;
+    Ok(Value::Null)
+}

@@ -1,0 +1,150 @@
+//! `SendMessage` and `SendMessageBatch`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::Value;
+use tidemill_broker_core::api::{OutgoingMessage, QueueInfo};
+use tidemill_types::Offset;
+
+use super::{Call, batch, object};
+use crate::{
+    error::{Kind, Result, SqsError},
+    headers,
+    limits::{DELAY_SECONDS, MAX_MESSAGE_BYTES},
+    message_attributes::{self, Attributes, check_characters, md5},
+    params::Params,
+    queue_attributes::stored_key,
+};
+
+const TRACE: &str = "AWSTraceHeader";
+/// System attributes do not count towards the size of a message, so they have a limit of their own.
+const MAX_TRACE_BYTES: usize = 4_096;
+
+/// A message as the client sent it.
+struct Message {
+    body: String,
+    attributes: Attributes,
+    system: Attributes,
+    group: Option<String>,
+    dedup_id: Option<String>,
+    delay: Option<u32>,
+}
+
+pub(super) async fn one(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue(params).await?;
+    let message = Message::parse(params)?;
+    message.check_queue_type(&queue)?;
+    batch::only(send(call, &queue, vec![Ok(message)]).await?)
+}
+
+pub(super) async fn batch(call: &Call, params: &mut Params) -> Result<Value> {
+    let queue = call.queue(params).await?;
+    let (ids, mut entries) = batch::entries(params)?;
+    let messages: Vec<_> = entries.iter_mut().map(Message::parse).collect();
+    let size: usize = messages.iter().flatten().map(Message::size).sum();
+    if size > MAX_MESSAGE_BYTES {
+        let message = format!(
+            "Batch requests cannot be longer than {MAX_MESSAGE_BYTES} bytes. You have sent {size} bytes."
+        );
+        return Err(SqsError::new(Kind::BatchRequestTooLong, message));
+    }
+    messages.iter().flatten().try_for_each(|message| message.check_queue_type(&queue))?;
+    batch::output(ids, send(call, &queue, messages).await?)
+}
+
+async fn send(call: &Call, queue: &QueueInfo, messages: Vec<Result<Message>>) -> Result<Vec<Result<Value>>> {
+    let limit = queue.settings.parse(&stored_key("MaximumMessageSize")).unwrap_or(MAX_MESSAGE_BYTES);
+    let (outgoing, digests) =
+        batch::split(messages.into_iter().map(|m| m?.encode(queue.fifo, limit)).collect());
+    let sent = if outgoing.is_empty() {
+        Vec::new()
+    } else {
+        call.broker.send_messages(&call.ctx, &queue.name, outgoing).await?
+    };
+    let sent = sent.into_iter().map(|result| result.map_err(SqsError::from)).collect();
+    let outcomes = batch::join(digests, sent).map(|outcome| {
+        let (mut output, sent) = outcome?;
+        output["MessageId"] = sent.id.into();
+        if queue.fifo {
+            output["SequenceNumber"] = sequence_number(sent.offset).into();
+        }
+        Ok(output)
+    });
+    Ok(outcomes.collect())
+}
+
+/// It has a fixed width and no leading zero, so that it sorts the same as text and as a number.
+pub(super) fn sequence_number(offset: Offset) -> String {
+    format!("1{:019}", offset.0)
+}
+
+impl Message {
+    fn parse(params: &mut Params) -> Result<Self> {
+        let body = params.required("MessageBody")?;
+        check_characters(&body, "message body")?;
+        let only_trace = |name: &str| {
+            if name == TRACE { Ok(()) } else { Err("The only system attribute is AWSTraceHeader") }
+        };
+        let system = Attributes::parse(params, "MessageSystemAttributes", only_trace)?;
+        if system.0.values().any(|trace| trace.data_type != "String" || trace.value.len() > MAX_TRACE_BYTES) {
+            let reason = format!("Must be a String of at most {MAX_TRACE_BYTES} bytes");
+            return Err(SqsError::invalid("MessageSystemAttributes", TRACE, reason));
+        }
+        Ok(Self {
+            body,
+            attributes: Attributes::parse(params, "MessageAttributes", message_attributes::check_name)?,
+            system,
+            group: params.token("MessageGroupId")?,
+            dedup_id: params.token("MessageDeduplicationId")?,
+            delay: params.number("DelaySeconds", DELAY_SECONDS)?,
+        })
+    }
+
+    fn size(&self) -> usize {
+        self.body.len() + self.attributes.size()
+    }
+
+    fn check_queue_type(&self, queue: &QueueInfo) -> Result<()> {
+        let wrong_type = "The request includes a parameter that is not valid for this queue type";
+        if !queue.fifo {
+            return self
+                .dedup_id
+                .as_ref()
+                .map_or(Ok(()), |id| Err(SqsError::invalid("MessageDeduplicationId", id, wrong_type)));
+        }
+        if let Some(delay @ 1..) = self.delay {
+            return Err(SqsError::invalid("DelaySeconds", delay, wrong_type));
+        }
+        if self.group.is_none() {
+            return Err(SqsError::missing("MessageGroupId"));
+        }
+        if self.dedup_id.is_none() && !queue.options.dedup_content {
+            let message = "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly.";
+            return Err(SqsError::new(Kind::InvalidParameterValue, message));
+        }
+        Ok(())
+    }
+
+    /// The message for the core, and the digests for the client.
+    fn encode(mut self, fifo: bool, limit: usize) -> Result<(OutgoingMessage, Value)> {
+        if self.size() > limit {
+            let reason = format!("Message must be shorter than {limit} bytes, including its attributes");
+            return Err(SqsError::invalid("MessageBody", format!("of {} bytes", self.size()), reason));
+        }
+        let digests = object([
+            ("MD5OfMessageBody", md5(self.body.as_bytes()).into()),
+            ("MD5OfMessageAttributes", self.attributes.md5().into()),
+            ("MD5OfMessageSystemAttributes", self.system.md5().into()),
+        ]);
+        let message = OutgoingMessage {
+            body: self.body.into(),
+            key: self.group.map(Bytes::from),
+            headers: headers::encode(self.attributes, self.system.0.remove(TRACE).map(|trace| trace.value)),
+            delay: self.delay.filter(|_| !fifo).map(|seconds| Duration::from_secs(seconds.into())),
+            dedup_id: self.dedup_id,
+            ..OutgoingMessage::default()
+        };
+        Ok((message, digests))
+    }
+}

@@ -1,0 +1,136 @@
+//! Errors as SQS reports them.
+
+use std::fmt::Display;
+
+use axum::http::StatusCode;
+use tidemill_broker_core::RequestError;
+use tidemill_types::{ErrorCode, StatusClass};
+
+pub(crate) type Result<T, E = SqsError> = std::result::Result<T, E>;
+
+macro_rules! kinds {
+    ($($name:ident = $shape:literal, $code:literal, $status:ident;)*) => {
+        /// The errors of SQS.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Kind { $($name,)* }
+
+        impl Kind {
+            /// The name in a JSON body, from which an SDK selects the exception class.
+            pub(crate) fn shape(self) -> &'static str {
+                match self { $(Self::$name => $shape,)* }
+            }
+
+            /// The code in XML and in the `x-amzn-query-error` header, which applications compare.
+            pub(crate) fn code(self) -> &'static str {
+                match self { $(Self::$name => $code,)* }
+            }
+
+            pub(crate) fn status(self) -> StatusCode {
+                match self { $(Self::$name => StatusCode::$status,)* }
+            }
+        }
+    };
+}
+
+kinds! {
+    AccessDenied = "AccessDeniedException", "AccessDenied", FORBIDDEN;
+    BatchEntryIdsNotDistinct = "BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct", BAD_REQUEST;
+    BatchRequestTooLong = "BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", BAD_REQUEST;
+    EmptyBatchRequest = "EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", BAD_REQUEST;
+    InternalError = "InternalError", "InternalError", INTERNAL_SERVER_ERROR;
+    InvalidAction = "InvalidAction", "InvalidAction", BAD_REQUEST;
+    InvalidAddress = "InvalidAddress", "InvalidAddress", NOT_FOUND;
+    InvalidAttributeName = "InvalidAttributeName", "InvalidAttributeName", BAD_REQUEST;
+    InvalidAttributeValue = "InvalidAttributeValue", "InvalidAttributeValue", BAD_REQUEST;
+    InvalidBatchEntryId = "InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", BAD_REQUEST;
+    InvalidMessageContents = "InvalidMessageContents", "InvalidMessageContents", BAD_REQUEST;
+    InvalidParameterValue = "InvalidParameterValueException", "InvalidParameterValue", BAD_REQUEST;
+    MalformedQueryString = "MalformedQueryString", "MalformedQueryString", BAD_REQUEST;
+    MissingAction = "MissingAction", "MissingAction", BAD_REQUEST;
+    MissingParameter = "MissingRequiredParameterException", "MissingParameter", BAD_REQUEST;
+    OverLimit = "OverLimit", "OverLimit", FORBIDDEN;
+    QueueDoesNotExist = "QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", BAD_REQUEST;
+    QueueNameExists = "QueueNameExists", "QueueAlreadyExists", BAD_REQUEST;
+    ReceiptHandleIsInvalid = "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", NOT_FOUND;
+    RequestTooLarge = "InvalidParameterValueException", "InvalidParameterValue", PAYLOAD_TOO_LARGE;
+    ResourceNotFound = "ResourceNotFoundException", "ResourceNotFoundException", NOT_FOUND;
+    Serialization = "SerializationException", "MalformedInput", BAD_REQUEST;
+    ServiceUnavailable = "ServiceUnavailable", "ServiceUnavailable", SERVICE_UNAVAILABLE;
+    TooManyEntriesInBatchRequest = "TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", BAD_REQUEST;
+    UnsupportedOperation = "UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", BAD_REQUEST;
+}
+
+/// Why a request, or one entry of a batch, failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct SqsError {
+    pub(crate) kind: Kind,
+    pub(crate) message: String,
+}
+
+impl SqsError {
+    pub(crate) fn new(kind: Kind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into() }
+    }
+
+    /// The parameter `name` has the `value`, which is not allowed for the `reason`.
+    pub(crate) fn invalid(name: &str, value: impl Display, reason: impl Display) -> Self {
+        let message = format!("Value {value} for parameter {name} is invalid. Reason: {reason}.");
+        Self::new(Kind::InvalidParameterValue, message)
+    }
+
+    pub(crate) fn missing(name: &str) -> Self {
+        Self::new(Kind::MissingParameter, format!("The request must contain the parameter {name}."))
+    }
+
+    pub(crate) fn no_queue() -> Self {
+        Self::new(Kind::QueueDoesNotExist, "The specified queue does not exist.")
+    }
+
+    /// Whether the request is wrong, so that a retry cannot help.
+    pub(crate) fn is_sender_fault(&self) -> bool {
+        self.kind.status().is_client_error()
+    }
+
+    /// `Sender` or `Receiver`.
+    pub(crate) fn fault(&self) -> &'static str {
+        if self.is_sender_fault() { "Sender" } else { "Receiver" }
+    }
+}
+
+impl From<RequestError> for SqsError {
+    /// SDKs retry 5xx responses, so everything that a retry can cure gets one.
+    fn from(error: RequestError) -> Self {
+        let code = error.code();
+        let kind = match code {
+            ErrorCode::UnknownQueue
+            | ErrorCode::UnknownTopic
+            | ErrorCode::UnknownGroup
+            | ErrorCode::TopicTombstoned => {
+                return Self::no_queue();
+            }
+            ErrorCode::QueueExists | ErrorCode::TopicExists => Kind::QueueNameExists,
+            ErrorCode::TopicClaimed | ErrorCode::GroupClaimed => Kind::AccessDenied,
+            _ if code.retryable() => Kind::ServiceUnavailable,
+            _ => match code.class() {
+                StatusClass::InvalidArgument | StatusClass::OutOfRange => Kind::InvalidParameterValue,
+                StatusClass::FailedPrecondition | StatusClass::Unimplemented => Kind::UnsupportedOperation,
+                _ => Kind::InternalError,
+            },
+        };
+        Self::new(kind, format!("{error} ({code})"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exactly_what_a_retry_can_cure_is_unavailable() {
+        for &code in ErrorCode::ALL {
+            let error = SqsError::from(RequestError::new(code, "why"));
+            assert_eq!(error.kind == Kind::ServiceUnavailable, code.retryable(), "{code}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The two wire protocols. Both are decoded into, and encoded from, the shapes of the JSON protocol.
+
+mod json;
+mod query;
+mod xml;
+
+use axum::http::{HeaderMap, request::Parts};
+use serde_json::{Value, json};
+use tidemill_broker_core::quoted;
+
+use crate::{
+    action::Action,
+    error::{Kind, Result, SqsError},
+    params::Params,
+};
+
+const TARGET: &str = "x-amz-target";
+
+/// The protocol of a request and of its response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    /// AWS JSON 1.0, which current SDKs use.
+    Json,
+    /// Form parameters with XML responses, which SDKs used until late 2023.
+    Query,
+}
+
+impl Protocol {
+    pub(crate) fn of(headers: &HeaderMap) -> Self {
+        if headers.contains_key(TARGET) { Self::Json } else { Self::Query }
+    }
+
+    pub(crate) fn content_type(self) -> &'static str {
+        match self {
+            Self::Json => "application/x-amz-json-1.0",
+            Self::Query => "text/xml; charset=utf-8",
+        }
+    }
+
+    pub(crate) fn decode(self, head: &Parts, body: &[u8]) -> Result<(Action, Params)> {
+        let (name, mut params) = match self {
+            Self::Json => {
+                let target = head.headers.get(TARGET).and_then(|v| v.to_str().ok()).unwrap_or_default();
+                (target.strip_prefix("AmazonSQS.").unwrap_or(target).to_owned(), json::decode(body)?)
+            }
+            Self::Query => {
+                let mut params = query::decode(head.uri.query().unwrap_or_default().as_bytes(), body)?;
+                let missing = || SqsError::new(Kind::MissingAction, "The request must contain an Action.");
+                (params.string("Action")?.ok_or_else(missing)?, params)
+            }
+        };
+        let action = Action::parse(&name).ok_or_else(|| {
+            let message = format!("The action {} is not valid for this endpoint.", quoted(&name));
+            SqsError::new(Kind::InvalidAction, message)
+        })?;
+        // Older clients send the request to the queue's URL instead of naming it.
+        if head.uri.path() != "/" {
+            params.0.entry("QueueUrl").or_insert_with(|| head.uri.path().into());
+        }
+        Ok((action, params))
+    }
+
+    /// `output` is null for an action that returns nothing.
+    pub(crate) fn encode(self, action: Action, output: &Value, request_id: &str) -> String {
+        match self {
+            Self::Json if output.is_null() => "{}".to_owned(),
+            Self::Json => output.to_string(),
+            Self::Query => xml::response(action, output, request_id),
+        }
+    }
+
+    pub(crate) fn encode_error(self, error: &SqsError, request_id: &str) -> String {
+        match self {
+            Self::Json => {
+                let shape = format!("com.amazonaws.sqs#{}", error.kind.shape());
+                json!({ "__type": shape, "message": error.message }).to_string()
+            }
+            Self::Query => xml::error(error, request_id),
+        }
+    }
+}

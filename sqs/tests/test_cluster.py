@@ -1,0 +1,91 @@
+"""SQS together with the rest of Tidemill."""
+
+import base64
+import json
+import subprocess
+import urllib.request
+import uuid
+
+import pytest
+from cluster import WAIT_LIMIT_SECONDS, wait_until
+from support import BINARY, Queue, bodies, fails, finish_request, start_json, string
+
+pytestmark = pytest.mark.parametrize("sqs", ["json"], indirect=True)
+
+MANIFESTS = """
+apiVersion: tidemill.dev/v1alpha1
+kind: Topic
+metadata: {name: orders}
+spec: {clusterRef: {name: demo}, partitions: 2}
+---
+apiVersion: tidemill.dev/v1alpha1
+kind: ConsumerGroup
+metadata: {name: billing}
+spec:
+  clusterRef: {name: demo}
+  topics: [orders]
+  mode: Queue
+  startAt: earliest
+  delivery: {leaseDuration: 10m}
+"""
+
+
+def test_a_declared_queue_is_shared_with_grpc_clients(cluster, sqs, tmp_path):
+    (tmp_path / "queue.yaml").write_text(MANIFESTS)
+    cluster.cli("apply", "-f", str(tmp_path / "queue.yaml"))
+    [url] = sqs.list_queues(QueueNamePrefix="billing")["QueueUrls"]
+    queue = Queue(sqs, "billing", url)
+    assert queue.attributes("VisibilityTimeout") == {"VisibilityTimeout": "600"}
+
+    queue.send("from sqs", MessageGroupId="alice", MessageAttributes={"colour": string("red")})
+    record = cluster.cli("consume", "orders", "--max=1", "-o", "%k|%v|%h")
+    assert record.startswith("alice|from sqs|") and "colour=red" in record
+    queue.delete(queue.take(1)[0])
+
+    produce = [BINARY, "--server", cluster.servers[0], "produce", "orders", "--header=lang=en"]
+    subprocess.run(produce, input=b"text\n\xff\x00\n", check=True, timeout=WAIT_LIMIT_SECONDS)
+    received = {m["Body"]: m["MessageAttributes"] for m in queue.take(2, MessageAttributeNames=["All"])}
+    assert received == {
+        "text": {"lang": string("en")},
+        base64.b64encode(b"\xff\x00").decode(): {"lang": string("en"), "tidemill.encoding": string("base64")},
+    }
+
+
+def test_a_queue_reads_an_existing_topic_and_leaves_it(cluster, sqs):
+    name = uuid.uuid4().hex
+    cluster.cli("topic", "create", name)
+    queue = Queue(sqs, name, sqs.create_queue(QueueName=name)["QueueUrl"])
+    queue.send("kept")
+    queue.delete(queue.take(1)[0])
+    queue.delete_queue()
+    assert cluster.cli("consume", name, "--until-end") == "kept\n"
+
+
+def test_any_broker_serves_any_queue_and_stops_in_order(connect, create, second_broker):
+    address, process = second_broker
+    here = create()
+    client = connect("json", address)
+    there = Queue(client, here.name, client.get_queue_url(QueueName=here.name)["QueueUrl"])
+    assert there.url == f"https://sqs.test/000000000000/{here.name}"
+    there.send("a")
+    there.delete(here.take(1)[0])
+    here.send("b")
+    [message] = there.take(1)
+    assert bodies([message]) == ["b"]
+
+    poll = start_json(address, "ReceiveMessage", {"QueueUrl": here.url, "WaitTimeSeconds": 20})
+    assert there.receive(WaitTimeSeconds=1) == []
+    process.terminate()
+    status, _, text = finish_request(poll)
+    assert status == 503 or (status, json.loads(text)) == (200, {})
+    wait_until("the broker to stop", lambda: process.poll() is not None)
+    here.delete(message)
+    here.expect_counts(0)
+
+
+def test_requests_are_counted(cluster, sqs):
+    with fails("InvalidParameterValue"):
+        sqs.list_queues(MaxResults=0)
+    with urllib.request.urlopen(f"http://{cluster.http}/metrics") as page:
+        [line] = [line for line in page.read().decode().splitlines() if '"ListQueues",result="InvalidParam' in line]
+    assert line.startswith("tidemill_broker_sqs_requests_total{")
