@@ -1,0 +1,154 @@
+// Building blocks of the pages. Strings always become text nodes, never markup.
+
+import { session } from "./api.js";
+import { count } from "./format.js";
+
+const REFRESH_MS = 2_000;
+const PAGE = 50;
+
+/** @param {string} tag @param {Record<string, unknown>} attributes @param {...unknown} children */
+export function h(tag, attributes, ...children) {
+  const element = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") element.addEventListener(name, value);
+    else if (value !== false) element.setAttribute(name, value === true ? "" : value);
+  }
+  element.append(...nodes(children));
+  return element;
+}
+
+const nodes = (children) => [children].flat(Infinity).filter((child) => child != null && child !== false);
+
+export const section = (title, ...children) => h("section", {}, h("h2", {}, title), children);
+export const muted = (...children) => h("p", { class: "muted" }, children);
+export const code = (text) => h("code", {}, text);
+export const link = (kind, name) => h("a", { href: `/ui/${kind}/${encodeURIComponent(name)}` }, name);
+export const field = (label, input) => h("label", {}, label, input);
+export const problem = (text) => h("p", { class: "bad", role: "alert" }, text);
+
+/** @param {[string, unknown][]} pairs */
+export function facts(pairs) {
+  return h("dl", { class: "facts" }, pairs.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
+}
+
+/** @param {string[]} heads @param {unknown[][]} rows */
+export function table(heads, rows) {
+  const head = h("thead", {}, h("tr", {}, heads.map((text) => h("th", { scope: "col" }, text))));
+  const body = h("tbody", {}, rows.map((row) => h("tr", {}, row.map((cell) => h("td", {}, cell)))));
+  return h("div", { class: "scroll" }, h("table", {}, head, body));
+}
+
+/** Says who owns an object, if a manifest does. @param {string | null} owner */
+export function ownership(owner) {
+  return owner && muted("Managed by ", code(owner), ". Its definition is read-only here: change the manifest.");
+}
+
+/** Replaces the children of `element`. The keyboard focus and the open details stay where they were. */
+export function show(element, children) {
+  const identity = (e) => e.dataset.key ?? e.getAttribute("href") ?? e.textContent;
+  const focused = element.contains(document.activeElement) ? identity(document.activeElement) : null;
+  const open = new Set([...element.querySelectorAll("details[open] > summary")].map(identity));
+  element.replaceChildren(...nodes(children));
+  for (const control of element.querySelectorAll("a, button, summary")) {
+    if (open.has(identity(control)) && control.tagName === "SUMMARY") control.parentElement.open = true;
+    if (identity(control) === focused) control.focus({ preventScroll: true });
+  }
+}
+
+/**
+ * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once.
+ * @param {() => Promise<any>} load @param {(data: any) => unknown} render
+ */
+export function live(load, render) {
+  const [status, content] = [h("div", {}), h("div", {}, muted("Loading…"))];
+  let [timer, latest, shown] = [0, 0, ""];
+  async function refresh() {
+    clearTimeout(timer);
+    const turn = ++latest;
+    try {
+      const data = await load();
+      if (turn !== latest) return;
+      const next = h("div", {}, render(data));
+      // An unchanged page keeps its text selection and scroll position.
+      if (next.innerHTML !== shown) {
+        shown = next.innerHTML;
+        show(content, [...next.childNodes]);
+      }
+      status.replaceChildren();
+    } catch (error) {
+      if (turn !== latest) return;
+      const advice = error.status === 404 ? "Check the name in the list above." : "This page keeps trying.";
+      const text = `${error.message.replace(/\.?$/, ".")} ${advice}`;
+      if (status.textContent !== text) status.replaceChildren(problem(text));
+      if (!shown) content.replaceChildren();
+    }
+    timer = setTimeout(function next() {
+      if (document.hidden) timer = setTimeout(next, REFRESH_MS);
+      else refresh();
+    }, REFRESH_MS);
+  }
+  refresh();
+  return Object.assign(h("div", {}, status, content), { refresh });
+}
+
+/** Buttons that change `state.page`. @param {{page: number}} state @param {number} total @param {() => void} refresh */
+export function pager(state, total, refresh) {
+  if (total <= PAGE && state.page === 0) return null;
+  const [first, last] = [state.page * PAGE, Math.min(total, (state.page + 1) * PAGE)];
+  const turn = (text, step, disabled) => h("button", { disabled, click: () => { state.page += step; refresh(); } }, text);
+  return h("div", { class: "controls" }, turn("Previous", -1, first === 0), turn("Next", 1, last >= total),
+    muted(`${count(first + 1)} to ${count(last)} of ${count(total)}`));
+}
+
+/** A list with a search box. `empty` says what to do when there is nothing at all. */
+export function searchableList({ noun, load, heads, row, empty }) {
+  const state = { search: "", page: 0 };
+  const list = live(() => load(state), (data) => [
+    data.incomplete && problem("Some coordinators did not respond, so this list may be incomplete."),
+    data.total > 0 ? table(heads, data.rows.map(row)) : muted(state.search ? `No ${noun} match. Try a shorter search.` : empty),
+    pager(state, data.total, list.refresh),
+  ]);
+  const input = (event) => {
+    Object.assign(state, { search: event.target.value, page: 0 });
+    list.refresh();
+  };
+  return h("section", {}, h("div", { class: "controls" }, field(`Search ${noun}`, h("input", { type: "search", input }))), list);
+}
+
+/**
+ * A button that opens a confirmation dialog. `run` returns the text of the result, or nothing to keep the dialog open.
+ * @param {string} label @param {() => {body: unknown, confirm: string, run: (button: HTMLElement) => Promise<string | void>}} describe
+ */
+export function action(label, describe) {
+  function open() {
+    const { body, confirm, run } = describe();
+    const [status, button] = [h("div", {}), h("button", { class: "primary" }, confirm)];
+    async function submit(event) {
+      event.preventDefault();
+      button.disabled = true;
+      status.replaceChildren();
+      try {
+        const result = await run(button);
+        if (result) {
+          document.getElementById("notice").textContent = result;
+          dialog.close();
+        }
+      } catch (error) {
+        status.replaceChildren(problem(error.message));
+      }
+      button.disabled = false;
+    }
+    const cancel = h("button", { type: "button", click: () => dialog.close() }, "Cancel");
+    const form = h("form", { submit }, h("h2", {}, label), body, status, h("div", { class: "controls" }, cancel, button));
+    const dialog = h("dialog", { "aria-label": label, close: () => dialog.remove() }, form);
+    document.body.append(dialog);
+    dialog.showModal();
+  }
+  return h("button", { disabled: !session.actions, click: open }, label);
+}
+
+/** A row of actions, with the reason if they are off. */
+export function actions(...buttons) {
+  const off = !session.actions && muted("Actions are off. The broker setting ", code("console=actions"), " turns them on.");
+  return h("div", { class: "controls" }, buttons, off);
+}

@@ -1,0 +1,39 @@
+// Numbers as text. An unknown value is a dash.
+
+const UNKNOWN = "–";
+
+/** @param {number | null | undefined} n */
+export function count(n) {
+  return n == null ? UNKNOWN : n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 });
+}
+
+/** @param {number} n @param {string} noun */
+export function some(n, noun) {
+  return `${count(n)} ${noun}${n === 1 ? "" : "s"}`;
+}
+
+/** @param {number | null | undefined} n */
+export function bytes(n) {
+  if (n == null) return UNKNOWN;
+  const power = Math.min(5, Math.floor(Math.log2(Math.max(n, 1)) / 10));
+  return `${count(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB", "PiB"][power]}`;
+}
+
+/** @param {number | null | undefined} ms */
+export function duration(ms) {
+  if (ms == null) return UNKNOWN;
+  const units = [[86_400_000, "d"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]];
+  const [size, unit] = units.find(([size]) => ms >= size) ?? [1, "ms"];
+  return `${count(ms / size)} ${unit}`;
+}
+
+/** @param {number | null | undefined} sinceMs */
+export function age(sinceMs) {
+  return sinceMs == null ? UNKNOWN : duration(Math.max(0, Date.now() - sinceMs));
+}
+
+/** @param {number} ms */
+export function time(ms) {
+  const date = new Date(ms);
+  return ms < 0 || Number.isNaN(date.getTime()) ? UNKNOWN : date.toISOString().replace("T", " ");
+}

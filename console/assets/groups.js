@@ -1,0 +1,60 @@
+// The consumer group pages.
+
+import { act, read } from "./api.js";
+import { History, trends } from "./chart.js";
+import { action, actions, code, field, h, link, live, muted, ownership, pager, searchableList, section, table } from "./dom.js";
+import { count, some } from "./format.js";
+
+export function groups() {
+  const trend = trends();
+  return searchableList({
+    noun: "groups",
+    load: (state) => read("groups", state),
+    heads: ["Name", "State", "Members", "Lag", "Trend"],
+    row: (g) => [link("groups", g.name), g.members === 0 ? "empty" : g.settled ? "stable" : "rebalancing", count(g.members),
+      count(g.lag), trend(g.name, g.lag)],
+    empty: ["There are no consumer groups yet. Start one with ", code("tidemill consume TOPIC --group NAME"), "."],
+  });
+}
+
+/** The first confirmation shows the changes, and the second one makes them. */
+function resetOffsets(name) {
+  return action("Reset offsets", () => {
+    let previewed = null;
+    const preview = h("div", {});
+    const to = h("input", { required: true, placeholder: "earliest, latest, 120, -1h" });
+    async function run(button) {
+      const execute = previewed === to.value;
+      const plan = await act("reset", { name, to: to.value, execute });
+      if (execute) return `The offsets of ${some(plan.total, "partition")} were reset.`;
+      previewed = to.value;
+      preview.replaceChildren(
+        table(["Topic", "Partition", "Now", "After"], plan.rows.map((c) => [c.topic, c.partition, count(c.from), count(c.to)])),
+        muted(`${some(plan.total, "partition")} in all. Nothing has changed yet.`));
+      button.textContent = "Reset";
+      to.addEventListener("input", () => {
+        previewed = null;
+        preview.replaceChildren();
+        button.textContent = "Preview";
+      }, { once: true });
+    }
+    return { body: [h("p", {}, "Stop the consumers of ", code(name), " first."), field("To offset or time", to), preview], confirm: "Preview", run };
+  });
+}
+
+/** @param {string} name */
+export function group(name) {
+  const [state, lag, trend] = [{ page: 0 }, new History(), trends()];
+  const row = (p) => [link("topics", p.topic), p.partition, count(p.committed), count(p.end), count(p.lag),
+    trend(`${p.topic}/${p.partition}`, p.lag), p.client ?? "none"];
+  const page = live(() => read("group", { name, ...state }), (g) => [
+    ownership(g.owner) ?? actions(resetOffsets(name)),
+    lag.add(g.lag).chart("Lag in records", [lag.trend()], count),
+    section("Partitions", table(["Topic", "Partition", "Committed", "End offset", "Lag", "Trend", "Consumer"], g.rows.map(row)),
+      pager(state, g.total, page.refresh)),
+    section("Members", g.members.length > 0
+      ? table(["Client", "Instance", "Partitions", "Member id"], g.members.map((m) => [m.client, m.instance, m.partitions, code(m.id)]))
+      : muted("No consumer is running, so the lag can only grow.")),
+  ]);
+  return page;
+}

@@ -1,0 +1,87 @@
+// The overview page.
+
+import { read, session } from "./api.js";
+import { History } from "./chart.js";
+import { code, h, live, muted, problem, section, table } from "./dom.js";
+import { age, bytes, count, duration, some } from "./format.js";
+
+const STATES = { rw: "writable", ro: "read-only" };
+
+function health(cluster) {
+  const bookies = cluster.bookies.filter((b) => !["lost", "retired"].includes(b.state));
+  const problems = [
+    [cluster.withoutOwner, "partition", "without an owner"],
+    [cluster.quorum.filter((m) => !m.reachable).length, "quorum member", "unreachable"],
+    [bookies.filter((b) => !b.live).length, "bookie", "down"],
+    [bookies.filter((b) => b.live && b.state === "ro").length, "bookie", "read-only"],
+    [cluster.underReplicated, "ledger", "under-replicated"],
+  ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
+  if (cluster.offload?.healthy === false) problems.push("the bucket is failing");
+  return problems.length > 0
+    ? h("p", { class: "health bad" }, `Needs attention: ${problems.join(", ")}.`)
+    : h("p", { class: "health good" }, `Healthy: ${some(cluster.partitions, "partition")} served, and every ledger has all its replicas.`);
+}
+
+function members(cluster) {
+  const up = (ok, text) => h("span", { class: ok ? "good" : "bad" }, text);
+  const { repair, offload } = cluster;
+  return h("div", { class: "grid" },
+    section("Brokers", table(["Name", "State", "Partitions"],
+      cluster.brokers.map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
+    section("Bookies", table(["Name", "State", "Ledgers", "Disk free"],
+      cluster.bookies.map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), bytes(b.freeBytes)]))),
+    section("Metadata quorum", table(["Address", "Role"],
+      cluster.quorum.map((m) => [m.address, up(m.reachable, m.reachable ? m.role : "unreachable")]))),
+    section("Repairs", repair?.ledgers > 0
+      ? h("p", {}, `${some(repair.ledgers, "ledger")} (${bytes(repair.bytes)}) to repair, ${count(repair.stuck)} stuck.`)
+      : muted("Nothing needs repair.")),
+    section("Offload", offload
+      ? [h("p", {}, code(offload.url ?? "restored, read-only")), offload.error && problem(offload.error)]
+      : muted("No bucket is configured. ", code("--offload"), " keeps old records in object storage.")));
+}
+
+/** The upper bound, in ms, of the bucket that holds this share of the writes between two samples. */
+function quantile(now, before, share) {
+  const counts = Object.entries(now).map(([bound, n]) => [Number(bound), n - (before[bound] ?? 0)]);
+  const total = Math.max(0, ...counts.map(([, n]) => n));
+  const bounds = counts.filter(([bound, n]) => Number.isFinite(bound) && n >= total * share).map(([bound]) => bound * 1_000);
+  return total > 0 && bounds.length > 0 ? Math.min(...bounds) : null;
+}
+
+function traffic() {
+  const [records, volume, latency] = [new History(), new History(), new History()];
+  let last = null;
+  return live(() => read("traffic"), (sample) => {
+    const now = performance.now();
+    if (last) {
+      const rate = (name) => Math.max(0, ((sample.totals[name] ?? 0) - (last.totals[name] ?? 0)) * 1_000) / (now - last.at);
+      records.add(rate("produce_records_total"));
+      volume.add(rate("produce_bytes_total"), rate("fetch_bytes_total"));
+      latency.add(...[0.5, 0.99].map((share) => quantile(sample.latency, last.latency, share)));
+    }
+    last = { ...sample, at: now };
+    const backlog = sample.totals.offload_backlog_bytes;
+    return [
+      muted(`Traffic through the process of ${session.broker}.`, backlog > 0 && ` ${bytes(backlog)} wait for offload.`),
+      h("div", { class: "grid" },
+        records.chart("Records per second", ["in"], count),
+        volume.chart("Bytes per second", ["in", "out"], bytes),
+        latency.chart("Write latency", ["p50", "p99"], duration)),
+    ];
+  });
+}
+
+function transactions(list) {
+  if (list.total === 0) return muted(list.incomplete ? "Some coordinators did not respond." : "No transaction is open.");
+  return table(["Transactional id", "State", "Age", "Timeout", "Partitions"],
+    list.rows.map((t) => [t.id, t.state, age(t.startedMs), duration(t.timeoutMs), count(t.partitions)]));
+}
+
+export function overview() {
+  const summary = h("div", {});
+  const cluster = live(() => read("cluster"), (data) => {
+    summary.replaceChildren(health(data));
+    return members(data);
+  });
+  return [summary, traffic(), cluster, section("Open transactions", live(() => read("transactions"), transactions))];
+}

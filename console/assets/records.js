@@ -1,0 +1,93 @@
+// Records and messages, and the browser of a topic.
+
+import { read } from "./api.js";
+import { code, field, h, link, muted, problem, section, show } from "./dom.js";
+import { bytes, some, time } from "./format.js";
+
+const KEPT = 500;
+const FOLLOW_MS = 1_000;
+
+const plain = (content) => (content == null ? "null" : content.text ?? content.hex);
+
+/** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
+function indented(text) {
+  try {
+    JSON.parse(text);
+  } catch {
+    return text;
+  }
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, 20))}`;
+  return text.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth++;
+    if (token === "}" || token === "]") depth--;
+    if (["{", "[", ","].includes(token)) return token + line();
+    if (["}", "]"].includes(token)) return line() + token;
+    return token === ":" ? ": " : token.trim();
+  });
+}
+
+/** One line that opens to the whole record. */
+export function record(row) {
+  const { key, value, deadLetter: dead } = row;
+  const place = `${row.partition}/${row.offset}`;
+  return h("details", {},
+    h("summary", { "data-key": place }, h("span", { class: "muted" }, place), h("span", { class: "muted" }, time(row.timeMs)),
+      key && h("strong", {}, code(plain(key))), code(plain(value).slice(0, 200))),
+    dead && [
+      h("p", {}, "Given up by ", link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
+      h("pre", { class: "bad" }, dead.error ?? "none reported"),
+    ],
+    key && h("p", {}, "Key: ", code(plain(key))),
+    row.headers.map(([name, content]) => h("p", {}, "Header ", code(plain(name)), ": ", code(plain(content)))),
+    value && muted(bytes(value.size), value.hex != null && ", binary, shown as hex", value.cut && "; only the start is shown"),
+    h("pre", {}, value?.text == null ? plain(value) : indented(value.text)));
+}
+
+/** @param {string} name */
+export function browser(name) {
+  const [list, status] = [h("div", {}), h("div", {}, muted("Loading…"))];
+  let [query, cursor, rows, scanned, timer, latest] = [{}, "", [], 0, 0, 0];
+  const following = () => follow.getAttribute("aria-pressed") === "true";
+
+  async function load() {
+    clearTimeout(timer);
+    const turn = ++latest;
+    try {
+      const page = await read("records", { ...query, name, cursor });
+      if (turn !== latest) return;
+      [cursor, scanned] = [page.cursor, scanned + page.scanned];
+      rows = [...page.rows.reverse(), ...rows].slice(0, KEPT);
+      if (page.rows.length > 0 || rows.length === 0) show(list, rows.map(record));
+      const end = page.atEnd ? "That is the end of the topic." : "There are more: choose Continue.";
+      const hint = scanned === 0 && page.atEnd && [" Write one with ", code(`echo hello | tidemill produce ${name}`), "."];
+      status.replaceChildren(muted(`Showing ${rows.length} of ${some(scanned, "record")} scanned in ${some(page.partitions, "partition")}, newest first. ${end}`, hint));
+    } catch (error) {
+      if (turn !== latest) return;
+      status.replaceChildren(problem(error.message));
+    }
+    if (following()) timer = setTimeout(load, FOLLOW_MS);
+  }
+
+  function submit(event) {
+    event.preventDefault();
+    [query, cursor, rows, scanned] = [Object.fromEntries(new FormData(event.target)), "", [], 0];
+    load();
+  }
+
+  function toggle() {
+    follow.setAttribute("aria-pressed", String(!following()));
+    if (following()) load();
+    else clearTimeout(timer);
+  }
+
+  const follow = h("button", { type: "button", "aria-pressed": "false", click: toggle }, "Follow");
+  const form = h("form", { class: "controls", submit },
+    field("Partition", h("input", { name: "partition", type: "number", min: "0", placeholder: "all" })),
+    field("From offset or time", h("input", { name: "from", placeholder: "latest, earliest, 120, -1h" })),
+    field("Key equals", h("input", { name: "key", size: "12" })),
+    field("Contains text", h("input", { name: "text", size: "14" })),
+    h("button", { class: "primary" }, "Browse"), h("button", { type: "button", click: load }, "Continue"), follow);
+  load();
+  return Object.assign(section("Records", form, status, list), { load });
+}

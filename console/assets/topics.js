@@ -1,0 +1,51 @@
+// The topic pages.
+
+import { act, read } from "./api.js";
+import { action, actions, code, field, h, link, live, ownership, pager, searchableList, section, table } from "./dom.js";
+import { bytes, count, duration } from "./format.js";
+import { browser } from "./records.js";
+
+export function topics() {
+  const retention = (ms) => (ms < 0 ? "unlimited" : duration(ms));
+  return searchableList({
+    noun: "topics",
+    load: (state) => read("topics", state),
+    heads: ["Name", "Partitions", "Replicas", "Retention", "Cleanup"],
+    row: (t) => [
+      link("topics", t.name),
+      [count(t.partitions), t.withoutOwner > 0 && h("span", { class: "bad" }, ` (${t.withoutOwner} without an owner)`)],
+      t.config.copies,
+      retention(Number(t.config["retention.ms"])),
+      t.config["cleanup.policy"],
+    ],
+    empty: ["There are no topics yet. Create one with ", code("tidemill topic create orders"), "."],
+  });
+}
+
+function sendRecord(name, sent) {
+  return action("Send a test record", () => {
+    const [key, value] = [h("input", {}), h("textarea", { rows: "5" })];
+    async function run() {
+      const place = await act("publish", { name, key: key.value, value: value.value });
+      sent();
+      return `The record is stored in partition ${place.partition} at offset ${place.offset ?? "unknown"}.`;
+    }
+    const warning = h("p", {}, "Every consumer of ", code(name), " will receive this record.");
+    return { body: [warning, field("Key (optional)", key), field("Value", value)], confirm: "Send", run };
+  });
+}
+
+/** @param {string} name */
+export function topic(name) {
+  const state = { page: 0 };
+  const row = (p) => [p.partition, p.broker ?? "none", count(p.start), count(p.end), bytes(p.localBytes), bytes(p.offloadedBytes),
+    p.error && h("span", { class: "bad" }, p.error)];
+  const details = live(() => read("topic", { name, ...state }), (t) => [
+    section("Partitions", table(["Partition", "Broker", "First offset", "End offset", "On bookies", "In the bucket", ""], t.rows.map(row)),
+      pager(state, t.total, details.refresh)),
+    section("Configuration", ownership(t.owner),
+      table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), value || "not set"]))),
+  ]);
+  const records = browser(name);
+  return [actions(sendRecord(name, records.load)), records, details];
+}

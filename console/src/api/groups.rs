@@ -1,0 +1,92 @@
+//! Consumer groups and their lag.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use serde_json::json;
+use tidemill_broker_core::{
+    RequestError,
+    api::{GroupDescription, GroupListing, OffsetSpec, PartitionProgress, ResetRequest, ResetTarget},
+    names::group_name,
+};
+use tidemill_types::ErrorCode;
+
+use super::{Call, PAGE, Reply, records::position};
+
+/// `None` if the lag of any partition is unknown.
+fn lag(group: &GroupDescription) -> Option<i64> {
+    group.partitions.iter().map(|p| p.lag).sum()
+}
+
+pub(super) async fn list(call: &Call<'_>) -> Reply {
+    let mut list = call.broker.list_groups(&call.ctx).await?;
+    let queues: BTreeSet<String> =
+        call.broker.list_queues(&call.ctx).await?.into_iter().map(|q| q.name).collect();
+    list.groups.retain(|g| !queues.contains(g.summary.name.as_str()));
+    let (groups, total) = call.page(list.groups, |g| g.summary.name.as_str())?;
+    let row = async |g: &GroupListing| {
+        let described = call.broker.describe_group(&call.ctx, &g.summary.name).await;
+        json!({
+            "name": g.summary.name.as_str(),
+            "members": g.summary.members,
+            "settled": g.summary.settled,
+            "lag": described.ok().as_ref().and_then(lag),
+        })
+    };
+    Ok(
+        json!({ "rows": join_all(groups.iter().map(row)).await, "total": total, "incomplete": !list.missing.is_empty() }),
+    )
+}
+
+pub(super) async fn describe(call: &Call<'_>) -> Reply {
+    let group = call.broker.describe_group(&call.ctx, &group_name(call.text("name"))?).await?;
+    let row = |p: &PartitionProgress| {
+        json!({
+            "topic": p.topic,
+            "partition": p.id.index,
+            "committed": p.committed.as_ref().map(|c| c.offset),
+            "end": p.log.map(|(_, end)| end.0),
+            "lag": p.lag,
+            "client": p.member.as_ref().and_then(|id| group.state.members.get(id)).map(|m| &m.client),
+        })
+    };
+    let members = group.state.members.iter().take(1_000).map(|(id, m)| {
+        json!({ "id": id.to_string(), "client": m.client, "instance": m.instance, "partitions": m.assigned.len() })
+    });
+    Ok(json!({
+        "owner": group.listing.summary.claim.as_ref().map(|claim| &claim.owner),
+        "lag": lag(&group),
+        "members": members.collect::<Vec<_>>(),
+        "total": group.partitions.len(),
+        "rows": group.partitions.iter().skip(call.first_row()?).take(PAGE).map(row).collect::<Vec<_>>(),
+    }))
+}
+
+/// Shows what a reset would change, and changes it with `execute`.
+pub(super) async fn reset(call: &Call<'_>) -> Reply {
+    let group = group_name(call.text("name"))?;
+    let described = call.broker.describe_group(&call.ctx, &group).await?;
+    if let Some(claim) = &described.listing.summary.claim {
+        let message = format!("{} owns the group; request the reset in that object's manifest", claim.owner);
+        return Err(RequestError::new(ErrorCode::GroupClaimed, message));
+    }
+    if call.text("to").trim().is_empty() {
+        return Err(RequestError::missing("to", "earliest, latest, an offset or a time"));
+    }
+    let target = match position("to", call.text("to"))? {
+        Some(OffsetSpec::Earliest) => ResetTarget::Earliest,
+        Some(OffsetSpec::Latest) => ResetTarget::Latest,
+        Some(OffsetSpec::Timestamp(ms)) => ResetTarget::Timestamp(ms),
+        None => ResetTarget::Offset(call.text("to").trim().parse().unwrap_or(i64::MAX)),
+    };
+    let topics: BTreeSet<String> = described.partitions.into_iter().map(|p| p.topic).collect();
+    let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
+    let request =
+        ResetRequest { group, topics, partitions: Vec::new(), target, once: None, evict: false, execute };
+    let changes = call.broker.reset_offsets(&call.ctx, request).await?.changes;
+    let rows = changes
+        .iter()
+        .take(PAGE)
+        .map(|c| json!({ "topic": c.topic, "partition": c.partition, "from": c.from, "to": c.to }));
+    Ok(json!({ "rows": rows.collect::<Vec<_>>(), "total": changes.len() }))
+}

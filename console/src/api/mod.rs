@@ -1,0 +1,136 @@
+//! The JSON API of the pages. It is not a public interface. Reads are GET requests, and actions are POST requests with a form.
+
+mod cluster;
+mod groups;
+mod queues;
+mod records;
+mod topics;
+
+use std::{collections::HashMap, str::FromStr, sync::Arc, time::Duration};
+
+use axum::{
+    body::to_bytes,
+    extract::{Path, Request, State},
+    http::{Method, StatusCode, header::CONTENT_TYPE},
+    response::{IntoResponse, Response},
+};
+use serde_json::{Value, json};
+use tidemill_broker_core::{Broker, ConsoleMode, Deadline, Listener, RequestContext, RequestError, quoted};
+use tidemill_types::{ErrorCode, StatusClass};
+
+use crate::{Attached, Console};
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The largest form of an action, in bytes.
+const MAX_FORM: usize = 256 << 10;
+/// Rows on one page of a list.
+const PAGE: usize = 50;
+
+type Reply = Result<Value, RequestError>;
+
+/// One request.
+struct Call<'a> {
+    console: &'a Attached,
+    broker: &'a Arc<Broker>,
+    ctx: RequestContext,
+    parameters: HashMap<String, String>,
+}
+
+impl Call<'_> {
+    /// A parameter, which is empty if it is missing.
+    fn text(&self, name: &str) -> &str {
+        self.parameters.get(name).map_or("", String::as_str)
+    }
+
+    fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, RequestError> {
+        match self.text(name) {
+            "" => Ok(None),
+            text => text
+                .parse()
+                .map(Some)
+                .map_err(|_| RequestError::invalid(name, quoted(text), "a number, 0 or above")),
+        }
+    }
+
+    /// The items on the requested page among those whose name contains `search`, and the number of all that do.
+    fn page<T>(&self, mut items: Vec<T>, name: impl Fn(&T) -> &str) -> Result<(Vec<T>, usize), RequestError> {
+        let search = self.text("search").to_lowercase();
+        items.retain(|item| name(item).to_lowercase().contains(&search));
+        items.sort_by(|a, b| name(a).cmp(name(b)));
+        let (total, first) = (items.len(), self.first_row()?);
+        Ok((items.into_iter().skip(first).take(PAGE).collect(), total))
+    }
+
+    fn first_row(&self) -> Result<usize, RequestError> {
+        Ok(self.number::<usize>("page")?.unwrap_or(0).saturating_mul(PAGE))
+    }
+}
+
+pub(crate) async fn serve(
+    State(console): State<Console>,
+    Path(operation): Path<String>,
+    request: Request,
+) -> Response {
+    let (status, body) = match Box::pin(dispatch(&console, &operation, request)).await {
+        Ok(value) => (StatusCode::OK, value),
+        Err(e) => (status_of(e.code()), json!({ "code": e.code().wire(), "message": e.details().message })),
+    };
+    (status, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+}
+
+async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply {
+    let console = console.0.get().ok_or_else(|| RequestError::not_ready("it is starting"))?;
+    let is_action = request.method() == Method::POST;
+    let disabled = |what: &str, mode: &str| {
+        Err(RequestError::new(
+            ErrorCode::WrongState,
+            format!("{what}; the broker setting console={mode} changes that"),
+        ))
+    };
+    match console.mode {
+        ConsoleMode::Off => return disabled("the console is off", "read-only"),
+        ConsoleMode::ReadOnly if is_action => return disabled("the console's actions are off", "actions"),
+        ConsoleMode::ReadOnly | ConsoleMode::Actions => {}
+    }
+    let ctx = RequestContext::anonymous(Listener("console"), Deadline::within(TIMEOUT));
+    let form = if is_action {
+        let body = ctx.deadline.bound(to_bytes(request.into_body(), MAX_FORM)).await;
+        let allowed = format!("a form of at most {MAX_FORM} bytes");
+        body.map_err(|_| RequestError::deadline())?
+            .map_err(|e| RequestError::field(ErrorCode::MessageTooLarge, "body", &e.to_string(), &allowed))?
+    } else {
+        request.uri().query().unwrap_or_default().to_owned().into()
+    };
+    let parameters = form_urlencoded::parse(&form).into_owned().collect();
+    let call = Call { console, broker: console.slot.get()?, ctx, parameters };
+    match (is_action, operation) {
+        (false, "session") => {
+            Ok(json!({ "broker": console.name, "actions": console.mode == ConsoleMode::Actions }))
+        }
+        (false, "cluster") => cluster::status(&call).await,
+        (false, "traffic") => cluster::traffic(&call),
+        (false, "transactions") => cluster::transactions(&call).await,
+        (false, "topics") => topics::list(&call),
+        (false, "topic") => topics::describe(&call).await,
+        (false, "records") => records::browse(&call).await,
+        (false, "groups") => groups::list(&call).await,
+        (false, "group") => groups::describe(&call).await,
+        (false, "queues") => queues::list(&call).await,
+        (false, "queue") => queues::describe(&call).await,
+        (false, "messages") => queues::peek(&call).await,
+        (true, "publish") => records::publish(&call).await,
+        (true, "reset") => groups::reset(&call).await,
+        (true, "purge") => queues::purge(&call).await,
+        (true, "redrive") => queues::redrive(&call).await,
+        _ => Err(RequestError::invalid("operation", quoted(operation), "one that the console's pages use")),
+    }
+}
+
+fn status_of(code: ErrorCode) -> StatusCode {
+    match code.class() {
+        StatusClass::NotFound => StatusCode::NOT_FOUND,
+        _ if code.retryable() => StatusCode::SERVICE_UNAVAILABLE,
+        StatusClass::Internal | StatusClass::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
+        _ => StatusCode::BAD_REQUEST,
+    }
+}

@@ -1,0 +1,73 @@
+//! Queues and their dead letters.
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+use tidemill_broker_core::api::{QueueInfo, QueueStats, ReceivedMessage};
+
+use super::{Call, Reply, records::parts};
+
+/// The oldest messages that a queue's page shows.
+const PEEKED: u32 = 20;
+
+fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
+    json!({
+        "name": queue.name,
+        "fifo": queue.fifo,
+        "topics": queue.topics.iter().map(|t| &t.name).collect::<Vec<_>>(),
+        "leaseMs": queue.options.lease_ms,
+        "maxDeliveries": queue.options.max_deliveries,
+        "deadLetterTopic": queue.options.dead_letter_topic.as_ref().map(ToString::to_string),
+        "available": stats.map(|s| s.available + s.unread),
+        "inFlight": stats.map(|s| s.in_flight),
+        "delayed": stats.map(|s| s.delayed),
+        "oldestMs": stats.and_then(|s| s.oldest_ms),
+        "acknowledged": stats.map(|s| s.acknowledged),
+        "deadLettered": stats.map(|s| s.dead_lettered),
+    })
+}
+
+pub(super) async fn list(call: &Call<'_>) -> Reply {
+    let (queues, total) = call.page(call.broker.list_queues(&call.ctx).await?, |q| q.name.as_str())?;
+    // A queue whose counts are unavailable is shown without them.
+    let counted = async |q: &QueueInfo| {
+        row(q, call.broker.describe_queue(&call.ctx, &q.name).await.ok().map(|(_, s)| s))
+    };
+    Ok(json!({ "rows": join_all(queues.iter().map(counted)).await, "total": total }))
+}
+
+pub(super) async fn describe(call: &Call<'_>) -> Reply {
+    let (queue, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
+    let mut reply = row(&queue, Some(stats));
+    if let Some(topic) = &queue.options.dead_letter_topic {
+        reply["deadLetterIsQueue"] = json!(call.broker.queue_info(&call.ctx, topic.as_str()).await.is_ok());
+    }
+    Ok(reply)
+}
+
+pub(super) async fn peek(call: &Call<'_>) -> Reply {
+    let row = |m: &ReceivedMessage| {
+        let mut row = parts(m.key.as_deref(), Some(&m.body), &m.headers);
+        (row["partition"], row["offset"], row["timeMs"]) =
+            (json!(m.partition), json!(m.offset.0), json!(m.sent_ms));
+        row["deadLetter"] = json!(m.dead_letter.as_ref().map(|d| {
+            json!({ "queue": d.queue, "deliveries": d.deliveries, "reason": d.reason, "error": d.error })
+        }));
+        row
+    };
+    let messages = call.broker.peek_messages(&call.ctx, call.text("name"), PEEKED).await?;
+    Ok(json!({ "rows": messages.iter().map(row).collect::<Vec<_>>() }))
+}
+
+pub(super) async fn purge(call: &Call<'_>) -> Reply {
+    Ok(json!({ "messages": call.broker.purge_queue(&call.ctx, call.text("name")).await? }))
+}
+
+/// Moves at most the messages that are there now, because they may fail again and come back.
+pub(super) async fn redrive(call: &Call<'_>) -> Reply {
+    let (_, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
+    let moved = match stats.available + stats.unread {
+        0 => 0,
+        waiting => call.broker.redrive_queue(&call.ctx, call.text("name"), None, Some(waiting)).await?,
+    };
+    Ok(json!({ "messages": moved }))
+}

@@ -1,0 +1,63 @@
+//! The list of topics, and one topic.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use serde_json::json;
+use tidemill_broker_core::{
+    RequestError,
+    api::{TopicInfo, TopicQuery},
+    quoted,
+};
+use tidemill_types::ErrorCode;
+
+use super::{Call, PAGE, Reply};
+
+pub(super) fn list(call: &Call<'_>) -> Reply {
+    let all = call.broker.describe(&call.ctx, Vec::new())?.topics;
+    let (topics, total) = call.page(all, |t| t.topic.name.as_str())?;
+    let row = |t: &TopicInfo| {
+        json!({
+            "name": t.topic.name.as_str(),
+            "partitions": t.topic.partitions,
+            "withoutOwner": t.partitions.iter().filter(|p| p.owner.is_none()).count(),
+            "config": t.config,
+        })
+    };
+    Ok(json!({ "rows": topics.iter().map(row).collect::<Vec<_>>(), "total": total }))
+}
+
+pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {
+    let name = call.text("name");
+    let found = call.broker.describe(&call.ctx, vec![name.to_owned()])?.topics.pop();
+    found.ok_or_else(|| {
+        RequestError::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
+    })
+}
+
+pub(super) async fn describe(call: &Call<'_>) -> Reply {
+    let (topic, name) = (find(call)?, call.text("name"));
+    let query = TopicQuery { names: vec![name.to_owned()], after: None, limit: 1, claimed_only: false };
+    let state = call.broker.list_topics(&call.ctx, &query).await?.topics.pop();
+    let rows = topic.partitions.iter().skip(call.first_row()?).take(PAGE).map(|p| async move {
+        let mut row = match call.broker.partition_tiers(&call.ctx, name, p.index, false).await {
+            Ok(t) => json!({
+                "start": t.log_start.0,
+                "end": t.high_watermark.0,
+                "localBytes": t.local_bytes,
+                "offloadedBytes": t.offloaded_bytes,
+                "error": t.error,
+            }),
+            Err(e) => json!({ "error": e.details().message }),
+        };
+        row["partition"] = json!(p.index);
+        row["broker"] = json!(p.owner.as_ref().map(|(name, _)| name));
+        row
+    });
+    Ok(json!({
+        "owner": state.and_then(|s| s.control?.claim).map(|claim| claim.owner),
+        "config": topic.config.iter().collect::<BTreeMap<_, _>>(),
+        "total": topic.topic.partitions,
+        "rows": join_all(rows).await,
+    }))
+}

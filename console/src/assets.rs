@@ -1,0 +1,40 @@
+//! The pages, scripts and styles, which are part of the binary.
+
+use axum::{
+    extract::Path,
+    http::{StatusCode, header::CONTENT_TYPE},
+    response::{Html, IntoResponse, Response},
+};
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
+macro_rules! files {
+    ($($name:literal: $kind:expr,)*) => { [$(($name, $kind, include_str!(concat!("../assets/", $name))),)*] };
+}
+
+const FILES: &[(&str, &str, &str)] = &files! {
+    "style.css": "text/css; charset=utf-8",
+    "icon.svg": "image/svg+xml",
+    "app.js": SCRIPT,
+    "api.js": SCRIPT,
+    "chart.js": SCRIPT,
+    "dom.js": SCRIPT,
+    "format.js": SCRIPT,
+    "groups.js": SCRIPT,
+    "overview.js": SCRIPT,
+    "queues.js": SCRIPT,
+    "records.js": SCRIPT,
+    "topics.js": SCRIPT,
+};
+
+/// Every page is the same document. Its script reads the path.
+pub(crate) async fn page() -> Html<&'static str> {
+    Html(include_str!("../assets/index.html"))
+}
+
+pub(crate) async fn file(Path(name): Path<String>) -> Response {
+    match FILES.iter().find(|file| file.0 == name) {
+        Some(&(_, kind, text)) => ([(CONTENT_TYPE, kind)], text).into_response(),
+        None => StatusCode::NOT_FOUND.into_response(),
+    }
+}

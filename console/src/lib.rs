@@ -1,0 +1,66 @@
+//! The web console: static pages at `/ui/` and the JSON API behind them. It is a front of the broker core and holds no domain rule.
+
+mod api;
+mod assets;
+mod guard;
+
+use std::{
+    net::SocketAddr,
+    sync::{Arc, OnceLock},
+};
+
+use axum::{
+    Router,
+    middleware::from_fn_with_state,
+    response::Redirect,
+    routing::{any, get},
+};
+use tidemill_broker_core::{BrokerSlot, ConsoleMode, Front};
+use tidemill_runtime::Metrics;
+
+/// The console of one HTTP port. The port opens before the broker starts, so the broker is attached later.
+#[derive(Clone, Default)]
+pub struct Console(Arc<OnceLock<Attached>>);
+
+/// The broker that a console shows.
+struct Attached {
+    name: String,
+    mode: ConsoleMode,
+    slot: BrokerSlot,
+    metrics: Metrics,
+}
+
+impl Console {
+    /// A front that attaches the broker `name`. Of several brokers in one process, the first one serves the console.
+    #[must_use]
+    pub fn front(&self, name: String, mode: ConsoleMode) -> Front {
+        let console = self.clone();
+        Front::new("console", move |context| async move {
+            console.0.get_or_init(|| Attached { name, mode, slot: context.slot, metrics: context.metrics });
+            context.tokens.close_server.cancelled().await;
+        })
+    }
+
+    /// The routes for an HTTP port that listens on `listen`.
+    pub fn routes(&self, listen: SocketAddr) -> Router {
+        Router::new()
+            .route("/ui", get(async || Redirect::temporary("/ui/")))
+            .route("/ui/", get(assets::page))
+            .route("/ui/assets/{name}", get(assets::file))
+            .route("/ui/api/{operation}", any(api::serve))
+            .route("/ui/{*page}", get(assets::page))
+            .route_layer(from_fn_with_state(listen.ip().is_loopback(), guard::check))
+            .with_state(self.clone())
+    }
+}
+
+/// Routes that send the browser to the console on another HTTP port.
+pub fn redirect_to(address: SocketAddr) -> Router {
+    let redirect = get(async move |uri: axum::http::Uri| {
+        Redirect::temporary(&format!("http://{address}{}", uri.path()))
+    });
+    Router::new()
+        .route("/ui", redirect.clone())
+        .route("/ui/", redirect.clone())
+        .route("/ui/{*page}", redirect)
+}

@@ -1,0 +1,177 @@
+// The console in headless Chromium, against a real cluster. Screenshots go to the working directory.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { after, before, test } from "node:test";
+
+import { chromium } from "playwright-core";
+
+const BINARY = process.env.TIDEMILL_BIN;
+const LIMIT_MS = 120_000;
+const HOSTILE = `<img src=x onerror="document.title='owned'">`;
+const folder = mkdtempSync(join(tmpdir(), "tidemill-console-"));
+const [processes, violations] = [[], []];
+let browser, page, cluster;
+
+function start(...args) {
+  const child = spawn(BINARY, args, { stdio: ["ignore", "ignore", "pipe"] });
+  processes.push([child, once(child, "exit")]);
+  return child;
+}
+
+async function up(name, ...flags) {
+  const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", ...flags);
+  let server;
+  for await (const line of createInterface(child.stderr)) {
+    server ??= line.match(/serves on (\S+)/)?.[1];
+    const url = line.match(/^console: (\S+)/)?.[1];
+    if (url) {
+      child.stderr.resume();
+      return { server, url, child };
+    }
+  }
+  throw new Error("tidemill up exited");
+}
+
+const cli = (args, input = "") => execFileSync(BINARY, [`--server=${cluster.server}`, "-q", ...args], { input, encoding: "utf8" });
+const see = (text) => page.getByText(text).first().waitFor();
+const click = (role, name, within = page) => within.getByRole(role, { name, exact: true }).first().click();
+const confirm = (name) => click("button", name, page.getByRole("dialog"));
+const screenshot = (name) => page.screenshot({ path: `${name}.png` });
+
+before(async () => {
+  cluster = await up("data");
+  const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
+  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"], timeout: LIMIT_MS });
+  page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+  page.setDefaultTimeout(LIMIT_MS);
+  page.on("pageerror", (error) => violations.push(error.message));
+  page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && violations.push(message.text()));
+  page.on("request", (request) => request.url().startsWith("http://127.0.0.1:") || violations.push(request.url()));
+});
+
+after(async () => {
+  await browser?.close();
+  for (const [child, exited] of processes.reverse()) {
+    child.kill();
+    await exited;
+  }
+  rmSync(folder, { recursive: true });
+});
+
+test("empty pages and errors say what to do", async () => {
+  await page.goto(cluster.url);
+  await see("Healthy:");
+  await click("link", "Topics");
+  await see("tidemill topic create orders");
+  await click("link", "Queues");
+  await see("tidemill queue create jobs");
+  await page.goto(`${cluster.url}topics/missing`);
+  await see("does not exist");
+});
+
+test("a backlog leads to a dead letter, its error, and a redrive", async () => {
+  cli(["queue", "create", "jobs", "--max-deliveries=2", "--dead-letter=jobs-dead"]);
+  cli(["queue", "send", "jobs", '{"image":"broken.png"}']);
+  const script = 'grep -q broken && { echo "cannot decode <b>broken.png</b>" >&2; exit 1; }; true';
+  cli(["queue", "work", "jobs", "--until-empty", "--", "sh", "-c", script]);
+  await page.goto(`${cluster.url}queues`);
+  const row = page.getByRole("row").filter({ has: page.getByRole("link", { name: "jobs", exact: true }) });
+  await row.waitFor();
+  // The trend covers only the last few samples, so the backlog has to grow until the page has shown it.
+  let growing = false;
+  for (let round = 0; round < 24 && !growing; round++) {
+    cli(["queue", "send", "jobs"], "a.png\n".repeat(4));
+    growing = await row.getByText("growing").waitFor({ timeout: 5_000 }).then(() => true, () => false);
+  }
+  assert.ok(growing, "the backlog is not shown as growing");
+  await click("link", "jobs");
+  await click("link", "jobs-dead");
+  await page.getByText("Dead letters").waitFor();
+  await page.locator("summary", { hasText: "broken.png" }).click();
+  await see("cannot decode <b>broken.png</b>");
+  await screenshot("dead-letter");
+  await click("button", "Redrive");
+  await confirm("Redrive");
+  await see("1 message moved back.");
+  await see("The queue is empty.");
+  assert.match(cli(["queue", "receive", "jobs", "--max=100", "-o", "value"]), /broken\.png/);
+});
+
+test("records are browsed, filtered and followed, and stay text", async () => {
+  cli(["topic", "create", "orders", "--partitions=2"]);
+  cli(["produce", "orders", "--key-separator=|"], `alice|{"id":9007199254740993,"items":[]}\n${HOSTILE}|${HOSTILE}\n`);
+  cli(["produce", "orders", "--whole-file"], Buffer.from([0, 255, 16]));
+  await page.goto(`${cluster.url}topics`);
+  await page.getByLabel("Search topics").fill("ORD");
+  await page.getByRole("link", { name: "jobs", exact: true }).waitFor({ state: "detached" });
+  await click("link", "orders");
+  await see("00 ff 10");
+  await page.getByRole("cell", { name: /^[1-9][\d.,]* (B|KiB)$/ }).first().waitFor();
+  await see(HOSTILE);
+  assert.equal(await page.locator("main img").count(), 0);
+  await page.locator("summary", { hasText: "alice" }).click();
+  assert.match(await page.locator("details[open] pre").textContent(), /^\{\n {2}"id": 9007199254740993,/);
+  await screenshot("topic");
+
+  await page.getByLabel("Key equals").fill("alice");
+  await page.keyboard.press("Enter");
+  await see("Showing 1 of 3 records");
+  await click("button", "Follow");
+  await click("button", "Send a test record");
+  await page.getByLabel("Key (optional)").fill("alice");
+  await page.getByLabel("Value").fill("from the console");
+  await confirm("Send");
+  cli(["produce", "orders", "--key=alice"], "from the command line\n");
+  await see("from the console");
+  await see("from the command line");
+});
+
+test("offsets are reset after a preview, with the keyboard alone", async () => {
+  cli(["consume", "orders", "--group=team/billing", "--until-end"]);
+  await page.goto(`${cluster.url}groups`);
+  await page.getByRole("link", { name: "team/billing" }).press("Enter");
+  await page.getByRole("button", { name: "Reset offsets" }).press("Enter");
+  await page.keyboard.type("earliest\n");
+  await see("Nothing has changed yet.");
+  assert.match(cli(["group", "describe", "team/billing"]), /lag: 0/);
+  await page.getByLabel("To offset or time").press("Enter");
+  await see("were reset.");
+  assert.match(cli(["group", "describe", "team/billing"]), /lag: 5/);
+  await screenshot("group");
+});
+
+test("the overview shows traffic, also in a narrow, dark window", async () => {
+  await page.goto(cluster.url);
+  const load = start(`--server=${cluster.server}`, "bench", "produce", "--rate=500", "--duration=5m");
+  load.stderr.resume();
+  await page.getByRole("img", { name: /^Records per second: in [1-9]/ }).waitFor();
+  await page.getByRole("img", { name: /^Write latency: p50 \d/ }).waitFor();
+  await screenshot("overview");
+  await page.emulateMedia({ colorScheme: "dark" });
+  await page.setViewportSize({ width: 380, height: 760 });
+  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
+  await screenshot("narrow");
+  load.kill("SIGKILL");
+  cluster.child.kill();
+  await see("The broker does not respond.");
+});
+
+test("actions are off unless enabled, and what a manifest owns says so", async () => {
+  cluster = await up("processes", "--processes", "--bookies=1", "--set=broker.console=read-only");
+  cli(["apply", "-f", "-"], "{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: owned}, spec: {clusterRef: {name: demo}, partitions: 1}}");
+  await page.goto(`${cluster.url}topics/owned`);
+  await see("read-only here");
+  await see("Actions are off.");
+  const send = () => fetch("/ui/api/publish", { method: "POST", headers: { "tidemill-console": "1" }, body: "name=owned" }).then((r) => r.text());
+  assert.match(await page.evaluate(send), /actions are off/);
+});
+
+test("no page broke the content security policy or loaded anything from elsewhere", () => {
+  assert.deepEqual(violations, []);
+});
