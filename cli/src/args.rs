@@ -3,14 +3,15 @@
 use std::{net::SocketAddr, path::PathBuf, sync::LazyLock};
 
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use tidemill_types::units;
 
 use crate::{
     logs::Format,
     roles::{self, RoleFlags},
-    up::child::Restart,
+    up::{child::Restart, listeners::Listen},
 };
 
-/// Durable, replicated messaging.
+/// Run and use a Tidemill cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "tidemill",
@@ -28,7 +29,7 @@ pub(crate) struct Cli {
 }
 
 /// Version, commit (empty when it was built from no checkout), and the highest feature level that it knows.
-static VERSION: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static VERSION: LazyLock<String> = LazyLock::new(|| {
     let commit = match env!("TIDEMILL_COMMIT") {
         "" => String::new(),
         commit => format!("commit {commit}, "),
@@ -38,10 +39,11 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 
 /// The command line with the configuration keys of the roles as flags.
 pub(crate) fn command() -> clap::Command {
-    Cli::command()
+    let command = Cli::command()
         .mut_subcommand("meta", roles::with_keys::<roles::meta::Meta>)
         .mut_subcommand("bookie", roles::with_keys::<roles::bookie::Bookie>)
-        .mut_subcommand("broker", roles::with_keys::<roles::broker::Broker>)
+        .mut_subcommand("broker", roles::with_keys::<roles::broker::Broker>);
+    crate::help::complete(command)
 }
 
 /// What was typed; wrong usage ends the process with exit code 2.
@@ -55,38 +57,66 @@ pub(crate) fn parse() -> (Cli, ArgMatches) {
 
 /// Flags of every command.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Options of every command")]
+#[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Brokers to talk to; the first that answers tells about the others.
+    /// Brokers to connect to. One reachable broker is enough to discover the others. The port defaults to 7450.
     #[arg(
         long,
         global = true,
         env = "TIDEMILL_SERVER",
         default_value = "http://127.0.0.1:7450",
         value_delimiter = ',',
-        value_name = "URL[,URL]"
+        value_name = "URL[,URL]",
+ value_parser = server
     )]
     pub(crate) server: Vec<String>,
-    /// Reach a broker at another address than the one it tells, as through `kubectl port-forward`: the beginning of its name or the
-    /// whole address, and where it is reached, such as demo-broker-0=127.0.0.1:7460. May be given several times.
+    /// Connect to the cluster that `tidemill context add` saved under this name. [default: the current context]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) context: Option<String>,
+    /// Connect to a broker at a different address than it advertises, for example through `kubectl port-forward`:
+    /// demo-broker-0=127.0.0.1:7460. BROKER is its advertised address, host, or leading DNS labels. Repeatable.
+    /// [default: none]
     #[arg(long, global = true, value_name = "BROKER=ADDRESS", value_parser = detour)]
     pub(crate) connect_to: Vec<(String, String)>,
-    /// How long one call may take, with its retries, before its outcome counts as unknown. Records that are written have
-    /// a bound of their own: --delivery-timeout.
-    #[arg(long, global = true, default_value = "30s", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    /// Timeout for one request, including retries. Produced records use --delivery-timeout instead.
+    #[arg(long, global = true, default_value = "30s", value_name = "DURATION", value_parser = units::parse_duration)]
     pub(crate) timeout: std::time::Duration,
-    /// No progress, no summary.
+    /// Do not print progress or summaries.
     #[arg(long, short, global = true)]
     pub(crate) quiet: bool,
-    /// More log lines on stderr (-v info, -vv debug).
+    /// Print tables without their header line.
+    #[arg(long, global = true)]
+    pub(crate) no_headers: bool,
+    /// Log more to stderr (-v for info, -vv for debug).
     #[arg(long, short, global = true, action = clap::ArgAction::Count)]
     pub(crate) verbose: u8,
-    /// Form of log lines.
+    /// Log format.
     #[arg(long, global = true, value_enum, default_value = "text")]
     pub(crate) log_format: Format,
-    /// Colours in log lines of the form text.
+    /// When to colour text logs.
     #[arg(long, global = true, value_enum, default_value = "auto")]
     pub(crate) color: Color,
+}
+
+/// One address of `--server`.
+fn server(value: &str) -> Result<String, String> {
+    match value.trim() {
+        "" => Err("expected HOST:PORT, such as 127.0.0.1:7450".to_owned()),
+        address => {
+            let host = address.strip_prefix("http://").unwrap_or(address);
+            let is_host = (!host.contains([':', '/']) && host.parse::<u16>().is_err()) || host.ends_with(']');
+            Ok(if is_host {
+                format!("{host}:{}", tidemill_runtime::defaults::PORT_GRPC)
+            } else {
+                address.to_owned()
+            })
+        }
+    }
+}
+
+/// The value of a flag that takes a size.
+pub(crate) fn size(value: &str) -> Result<bytesize::ByteSize, String> {
+    units::parse_size(value).map(bytesize::ByteSize).map_err(|e| e.to_string())
 }
 
 /// A value of `--connect-to`.
@@ -95,14 +125,14 @@ fn detour(value: &str) -> Result<(String, String), String> {
         Some((broker, address)) if !broker.is_empty() && address.contains(':') => {
             Ok((broker.to_owned(), address.to_owned()))
         }
-        _ => Err("BROKER=HOST:PORT is expected, such as demo-broker-0=127.0.0.1:7460".to_owned()),
+        _ => Err("expected BROKER=HOST:PORT, such as demo-broker-0=127.0.0.1:7460".to_owned()),
     }
 }
 
 /// `--color`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Color {
-    /// On a terminal, unless the variable `NO_COLOR` is set.
+    /// On a terminal, unless `NO_COLOR` is set.
     Auto,
     /// Always.
     Always,
@@ -113,58 +143,66 @@ pub(crate) enum Color {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a whole cluster on this machine, durable in a directory.
+    /// Run a complete cluster on this machine, with its data in one directory.
     Up(UpArgs),
     /// Run a member of the metadata quorum.
     Meta(RoleFlags),
-    /// Run a bookie, empty one, or look into a stopped bookie's files.
+    /// Run a bookie (a storage node), or drain or inspect one.
     #[command(args_conflicts_with_subcommands = true)]
     Bookie(BookieArgs),
     /// Run a broker.
     Broker(RoleFlags),
     #[command(flatten)]
     Client(crate::commands::ClientCommand),
-    /// Print the completion script of a shell.
-    Completion {
-        /// The shell.
-        shell: clap_complete::Shell,
-    },
+    /// Save the addresses of clusters under names, and choose the current one.
+    #[command(subcommand)]
+    Context(crate::commands::context::ContextCommand),
+    /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups and queues.
+    Completion(crate::commands::completion::CompletionArgs),
 }
 
 /// `tidemill up`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct UpArgs {
-    /// Where the data lies.
+    /// Directory for the cluster's data.
     #[arg(long, default_value = "./tidemill-data", env = "TIDEMILL_DATA_DIR")]
     pub(crate) data_dir: PathBuf,
-    /// Address of the first broker (gRPC); further brokers take free ports.
-    #[arg(long, default_value = "127.0.0.1:7450")]
+    /// Listen address of the first broker. Other brokers use free ports.
+    #[arg(long, default_value = "127.0.0.1:7450", value_parser = units::parse_listen_address)]
     pub(crate) listen: SocketAddr,
-    /// Address of the HTTP port: /metrics, /livez, /readyz.
-    #[arg(long, default_value = "127.0.0.1:7451")]
+    /// HTTP address for the console at /ui/, /metrics, /livez and /readyz.
+    #[arg(long, default_value = "127.0.0.1:7451", value_parser = units::parse_listen_address)]
     pub(crate) http: SocketAddr,
-    /// Bookies, 1 to 32. With fewer than three, topics get fewer copies.
+    /// Address on which the first broker serves the Kafka protocol, or "off". [default: 127.0.0.1:9092 if that port is free]
+    #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
+    pub(crate) kafka: Option<Listen>,
+    /// Address on which the first broker serves the SQS API, or "off". [default: 127.0.0.1:9324 if that port is free]
+    #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
+    pub(crate) sqs: Option<Listen>,
+    /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(crate) bookies: u8,
-    /// Brokers, 1 to 32.
+    /// Number of brokers, 1 to 32.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(crate) brokers: u8,
-    /// Members of the metadata quorum: 1, 3 or 5. As many as the directory has, 1 on an empty one. More than it has: the new
-    /// ones join the quorum.
+    /// Size of the metadata quorum: 1, 3 or 5. A larger value adds members to an existing quorum. [default: the
+    /// size stored in the data directory, or 1]
     #[arg(long, value_parser = parse_metas)]
     pub(crate) metas: Option<u8>,
-    /// Each member as a process of its own, with its own log and pid file.
+    /// Run each member as a separate process with its own log and pid file.
     #[arg(long)]
     pub(crate) processes: bool,
-    /// With --processes: what to do when a member ends by itself.
+    /// With --processes, whether to restart a member that exits.
     #[arg(long, value_enum, default_value = "always")]
     pub(crate) restart: Restart,
-    /// Extra configuration of all members of a role, such as bookie.gc-pass-ms=60000.
+    /// Set a configuration key for all members of a role, such as bookie.gc-pass-ms=1m. Repeatable. [default: none]
     #[arg(long = "set", value_name = "ROLE.KEY=VALUE", value_parser = parse_set)]
     pub(crate) set: Vec<Setting>,
-    /// Manifests to be applied once the cluster serves; may be given several times.
+    /// Manifests to apply once the cluster is ready. Repeatable. [default: none]
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-")]
     pub(crate) manifests: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) bucket: crate::up::bucket::BucketArgs,
 }
 
 /// One `--set`.
@@ -176,10 +214,10 @@ pub(crate) struct Setting {
 }
 
 fn parse_set(text: &str) -> Result<Setting, String> {
-    let (left, value) = text.split_once('=').ok_or("ROLE.KEY=VALUE expected")?;
-    let (role, key) = left.split_once('.').ok_or("ROLE.KEY=VALUE expected")?;
+    let (left, value) = text.split_once('=').ok_or("expected ROLE.KEY=VALUE")?;
+    let (role, key) = left.split_once('.').ok_or("expected ROLE.KEY=VALUE")?;
     if !["meta", "bookie", "broker"].contains(&role) {
-        return Err(format!("role {role:?}: meta, bookie or broker expected"));
+        return Err(format!("unknown role {role:?}: expected meta, bookie or broker"));
     }
     Ok(Setting { role: role.to_owned(), key: key.to_owned(), value: value.to_owned() })
 }
@@ -189,7 +227,7 @@ fn parse_metas(text: &str) -> Result<u8, String> {
         "1" => Ok(1),
         "3" => Ok(3),
         "5" => Ok(5),
-        _ => Err("1, 3 or 5 expected".to_owned()),
+        _ => Err("expected 1, 3 or 5".to_owned()),
     }
 }
 
@@ -205,36 +243,36 @@ pub(crate) struct BookieArgs {
 /// Below `tidemill bookie`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BookieCommand {
-    /// Read the files of a stopped bookie: cookie, segments, ledgers, damage.
+    /// Inspect the files of a stopped bookie: its identity, segments, ledgers and any corruption.
     Inspect {
-        /// The data directory of each lane, comma-separated.
+        /// The bookie's data directories, comma-separated.
         #[arg(long, required = true, value_delimiter = ',')]
         data_dir: Vec<PathBuf>,
-        /// Read every sealed segment and check it; exit code 1 when anything is damaged.
+        /// Verify the checksums of every sealed segment, and exit with code 1 if any is corrupt.
         #[arg(long)]
         check: bool,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: crate::commands::Output,
     },
-    /// Empty a bookie of a running cluster before it goes: its ledgers move to the others.
+    /// Move a bookie's ledgers to the other bookies so that it can be removed.
     Drain {
-        /// Its name or uuid.
+        /// Name or UUID of the bookie.
         #[arg(value_name = "UUID|NAME")]
         bookie: String,
-        /// Take the wish back.
+        /// Cancel the drain.
         #[arg(long)]
         undo: bool,
-        /// Return at once instead of showing the progress until it is empty.
+        /// Return immediately instead of waiting until the bookie is empty.
         #[arg(long, conflicts_with = "undo")]
         no_wait: bool,
     },
-    /// Show a bookie of a running cluster and what still needs it.
+    /// Show a bookie's state and the ledgers that still depend on it.
     Describe {
-        /// Its name or uuid.
+        /// Name or UUID of the bookie.
         #[arg(value_name = "UUID|NAME")]
         bookie: String,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: crate::commands::Output,
     },

@@ -2,7 +2,7 @@
 
 use std::{fmt, io, path::Path};
 
-use tidemill_types::{ErrorCode, StatusClass};
+use tidemill_types::{ErrorCode, StatusClass, text::escape};
 
 /// Exit codes; stable. Which failure has which: [`exit_of`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +35,11 @@ pub(crate) struct CliError {
 }
 
 impl CliError {
-    /// A failure with a code of the table.
+    /// A failure with a code of the table. The texts may come from clients, so they are escaped.
     pub(crate) fn new(what: impl Into<String>, why: impl Into<String>, code: ErrorCode) -> Self {
         Self {
-            what: what.into(),
-            why: why.into(),
+            what: escape(&what.into()).into_owned(),
+            why: escape(&why.into()).into_owned(),
             code: code.wire().to_owned(),
             help: None,
             exit: exit_of(code),
@@ -64,7 +64,14 @@ impl CliError {
     /// Adds what to do.
     #[must_use]
     pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
-        self.help = Some(help.into());
+        self.help = Some(escape(&help.into()).into_owned());
+        self
+    }
+
+    /// Adds one indented line per problem to the reason.
+    #[must_use]
+    pub(crate) fn list(mut self, problems: &[String]) -> Self {
+        self.why.extend(problems.iter().map(|problem| format!("\n  {}", escape(problem))));
         self
     }
 
@@ -81,7 +88,7 @@ pub(crate) fn start_failed(role: &str, why: &str, code: ErrorCode) -> CliError {
     let error = CliError::new(role, why, code);
     match code {
         ErrorCode::BadDirectory => {
-            error.help("give the directory to the user that runs this, or choose another one")
+            error.help("make the directory writable for the user that runs Tidemill, or choose another one")
         }
         _ => error,
     }
@@ -91,6 +98,25 @@ pub(crate) fn start_failed(role: &str, why: &str, code: ErrorCode) -> CliError {
 pub(crate) fn unreadable(path: &Path, e: &io::Error) -> CliError {
     let error = CliError::usage(path.display().to_string(), e.to_string());
     if e.kind() == io::ErrorKind::NotFound { error.exit(Exit::NotFound) } else { error }
+}
+
+/// A JSON parser's error without its position, and with JSON's terms in place of Rust's.
+pub(crate) fn json_reason(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let text = text.rsplit_once(" at line ").map_or(text.as_str(), |(reason, _)| reason);
+    [
+        ("EOF while parsing", "the JSON ends in the middle of"),
+        ("expected u32", "expected a whole number from 0 to 4294967295"),
+        ("expected i64", "expected a whole number"),
+        ("expected a sequence", "expected an array"),
+        ("expected ident", "expected a JSON value"),
+        ("expected value", "expected a JSON value"),
+        ("invalid type: sequence", "invalid type: array"),
+        ("invalid type: map", "invalid type: object"),
+        ("invalid unicode code point", "invalid UTF-8"),
+    ]
+    .iter()
+    .fold(text.to_owned(), |text, (rust, json)| text.replace(rust, json))
 }
 
 /// The code with which a text ends, in parentheses.
@@ -190,6 +216,12 @@ mod tests {
         let of = |kind| unreadable(Path::new("x"), &io::Error::from(kind)).exit;
         assert_eq!(of(io::ErrorKind::NotFound), Exit::NotFound);
         assert_eq!(of(io::ErrorKind::PermissionDenied), Exit::Usage);
+    }
+
+    #[test]
+    fn text_from_clients_cannot_add_lines_or_colours() {
+        let e = CliError::new("a\nb", "c\x1b[31m", ErrorCode::Conflict).list(&["d\re".into()]).help("f\ng");
+        assert_eq!(e.to_string(), "error: a\\nb: c\\u{1b}[31m\n  d\\re (CONFLICT)\nhelp: f\\ng");
     }
 
     #[test]

@@ -32,7 +32,7 @@ pub(crate) fn start(global: &Global, default: &str) -> Result<(), CliError> {
     };
     init_logs(format, &filter).map_err(|e| {
         CliError::usage("logging", e)
-            .help("see the syntax of RUST_LOG, for example info,tidemill_bookie=debug")
+            .help("set TIDEMILL_LOG to a level or a list of filters, for example info,tidemill_bookie=debug")
     })
 }
 

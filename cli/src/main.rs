@@ -3,6 +3,7 @@
 mod args;
 mod commands;
 mod error;
+mod help;
 mod logs;
 mod output;
 mod progress;
@@ -18,9 +19,8 @@ fn main() -> ExitCode {
     match commands::run(cli, &matches) {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
-            #[expect(clippy::print_stderr, reason = "the one place where a failed command speaks")]
             if !e.is_quiet() {
-                eprintln!("{e}");
+                output::error(&e);
             }
             ExitCode::from(e.exit as u8)
         }

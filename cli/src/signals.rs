@@ -17,10 +17,10 @@ pub(crate) fn watch(sup: &Supervisor, parent: bool) -> Result<(), CliError> {
             _ = int.recv() => {}
             _ = term.recv() => {}
             () = token.cancelled() => {}
-            () = parent_gone(), if parent => tracing::info!("the parent process is gone"),
+            () = parent_gone(), if parent => tracing::info!("the parent process has exited"),
         }
         if !token.is_cancelled() {
-            tracing::info!("stopping; a second signal ends at once");
+            tracing::info!("shutting down; send a second signal to exit immediately");
             token.cancel();
         }
         tokio::select! {

@@ -1,6 +1,6 @@
 //! `tidemill admin`: what cannot be undone.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, IsTerminal};
 
 use clap::{Args, Subcommand};
 use tidemill_client::v1;
@@ -16,30 +16,34 @@ use crate::{args::Global, error::CliError, output};
 /// Below `tidemill admin`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum AdminCommand {
-    /// Bookies that are gone, or may go.
+    /// Declare a bookie lost, or retire it.
     #[command(subcommand)]
     Bookie(BookieCommand),
-    /// Ledgers that cannot be decided.
+    /// Force-close a ledger that cannot be recovered.
     #[command(subcommand)]
     Ledger(LedgerCommand),
-    /// What the metadata may use: raised after an upgrade.
+    /// Show or raise the feature level, the last step of an upgrade.
     #[command(subcommand)]
     FeatureLevel(FeatureLevelCommand),
+    /// Back up the metadata quorum, or restore it.
+    #[command(subcommand)]
+    Metadata(super::metadata::MetadataCommand),
 }
 
 /// Below `tidemill admin bookie`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum BookieCommand {
-    /// Declare a stopped bookie gone for good: its copies are made again from the others.
+    /// Declare a stopped bookie permanently lost, so that its data is re-replicated from the others.
     Lost {
-        /// Its uuid; `tidemill cluster members -o wide` shows it.
+        /// UUID of the bookie, as shown by `tidemill cluster members -o wide`.
         uuid: String,
         #[command(flatten)]
         sure: Sure,
     },
-    /// Retire a drained or lost bookie for ever; refused while anything needs it. Then its volume may be deleted.
+    /// Permanently retire a drained or lost bookie, after which its volume can be deleted. Fails while any ledger
+    /// depends on it.
     Retire {
-        /// Its uuid; `tidemill cluster members -o wide` shows it.
+        /// UUID of the bookie, as shown by `tidemill cluster members -o wide`.
         uuid: String,
         #[command(flatten)]
         sure: Sure,
@@ -49,15 +53,15 @@ pub(crate) enum BookieCommand {
 /// Below `tidemill admin ledger`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum LedgerCommand {
-    /// Close a ledger whose copies are lost, at its last provable entry: what only the lost bookies held is gone. Without --execute it
-    /// only says what would be lost.
+    /// Close a ledger with lost replicas at its last recoverable entry. Records stored only on the lost bookies are
+    /// lost. Without --execute, this only shows what would be lost.
     ForceClose {
-        /// The ledger's id.
+        /// Ledger ID.
         id: u64,
         /// Accept that acknowledged records are lost.
         #[arg(long)]
         accept_loss: bool,
-        /// Carry it out.
+        /// Close the ledger instead of showing the plan.
         #[arg(long, requires = "accept_loss")]
         execute: bool,
         #[command(flatten)]
@@ -77,30 +81,31 @@ pub(crate) struct Sure {
 pub(crate) fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
     match command {
         AdminCommand::Bookie(BookieCommand::Lost { uuid, sure }) => {
-            sure.ask(&format!("declare bookie {uuid} lost: it answers nobody any more"))?;
+            sure.ask(&format!("this declares bookie {uuid} lost, and it will serve no more requests"))?;
             connect::run(global, |client| async move {
                 let b = client.admin().mark_bookie_lost(&uuid).await.map_err(|e| failed(&e))?;
-                output::print(&format!("bookie {uuid} is lost; {} ledgers are to be repaired\n", b.ledgers))
+                output::print(&format!("bookie {uuid} is lost; {} ledgers need repair\n", b.ledgers))
             })
         }
         AdminCommand::Bookie(BookieCommand::Retire { uuid, sure }) => {
-            sure.ask(&format!("retire bookie {uuid}: it never comes back under this uuid"))?;
+            sure.ask(&format!("this retires bookie {uuid}, and it can never rejoin with this UUID"))?;
             connect::run(global, |client| async move {
                 let (retired, b) = client.admin().retire_bookie(&uuid).await.map_err(|e| failed(&e))?;
                 if retired {
-                    return output::print(&format!("bookie {uuid} is retired; its volume may be deleted\n"));
+                    return output::print(&format!("bookie {uuid} is retired; its volume can be deleted\n"));
                 }
                 output::print(&bookie_drain::text(&b))?;
                 let why = format!("{} ledgers still need it", b.ledgers);
                 Err(CliError::new(format!("retire bookie {uuid}"), why, ErrorCode::WrongState)
-                    .help("`tidemill cluster status` shows what the repair waits for"))
+                    .help("`tidemill cluster status` shows the progress of repairs"))
             })
         }
+        AdminCommand::Metadata(command) => super::metadata::run(global, command),
         AdminCommand::FeatureLevel(command) => feature_level::run(global, command),
         AdminCommand::Ledger(LedgerCommand::ForceClose { id, execute, sure, .. }) => {
             if execute {
                 sure.ask(&format!(
-                    "close ledger {id} at its last provable entry: records are lost for good"
+                    "this closes ledger {id} at its last recoverable entry, and later records are lost permanently"
                 ))?;
             }
             connect::run(global, |client| async move {
@@ -108,7 +113,7 @@ pub(crate) fn run(global: &Global, command: AdminCommand) -> Result<(), CliError
                 let (ledger, lost) = done.map_err(|e| failed(&e))?;
                 output::print(&losses(&ledger, &lost, execute))?;
                 if !execute {
-                    output::note("this is a plan; --accept-loss --execute carries it out");
+                    output::note("this is a plan; add --accept-loss --execute to apply it");
                 }
                 Ok(())
             })
@@ -118,13 +123,13 @@ pub(crate) fn run(global: &Global, command: AdminCommand) -> Result<(), CliError
 
 /// What a forced close lost, or would lose.
 fn losses(l: &v1::Ledger, lost: &[v1::LostRecords], done: bool) -> String {
-    let what = if done { "is closed, lost are" } else { "would lose" };
+    let what = if done { "is closed and has lost" } else { "would lose" };
     let mut out = format!("ledger {} of {}/{} {what}:\n", l.id, l.topic, l.partition);
     for r in lost {
         out += &match r.to {
             Some(to) if to == r.from => format!("  no records, at offset {}\n", r.from),
             Some(to) => format!("  offsets {} to {}\n", r.from, to - 1),
-            None => format!("  whatever was written from offset {} on\n", r.from),
+            None => format!("  all records from offset {} on\n", r.from),
         };
     }
     out
@@ -136,25 +141,11 @@ impl Sure {
         if self.yes {
             return Ok(());
         }
-        let stdin = io::stdin();
-        if !stdin.is_terminal() {
-            return Err(CliError::usage(
-                "confirmation",
-                format!("{what}: this needs --yes, as nobody can be asked"),
-            ));
+        if !io::stdin().is_terminal() {
+            return Err(CliError::usage("confirmation required", what)
+                .help("add --yes to confirm without a terminal"));
         }
-        let mut err = io::stderr().lock();
-        let mut answer = String::new();
-        let asked = write!(err, "{what}. Sure? [y/N] ")
-            .and_then(|()| err.flush())
-            .and_then(|()| stdin.read_line(&mut answer));
-        match asked {
-            Ok(_) if matches!(answer.trim(), "y" | "Y" | "yes") => Ok(()),
-            Ok(_) => {
-                Err(CliError::new("confirmation", "not given, nothing was changed", ErrorCode::WrongState))
-            }
-            Err(e) => Err(CliError::new("confirmation", e.to_string(), ErrorCode::Internal)),
-        }
+        super::confirm::ask(what)
     }
 }
 
@@ -172,7 +163,7 @@ mod tests {
         ];
         assert_eq!(
             losses(&ledger, &lost, false),
-            "ledger 12 of orders/3 would lose:\n  offsets 5 to 7\n  no records, at offset 9\n  whatever was written from offset 20 on\n"
+            "ledger 12 of orders/3 would lose:\n  offsets 5 to 7\n  no records, at offset 9\n  all records from offset 20 on\n"
         );
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use tidemill_client::{Client, v1};
+use tidemill_types::text::escape;
 
 use super::{
     Output,
@@ -51,19 +52,19 @@ async fn until_empty(client: &Client, mut now: v1::BookieNeeds, quiet: bool) -> 
     }
     match state(&now).as_str() {
         "draining" | "retired" => output::print(&format!(
-            "bookie {} is empty; `tidemill admin bookie retire {id}` retires it for good\n",
+            "bookie {} is empty; `tidemill admin bookie retire {id}` retires it permanently\n",
             name(&now)
         )),
         other => Err(CliError::new(
             format!("drain bookie {}", name(&now)),
-            format!("it is {other} now: somebody else changed its state"),
+            format!("its state was changed to {other} during the drain"),
             tidemill_types::ErrorCode::WrongState,
         )),
     }
 }
 
 fn name(b: &v1::BookieNeeds) -> String {
-    b.member.as_ref().map(|m| m.name.clone()).unwrap_or_default()
+    b.member.as_ref().map(|m| escape(&m.name).into_owned()).unwrap_or_default()
 }
 
 fn state(b: &v1::BookieNeeds) -> String {
@@ -75,7 +76,7 @@ fn line(b: &v1::BookieNeeds) -> String {
         format!("; first: ledger {} of {}/{}, {}", n.ledger, n.topic, n.partition, n.why)
     });
     format!(
-        "bookie {} is {}: {} ledgers with {} name it{first}\n",
+        "bookie {} is {}: {} ledgers ({}) depend on it{first}\n",
         name(b),
         state(b),
         b.ledgers,
@@ -93,7 +94,7 @@ pub(super) fn text(b: &v1::BookieNeeds) -> String {
         .collect();
     format!(
         "name: {}\nid: {}\nstate: {}\nlive: {}\nnamed: {}\nledgers: {} ({} at most)\n\n{}",
-        m.name,
+        escape(&m.name),
         m.id,
         m.state,
         if m.live { "yes" } else { "no" },

@@ -17,10 +17,9 @@ pub(crate) fn run(lanes: &[PathBuf], check: bool, form: Output) -> Result<(), Cl
     table::object(form, &found.boot.bookie.to_string(), &text(&found), &json_of(&found))?;
     match damage(&found).len() {
         places if places > 0 => {
-            let why = format!("damage in {places} place{}, named above", if places == 1 { "" } else { "s" });
-            Err(CliError::new(format!("inspect bookie {}", found.boot.bookie), why, ErrorCode::Corrupt).help(
-                "start the bookie again: it denies nothing, and what is damaged is copied from the others",
-            ))
+            let why = format!("damage in {places} place{}, listed above", if places == 1 { "" } else { "s" });
+            Err(CliError::new(format!("inspect bookie {}", found.boot.bookie), why, ErrorCode::Corrupt)
+                .help("restart the bookie; it restores the damaged entries from the other replicas"))
         }
         _ => Ok(()),
     }
@@ -50,7 +49,7 @@ fn damage(i: &Inspection) -> Vec<String> {
         let path = s.path.display();
         out.extend(s.damage.iter().map(|part| format!("{path}: its {part} is damaged")));
         let bad = s.damaged.iter();
-        out.extend(bad.map(|(l, e)| format!("{path}: entry {e} of ledger {l} fails its check")));
+        out.extend(bad.map(|(l, e)| format!("{path}: entry {e} of ledger {l} fails its checksum")));
     }
     out
 }

@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_client::v1;
+use tidemill_types::text::escape;
 
 use super::{
     Output,
@@ -15,19 +16,25 @@ use crate::{args::Global, error::CliError};
 /// Below `tidemill cluster`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// What works and what does not: quorum, members, partitions without an owner, ledgers with missing copies.
+    /// Show the cluster's health: the quorum, members, partitions without an owner and under-replicated ledgers.
     Status {
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// All members with their role, state and load.
+    /// Say whether the cluster is healthy, and exit with code 1 if it is not.
+    Health {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List all members with their role, state and load.
     Members {
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Make the metadata quorum of roles that were started by hand, once in the cluster's life.
+    /// Initialise the metadata quorum of a cluster whose roles were started by hand. Run this once.
     Init(InitArgs),
 }
 
@@ -36,6 +43,7 @@ pub(crate) fn run(global: &Global, command: ClusterCommand) -> Result<(), CliErr
     match command {
         ClusterCommand::Status { output } => asked(global, |s| print_status(output, s)),
         ClusterCommand::Members { output } => asked(global, |s| print_members(output, s)),
+        ClusterCommand::Health { output } => super::health::health(global, output),
         ClusterCommand::Init(args) => cluster_init::run(global, &args),
     }
 }
@@ -59,7 +67,7 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
     let voters = || s.quorum.iter().filter(|q| q.voter);
     let reachable = voters().filter(|q| q.reachable).count();
     let text = format!(
-        "cluster:                   {}\nquorum:                    {reachable} of {} voters reachable, leader {}\nbookies:                   {} of {} live\nbrokers:                   {} of {} live\ntopics:                    {}\npartitions:                {} ({} without an owner)\nledgers:                   {} ({} with missing or unchecked copies)\n",
+        "cluster:                   {}\nquorum:                    {reachable} of {} voters reachable, leader {}\nbookies:                   {} of {} live\nbrokers:                   {} of {} live\ntopics:                    {}\npartitions:                {} ({} without an owner)\nledgers:                   {} ({} with missing or unchecked replicas)\n",
         s.cluster,
         voters().count(),
         leader.map_or("unknown", |l| l.address.as_str()),
@@ -73,6 +81,7 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
         s.ledgers,
         s.under_replicated,
     ) + &quorum_text(s)
+        + &s.offload.as_ref().map(offload_text).unwrap_or_default()
         + &repairs_text(s);
     let value = json!({
         "cluster": s.cluster,
@@ -86,6 +95,10 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
             "ledgers": r.ledgers, "oldestMs": r.oldest_ms, "bytes": r.bytes, "inProgress": r.in_progress,
             "etaMs": r.eta_ms, "stuck": r.stuck, "unlinked": r.unlinked, "divergent": r.divergent,
         })),
+        "offload": s.offload.as_ref().map(|o| json!({
+            "url": o.url, "healthy": o.healthy, "reason": o.reason, "error": o.error, "catalogMs": o.catalog_ms,
+            "restoredFrom": o.restored_from, "offsetsMoved": o.offsets_moved,
+        })),
         "quorum": s.quorum.iter().map(|q| json!({
             "address": q.address, "role": q.role, "term": q.term, "applied": q.applied, "reachable": q.reachable, "voter": q.voter,
         })).collect::<Vec<_>>(),
@@ -94,13 +107,31 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
     table::object(form, &s.cluster, &text, &value)
 }
 
+fn offload_text(o: &v1::OffloadStatus) -> String {
+    let mut text = String::new();
+    if !o.url.is_empty() {
+        let catalog = if o.catalog_ms > 0 { crate::progress::time(o.catalog_ms) } else { "none".to_owned() };
+        text += &format!("bucket:                    {} (newest catalog: {catalog})\n", o.url);
+    }
+    if !o.restored_from.is_empty() {
+        text += &format!(
+            "restored from:             {} ({} committed offsets moved back)\n",
+            o.restored_from, o.offsets_moved
+        );
+    }
+    if !o.error.is_empty() {
+        text += &format!("  the object store is not usable: {}\n", escape(&o.error));
+    }
+    text
+}
+
 /// Members of the quorum that are not what they should be.
 fn quorum_text(s: &v1::ClusterStatusResponse) -> String {
     let odd = s.quorum.iter().filter(|q| !q.voter || !q.reachable);
     odd.map(|q| match (q.voter, q.role.as_str()) {
-        (true, _) => format!("  voter {} does not answer\n", q.address),
+        (true, _) => format!("  voter {} is unreachable\n", q.address),
         (false, "uninitialized") => format!("  {} is empty and does not vote\n", q.address),
-        (false, "unreachable") => format!("  {} does not answer and is no voter\n", q.address),
+        (false, "unreachable") => format!("  {} is unreachable and does not vote\n", q.address),
         (false, role) => format!("  {} is a {role} and does not vote\n", q.address),
     })
     .collect()
@@ -109,7 +140,7 @@ fn quorum_text(s: &v1::ClusterStatusResponse) -> String {
 /// What is being repaired, how long it will take, and which bookies are on their way out.
 fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
     let mut text = match &s.repair {
-        None => "repairs:                   unknown, the quorum's leader does not answer\n".to_owned(),
+        None => "repairs:                   unknown, the quorum leader is unreachable\n".to_owned(),
         Some(r) if r.ledgers == 0 => "repairs:                   nothing to do\n".to_owned(),
         Some(r) => {
             let age = age(s.quorum_time_ms, r.oldest_ms);
@@ -119,10 +150,10 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
             };
             let stuck = match r.stuck {
                 0 => String::new(),
-                n => format!(", {n} of them wait for a writable bookie"),
+                n => format!(", {n} of them are waiting for a writable bookie"),
             };
             format!(
-                "repairs:                   {} ledgers ({}) to do, oldest since {age}, {} in progress, ready in {eta}{stuck}\n",
+                "repairs:                   {} ledgers ({}) pending, the oldest for {age}, {} in progress, time left: {eta}{stuck}\n",
                 r.ledgers,
                 bytesize::ByteSize(r.bytes),
                 r.in_progress,
@@ -132,22 +163,22 @@ fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
     if let Some(r) = s.repair.as_ref() {
         if r.divergent > 0 {
             text.push_str(&format!(
-                "  {} ledgers have copies that differ: the quorum's log names them\n",
+                "  {} ledgers have replicas that differ; the quorum leader's log lists them\n",
                 r.divergent
             ));
         }
         if r.unlinked > 0 {
-            text.push_str(&format!("  {} ledgers of no partition are being removed\n", r.unlinked));
+            text.push_str(&format!("  {} orphaned ledgers are being removed\n", r.unlinked));
         }
     }
     let odd = |m: &&v1::Member| m.role == "bookie" && !["rw", "retired"].contains(&m.state.as_str());
     for m in s.members.iter().filter(odd) {
         let needed = match m.load {
             0 => "nothing needs it".to_owned(),
-            n => format!("{n} ledgers name it"),
+            n => format!("{n} ledgers depend on it"),
         };
         let state = if m.state == "ro" { "read-only" } else { &m.state };
-        text.push_str(&format!("  {} ({}) is {state}: {needed}\n", m.name, m.id));
+        text.push_str(&format!("  {} ({}) is {state}: {needed}\n", escape(&m.name), m.id));
     }
     text
 }

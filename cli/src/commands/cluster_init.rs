@@ -17,10 +17,10 @@ const AGAIN: Duration = Duration::from_millis(100);
 /// `tidemill cluster init`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct InitArgs {
-    /// Every first member of the quorum: 1, 3 or 5 that run and are empty.
-    #[arg(long, required = true, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]")]
+    /// Addresses of all initial quorum members (1, 3 or 5). They must be running and empty.
+    #[arg(long, required = true, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]", value_parser = |text: &str| Ok::<_, String>(text.trim().to_owned()))]
     meta: Vec<String>,
-    /// Id of the new cluster, a fresh one without it. With an id the command may be repeated.
+    /// ID of the new cluster. With a fixed ID the command is safe to repeat. [default: a random UUID]
     #[arg(long, value_name = "UUID")]
     cluster: Option<Uuid>,
 }
@@ -42,14 +42,15 @@ async fn make(client: &MetaClient, args: &InitArgs, global: &Global) -> Result<C
     for address in &args.meta {
         let status = answer(client, address, until, global.quiet).await?;
         if let Some(known) = status.cluster.filter(|c| Some(c.0) != args.cluster) {
-            let why = format!("{address} belongs to cluster {known} already");
-            return Err(CliError::new("make a cluster", why, ErrorCode::Conflict)
-                .help("a quorum is made once: start the other roles, they find it by --meta"));
+            let why = format!("{address} already belongs to cluster {known}");
+            return Err(CliError::new("initialise the cluster", why, ErrorCode::Conflict).help(
+                "the quorum is initialised only once; start bookies and brokers with --meta to join it",
+            ));
         }
     }
     let id = ClusterId(args.cluster.unwrap_or_else(Uuid::new_v4));
     let made = client.initialize(id, &args.meta).await;
-    made.map(|()| id).map_err(|e| CliError::new("make a cluster", e.to_string(), e.code()))
+    made.map(|()| id).map_err(|e| CliError::new("initialise the cluster", e.to_string(), e.code()))
 }
 
 /// What a member says, once it runs; meanwhile the user hears who is waited for.
@@ -66,7 +67,7 @@ async fn answer(
             Err(e) => e,
         };
         if Instant::now() >= until {
-            return Err(CliError::new("make a cluster", e.to_string(), e.code())
+            return Err(CliError::new("initialise the cluster", e.to_string(), e.code())
                 .help("start every member of the quorum first: `tidemill meta --listen HOST:PORT`"));
         }
         if !std::mem::replace(&mut told, true) {

@@ -28,10 +28,16 @@ pub(crate) fn run_without_client(
 ) -> Result<(), CliError> {
     logs::start(global, logs::level(global, "error"))?;
     crate::roles::runtime()?.block_on(async {
+        // A task of its own, because the command may be blocked on a full pipe.
+        tokio::spawn(async {
+            if tokio::signal::ctrl_c().await.is_ok() {
+                crate::output::interrupt();
+            }
+        });
         tokio::select! {
             done = command => done,
             interrupted = tokio::signal::ctrl_c() => {
-                let why = if interrupted.is_ok() { "by a signal" } else { "signals cannot be watched" };
+                let why = if interrupted.is_ok() { "received a signal" } else { "cannot listen for signals" };
                 Err(CliError::new("interrupted", why, ErrorCode::OutcomeUnknown).exit(Exit::Interrupted))
             }
         }
@@ -85,7 +91,7 @@ where
         watch(std::iter::once(stop.clone()).chain(second).collect())?;
         let client = tokio::select! {
             client = open(global) => client?,
-            () = stop.cancelled() => return Err(interrupted("connect", "by a signal")),
+            () = stop.cancelled() => return Err(interrupted("connect", "interrupted by a signal")),
         };
         command(client, stop).await
     })
@@ -107,6 +113,7 @@ fn watch(tokens: Vec<CancellationToken>) -> Result<(), CliError> {
                 _ = int.recv() => {}
                 _ = term.recv() => {}
             }
+            crate::output::interrupt();
             if let Some(token) = token {
                 token.cancel();
             }
@@ -130,12 +137,21 @@ pub(crate) async fn open(global: &Global) -> Result<Client, CliError> {
         connect_to: global.connect_to.clone(),
         ..ClientConfig::new(global.server.clone())
     };
-    Client::connect(config).await.map_err(|e| {
-        failed(&e).help(format!(
-            "is a cluster running at {}? `tidemill up` starts one; --server names another",
-            global.server.join(", ")
-        ))
-    })
+    let connected = tokio::select! {
+        connected = Client::connect(config.clone()) => connected,
+        never = super::reachability::report(&config) => match never {},
+    };
+    connected.map_err(|e| connect_failed(&e))
+}
+
+fn connect_failed(e: &ClientError) -> CliError {
+    // tonic reports a plain HTTP response only in the text of its status.
+    if e.message.contains("mapped from HTTP status code 404") {
+        let why = "the address is not a broker's gRPC port: it returned HTTP 404";
+        return CliError::new("connect", why, ErrorCode::Unsupported)
+            .help("give a broker's gRPC address (port 7450 by default) with --server or TIDEMILL_SERVER");
+    }
+    failed(e).help(super::reachability::HELP)
 }
 
 /// A client's error as the user sees it.
@@ -152,24 +168,46 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
 fn help(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
         ErrorCode::UnknownTopic => {
-            "`tidemill topic list` shows the topics, `tidemill topic create NAME` makes one"
+            "`tidemill topic list` shows the topics, `tidemill topic create NAME` creates one"
         }
         ErrorCode::UnknownGroup => "`tidemill group list` shows the groups",
+        ErrorCode::UnknownQueue => {
+            "`tidemill queue list` shows the queues, `tidemill queue create NAME` creates one"
+        }
+        ErrorCode::QueueExists => {
+            "`tidemill queue describe NAME` shows it, `tidemill queue alter` changes it"
+        }
+        ErrorCode::ReceiptExpired => "receive the message again, and extend its lease while you work on it",
+        ErrorCode::UnknownTransaction => "`tidemill transaction list` shows the transactional ids",
         ErrorCode::GroupNotEmpty => "stop its consumers first: `tidemill group describe NAME` shows them",
         ErrorCode::TopicExists => {
             "`tidemill topic describe NAME` shows it, `tidemill topic alter` changes it"
         }
         ErrorCode::TopicClaimed => {
-            "`tidemill describe topic NAME` shows who claims it; change or delete that object"
+            "`tidemill describe topic NAME` shows which object owns it; change or delete that object"
         }
         ErrorCode::TopicTombstoned => {
-            "`tidemill apply` brings it back, `tidemill topic delete NAME` removes it with its records"
+            "`tidemill apply` restores it, `tidemill topic delete NAME` deletes it permanently"
         }
         ErrorCode::NotEnoughBookies => "`tidemill cluster members` shows which bookies are writable",
-        ErrorCode::DiskFull => "make room on the bookies' disks; they take writes again by themselves",
+        ErrorCode::DiskFull => "free space on the bookies' disks or add bookies; writes resume automatically",
         ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::NoOwner => {
-            "the cluster is starting or a member is away: `tidemill cluster status` shows what is missing; try again"
+            "the cluster is starting or a member is down; check `tidemill cluster status` and retry"
         }
+        ErrorCode::DeadlineExceeded => {
+            "check that the brokers and a majority of the metadata quorum are running, or raise --timeout; \
+             a change may still have been applied"
+        }
+        ErrorCode::OutcomeUnknown => "the change may have been applied; check before you retry",
+        ErrorCode::UnknownBookie => "`tidemill cluster members -o wide` shows the bookies",
+        ErrorCode::UnknownPartition => "`tidemill topic describe NAME` shows the topic's partitions",
+        ErrorCode::MessageTooLarge => "send smaller records, or raise the topic's `max.message.bytes`",
+        ErrorCode::KeyRequired => "give every record a key, for example with --key-separator",
+        ErrorCode::GroupClaimed => "change or delete the object that owns the group",
+        ErrorCode::InstanceInUse => "stop the other member, or wait for its session to expire",
+        ErrorCode::Overloaded => "retry later, or send less at once",
+        ErrorCode::WrongCluster => "check the address in --server or TIDEMILL_SERVER",
+        ErrorCode::FeatureLevelTooLow => "upgrade all members, then run `tidemill admin feature-level raise`",
         _ => return None,
     })
 }

@@ -15,13 +15,14 @@ use crate::{args::Global, error::CliError, output};
 /// Below `tidemill admin feature-level`.
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub(crate) enum FeatureLevelCommand {
-    /// The level in force, and the highest that every member of the metadata quorum knows.
+    /// Show the current feature level and the highest one that every quorum member supports.
     Show {
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Let the metadata use everything that all members of its quorum know. One-way: earlier versions can no longer join.
+    /// Raise the feature level to the highest one that every quorum member supports. This cannot be undone: older
+    /// versions can no longer join.
     Raise {
         #[command(flatten)]
         sure: Sure,
@@ -38,7 +39,7 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
             table::object(form, &now.level.to_string(), &text(&now), &value)
         }),
         FeatureLevelCommand::Raise { sure } => {
-            sure.ask("raise the feature level: versions that do not know it can no longer join")?;
+            sure.ask("this raises the feature level, and older versions can no longer join the cluster")?;
             connect::run(global, |client| async move {
                 // 0: the highest that every voter knows, as the quorum's leader finds it.
                 let request = v1::RaiseFeatureLevelRequest { level: 0 };
@@ -51,11 +52,11 @@ pub(super) fn run(global: &Global, command: FeatureLevelCommand) -> Result<(), C
 
 fn text(now: &v1::GetFeatureLevelResponse) -> String {
     let rest = match now.highest {
-        0 => "not every member of the quorum answers, so it cannot be raised now".to_owned(),
+        0 => "not every member of the quorum is reachable, so it cannot be raised now".to_owned(),
         highest if highest > now.level => format!(
-            "every member of the quorum knows {highest}: `tidemill admin feature-level raise` ends the upgrade"
+            "every member of the quorum supports {highest}: `tidemill admin feature-level raise` completes the upgrade"
         ),
-        _ => "the highest that every member of the quorum knows".to_owned(),
+        _ => "the highest that every member of the quorum supports".to_owned(),
     };
     format!("feature level: {} ({rest})\n", now.level)
 }
@@ -67,8 +68,8 @@ mod tests {
     #[test]
     fn the_next_step_is_told() {
         let told = |level, highest| text(&v1::GetFeatureLevelResponse { level, highest });
-        assert!(told(6, 7).contains("knows 7: `tidemill admin feature-level raise`"));
-        assert!(told(7, 7).ends_with("(the highest that every member of the quorum knows)\n"));
+        assert!(told(6, 7).contains("supports 7: `tidemill admin feature-level raise`"));
+        assert!(told(7, 7).ends_with("(the highest that every member of the quorum supports)\n"));
         assert!(told(6, 0).contains("not every member"));
     }
 }

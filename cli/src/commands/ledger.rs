@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 use tidemill_client::{Client, v1};
+use tidemill_types::text::escape;
 
 use super::{
     Output,
@@ -19,21 +20,21 @@ const PAGE: u32 = 1_000;
 pub(crate) enum LedgerCommand {
     /// List ledgers.
     List {
-        /// Only those of this topic.
+        /// List only the ledgers of this topic. [default: all topics]
         #[arg(long)]
         topic: Option<String>,
-        /// Only those of this partition.
+        /// List only the ledgers of this partition. [default: all partitions]
         #[arg(long, requires = "topic")]
         partition: Option<u32>,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Show one ledger: state, end, fragments, what each member holds, its repair.
+    /// Show a ledger's state, last entry, fragments, replicas and repair progress.
     Inspect {
-        /// The ledger's id.
+        /// Ledger ID.
         id: u64,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
@@ -42,13 +43,13 @@ pub(crate) enum LedgerCommand {
 /// Below `tidemill partition`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum PartitionCommand {
-    /// Show owner, state, ends and chain of a partition.
+    /// Show a partition's owner, state, offsets and ledgers.
     Describe {
-        /// The topic.
+        /// Topic name.
         topic: String,
-        /// The partition.
+        /// Partition number, starting at 0.
         partition: u32,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
@@ -70,7 +71,7 @@ pub(crate) fn run(global: &Global, command: LedgerCommand) -> Result<(), CliErro
                     Some(l) => table::object(output, &l.id.to_string(), &text(l), &json_of(l)),
                     None => Err(CliError::new(
                         format!("ledger {id}"),
-                        "there is no such ledger",
+                        "the ledger does not exist",
                         tidemill_types::ErrorCode::UnknownLedger,
                     )),
                 }
@@ -88,8 +89,8 @@ pub(crate) fn run_partition(global: &Global, command: PartitionCommand) -> Resul
         let high = if d.high_watermark < 0 { "unknown".to_owned() } else { d.high_watermark.to_string() };
         let text = format!(
             "partition: {topic}/{partition}\nowner: {} ({})\nepoch: {}\nstate: {}\nlog start: {}\nhigh watermark: {high}\n\n{}",
-            p.owner_name,
-            p.owner,
+            escape(&p.owner_name),
+            escape(&p.owner),
             p.epoch,
             d.state,
             d.log_start,
@@ -143,7 +144,11 @@ fn columns(l: &v1::Ledger) -> Vec<String> {
         end(l),
         l.records.map_or_else(|| "-".to_owned(), |r| r.to_string()),
         l.length.map_or_else(|| "-".to_owned(), |r| r.to_string()),
-        if under(l) { format!("{copies} (to be checked)") } else { copies.to_string() },
+        match copies {
+            0 => "0 (offloaded)".to_owned(),
+            _ if under(l) => format!("{copies} (to be checked)"),
+            _ => copies.to_string(),
+        },
     ]
 }
 
@@ -183,7 +188,7 @@ fn copies(l: &v1::Ledger) -> String {
 }
 
 fn repair(l: &v1::Ledger) -> String {
-    l.repair.as_ref().map_or_else(|| "-".to_owned(), |r| format!("{} gets its copies", r.target))
+    l.repair.as_ref().map_or_else(|| "-".to_owned(), |r| format!("replicating to {}", escape(&r.target)))
 }
 
 fn text(l: &v1::Ledger) -> String {

@@ -6,21 +6,32 @@ mod bookie_drain;
 mod bookie_inspect;
 mod cluster;
 mod cluster_init;
+pub(crate) mod completion;
+mod confirm;
 mod connect;
 mod consume;
+pub(crate) mod context;
+mod copy;
 mod feature_level;
 mod group;
+mod health;
 mod ledger;
 pub(crate) mod manifest;
+pub(crate) mod metadata;
+pub(crate) mod offload;
 mod produce;
+mod queue;
+mod reachability;
 mod table;
+mod top;
 mod topic;
+mod transaction;
 mod verify;
 
 use clap::{ArgMatches, Subcommand, ValueEnum};
 
 use crate::{
-    args::{BookieCommand, Cli, Command, Global},
+    args::{BookieArgs, BookieCommand, Cli, Command, Global},
     error::CliError,
     roles, up,
 };
@@ -28,9 +39,9 @@ use crate::{
 /// `-o`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// Columns for people.
+    /// A table.
     Table,
-    /// More columns.
+    /// A table with more columns.
     Wide,
     /// One JSON document.
     Json,
@@ -43,46 +54,74 @@ pub(crate) enum Output {
 /// Commands that talk to a cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Make topics and groups be as manifests say; the manifests of Kubernetes.
+    /// Create or update topics and consumer groups from manifests.
     Apply(manifest::ApplyArgs),
-    /// List topics as objects.
+    /// List topics or consumer groups, or print them as manifests.
     Get(manifest::GetArgs),
-    /// Show a topic as an object, with its claim and configuration.
+    /// Show the owner, configuration and state of a topic or consumer group.
     Describe(manifest::DescribeArgs),
-    /// Delete topics; their records stay for a while, and applying again brings them back.
+    /// Delete topics or consumer group objects. A deleted topic can be restored with `apply` until it is purged.
     Delete(manifest::DeleteArgs),
-    /// Show what apply would change; exit code 1 when it would change anything.
+    /// Show what `apply` would change, and exit with code 1 if there are changes.
     Diff(manifest::DiffArgs),
-    /// Create, list, describe, alter, delete topics.
+    /// Create, list, describe, alter, truncate and delete topics.
     #[command(subcommand)]
     Topic(topic::TopicCommand),
-    /// Write records, one per line of the input.
+    /// Write records to a topic, one per input line.
     Produce(produce::ProduceArgs),
-    /// Read records, one per line of the output.
+    /// Read records from topics and print one per line.
     Consume(consume::ConsumeArgs),
-    /// Consumer groups: members, committed offsets, lag.
+    /// Copy records from one topic to another exactly once.
+    Copy(copy::CopyArgs),
+    /// Inspect consumer groups and manage their offsets.
     #[command(subcommand)]
     Group(group::GroupCommand),
-    /// Write and read with a checker of lost, duplicated, reordered records, for a bounded time.
+    /// Create work queues, and send, receive and acknowledge their messages.
+    #[command(subcommand)]
+    Queue(queue::QueueCommand),
+    /// Inspect and abort transactions.
+    #[command(subcommand)]
+    Transaction(transaction::TransactionCommand),
+    /// Write and read test records, and check that none is lost, duplicated or reordered.
     Verify(verify::VerifyArgs),
-    /// The cluster as a whole.
+    /// Show the cluster's health and members, or initialise it.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Ledgers: where a partition's records are stored.
+    /// Inspect the ledgers that store a partition's records.
     #[command(subcommand)]
     Ledger(ledger::LedgerCommand),
-    /// One partition of a topic.
+    /// Inspect a partition.
     #[command(subcommand)]
     Partition(ledger::PartitionCommand),
-    /// What cannot be undone: lost and retired bookies, ledgers closed by force.
+    /// Inspect the bucket of tiered storage.
+    #[command(subcommand)]
+    Offload(offload::OffloadCommand),
+    /// Back up the metadata, and run irreversible recovery and upgrade operations.
     #[command(subcommand)]
     Admin(admin::AdminCommand),
     /// Measure throughput and latency.
     Bench(bench::BenchArgs),
+    /// Show live rates, lag and queue depth.
+    Top(top::TopArgs),
+    /// Show the version of this program, and the cluster's feature level.
+    Version {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
 }
 
 /// Runs what was typed.
-pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
+pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
+    if cli.global.no_headers {
+        table::hide_headers();
+    }
+    if matches!(
+        &cli.command,
+        Command::Client(_) | Command::Completion(_) | Command::Bookie(BookieArgs { command: Some(_), .. })
+    ) {
+        context::apply(&mut cli.global, matches)?;
+    }
     match cli.command {
         Command::Up(args) => up::run(&cli.global, args),
         Command::Meta(flags) => roles::run::<roles::meta::Meta>(&cli.global, flags, matches),
@@ -100,7 +139,8 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
         },
         Command::Broker(flags) => roles::run::<roles::broker::Broker>(&cli.global, flags, matches),
         Command::Client(command) => client(&cli.global, command),
-        Command::Completion { shell } => completion(shell),
+        Command::Context(command) => context::run(&cli.global, command),
+        Command::Completion(args) => completion::run(&cli.global, &args),
     }
 }
 
@@ -115,22 +155,22 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Produce(a) => produce::run(global, a),
         ClientCommand::Consume(a) => consume::run(global, a),
         ClientCommand::Group(c) => group::run(global, c),
+        ClientCommand::Queue(c) => queue::run(global, c),
+        ClientCommand::Copy(a) => copy::run(global, a),
+        ClientCommand::Transaction(c) => transaction::run(global, c),
         ClientCommand::Verify(a) => verify::run(global, a),
         ClientCommand::Cluster(c) => cluster::run(global, c),
         ClientCommand::Ledger(c) => ledger::run(global, c),
         ClientCommand::Partition(c) => ledger::run_partition(global, c),
+        ClientCommand::Offload(c) => offload::run(global, c),
         ClientCommand::Admin(c) => admin::run(global, c),
         ClientCommand::Bench(c) => bench::run(global, c),
+        ClientCommand::Top(a) => top::run(global, &a),
+        ClientCommand::Version { output } => health::version(global, output),
     }
 }
 
 /// A client's error as the user sees it.
 pub(crate) fn connect_failed(e: &tidemill_client::ClientError) -> CliError {
     connect::failed(e)
-}
-
-fn completion(shell: clap_complete::Shell) -> Result<(), CliError> {
-    let mut out = Vec::new();
-    clap_complete::generate(shell, &mut crate::args::command(), "tidemill", &mut out);
-    crate::output::write_to(&mut std::io::stdout().lock(), &out)
 }

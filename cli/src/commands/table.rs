@@ -1,10 +1,22 @@
 //! Output in the form that `-o` asks for.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::Value;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, text::escape};
 
 use super::Output;
 use crate::{error::CliError, output};
+
+static HEADERS_HIDDEN: AtomicBool = AtomicBool::new(false);
+
+/// From now on, tables have no header line.
+pub(crate) fn hide_headers() {
+    HEADERS_HIDDEN.store(true, Ordering::Relaxed);
+}
+
+/// The column names, the further ones of `-o wide`, and the rows.
+pub(crate) type Listing = (&'static [&'static str], &'static [&'static str], Vec<Row>);
 
 /// Rows of a listing: the name, the columns of a table, more columns of `wide`, and the whole as JSON.
 pub(crate) struct Row {
@@ -22,7 +34,9 @@ pub(crate) fn print(
     rows: Vec<Row>,
 ) -> Result<(), CliError> {
     match form {
-        Output::Name => output::print(&rows.iter().map(|r| format!("{}\n", r.name)).collect::<String>()),
+        Output::Name => {
+            output::print(&rows.iter().map(|r| format!("{}\n", escape(&r.name))).collect::<String>())
+        }
         Output::Json => json(&Value::Array(rows.into_iter().map(|r| r.json).collect())),
         Output::Yaml => yaml(&Value::Array(rows.into_iter().map(|r| r.json).collect())),
         Output::Table => output::print(&columns(heads, rows.into_iter().map(|r| r.columns).collect())),
@@ -37,7 +51,7 @@ pub(crate) fn print(
 /// Prints one object: `text` for people, the value for programs.
 pub(crate) fn object(form: Output, name: &str, text: &str, value: &Value) -> Result<(), CliError> {
     match form {
-        Output::Name => output::print(&format!("{name}\n")),
+        Output::Name => output::print(&format!("{}\n", escape(name))),
         Output::Json => json(value),
         Output::Yaml => yaml(value),
         Output::Table | Output::Wide => output::print(text),
@@ -50,25 +64,25 @@ pub(crate) fn json_text(value: &Value) -> Result<String, CliError> {
 }
 
 fn json(value: &Value) -> Result<(), CliError> {
-    output::print(&json_text(value)?)
+    output::write(json_text(value)?.as_bytes())
 }
 
 fn yaml(value: &Value) -> Result<(), CliError> {
-    output::print(&serde_saphyr::to_string(value).map_err(|e| internal(&e.to_string()))?)
+    output::write(serde_saphyr::to_string(value).map_err(|e| internal(&e.to_string()))?.as_bytes())
 }
 
 fn internal(why: &str) -> CliError {
     CliError::new("output", why, ErrorCode::Internal)
 }
 
-/// Left-aligned columns, two spaces apart.
+/// Left-aligned columns, two spaces apart, with control characters escaped.
 pub(crate) fn columns(heads: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut all: Vec<Vec<String>> = vec![heads.iter().map(|h| (*h).to_owned()).collect()];
-    all.extend(rows);
+    all.extend(rows.into_iter().map(|row| row.iter().map(|cell| escape(cell).into_owned()).collect()));
     let width = |i: usize| all.iter().filter_map(|r| r.get(i)).map(|c| c.chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..heads.len()).map(width).collect();
     let mut out = String::new();
-    for row in &all {
+    for row in all.iter().skip(usize::from(HEADERS_HIDDEN.load(Ordering::Relaxed))) {
         let mut line = String::new();
         for (cell, w) in row.iter().zip(&widths) {
             line.push_str(&format!("{cell:<w$}  "));
@@ -82,6 +96,12 @@ pub(crate) fn columns(heads: &[&str], rows: Vec<Vec<String>>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cell_stays_on_its_line() {
+        let text = columns(&["CLIENT", "N"], vec![vec!["\x1b[2J\nx".into(), "1".into()]]);
+        assert_eq!(text, "CLIENT        N\n\\u{1b}[2J\\nx  1\n");
+    }
 
     #[test]
     fn columns_line_up() {

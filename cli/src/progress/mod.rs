@@ -12,7 +12,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::task::JoinHandle;
 
 pub(crate) use pace::Pace;
-pub(crate) use text::{bytes, count, per_second, span};
+pub(crate) use text::{bytes, count, per_second, span, time};
 
 use crate::args::Global;
 

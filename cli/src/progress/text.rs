@@ -38,6 +38,13 @@ pub(crate) fn bytes(n: u64) -> String {
     bytesize::ByteSize(n).display().iec().to_string()
 }
 
+/// Milliseconds since the Unix epoch as `2026-01-31T12:00:00Z`.
+pub(crate) fn time(ms: i64) -> String {
+    // The end of the year 9999, after which there is no such text.
+    let since_epoch = Duration::from_millis(ms.clamp(0, 253_402_300_799_000).unsigned_abs());
+    humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since_epoch).to_string()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

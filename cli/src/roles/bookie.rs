@@ -14,36 +14,54 @@ impl Role for Bookie {
     type Handle = BookieHandle;
     const NAME: &'static str = "bookie";
     const SERVES_READERS: bool = true;
-    // Lanes and reads have threads of their own, and a worker that wakes up wakes an idle one to look for more work (ADR 0018).
+    // Lanes and reads have threads of their own, and a worker that wakes up wakes an idle one to look for more work (docs/data-path.md).
     const CORES_PER_WORKER: usize = 2;
     const KEYS: &'static [(&'static str, &'static str)] = &[
-        ("data-dirs", "Folders, comma-separated, one per disk"),
-        ("listen", "Address of the gRPC server"),
-        ("advertise", "host:port under which brokers reach it"),
-        ("name", "Name for people, such as bookie-0"),
-        ("zone", "Failure zone"),
-        ("meta", "host:port of the metadata quorum's members, comma-separated"),
-        ("segment-bytes", "Largest size of a segment file"),
-        ("group-bytes", "A commit group closes at this size"),
-        ("max-entry-bytes", "Largest entry"),
-        ("add-queue-bytes", "Adds waiting for a disk, per lane"),
-        ("connection-add-bytes", "Unanswered adds of one connection"),
-        ("read-in-flight-bytes", "Read answers in flight per connection"),
-        ("control-queue", "Control requests under way at once"),
-        ("index-cache-bytes", "Cache of sealed index blocks"),
-        ("first-touch-reads", "Quorum reads under way at once for first touches"),
-        ("disk-read-only-percent", "No plain adds above this share of the disk"),
-        ("disk-read-write-percent", "Plain adds again below this share"),
-        ("disk-reserve-bytes", "Kept free for fences and deletions, per lane"),
-        ("disk-recovery-stop-percent", "No recovery adds above this share"),
-        ("recent-bytes", "Newest entries kept in memory, per lane"),
-        ("scrub-interval-ms", "Everything at rest is read and checked so often"),
-        ("scrub-bytes-per-second", "Fastest reading of a scrub"),
-        ("rewrite-live-percent", "Rewrite sealed segments below this share of live bytes"),
-        ("rewrite-bytes-per-second", "Most bytes a second that rewriting reads"),
-        ("repair-bytes-per-second", "Most bytes a second that repairs copy to this bookie"),
-        ("gc-pass-ms", "Time between passes of garbage collection"),
+        ("data-dirs", "Data directories, one per disk, comma-separated"),
+        ("listen", "Listen address of the gRPC server"),
+        ("advertise", "Address that brokers connect to [default: the listen address]"),
+        ("name", "Display name, such as bookie-0"),
+        ("zone", "Failure zone, used to spread replicas"),
+        ("meta", "Addresses of the metadata quorum's members, comma-separated"),
+        ("segment-bytes", "Maximum size of a segment file"),
+        ("group-bytes", "Maximum size of a group commit"),
+        ("max-entry-bytes", "Maximum size of an entry, including its header"),
+        ("add-queue-bytes", "Maximum queued writes per disk"),
+        ("connection-add-bytes", "Maximum unacknowledged writes per connection"),
+        ("read-in-flight-bytes", "Maximum unsent read responses per connection"),
+        ("control-queue", "Maximum number of concurrent control requests"),
+        ("index-cache-bytes", "Size of the index cache for sealed segments"),
+        (
+            "first-touch-reads",
+            "Maximum number of concurrent metadata lookups for ledgers that are new to this bookie",
+        ),
+        ("disk-read-only-percent", "Disk usage at which the bookie becomes read-only"),
+        ("disk-read-write-percent", "Disk usage below which the bookie accepts writes again"),
+        ("disk-reserve-bytes", "Space reserved on each disk for fencing, deletion and recovery"),
+        ("disk-recovery-stop-percent", "Disk usage at which recovery writes also stop"),
+        ("recent-bytes", "Size of the cache of recent entries, per disk"),
+        ("scrub-interval-ms", "Interval between scrubs, which verify the checksums of all stored data"),
+        ("scrub-bytes-per-second", "Maximum read rate of a scrub, per second"),
+        ("rewrite-live-percent", "A sealed segment is rewritten when its live data falls below this share"),
+        ("rewrite-bytes-per-second", "Maximum read rate of segment rewrites, per second"),
+        ("repair-bytes-per-second", "Maximum rate at which repairs copy data to this bookie, per second"),
+        ("gc-pass-ms", "Interval between garbage collections"),
     ];
+
+    fn defaults_within(memory_limit: u64) -> BookieConfig {
+        let config = BookieConfig::default();
+        let part = |divisor: u64| usize::try_from(memory_limit / divisor).unwrap_or(usize::MAX);
+        // A queue must hold the largest entry.
+        let queue = |default: usize, divisor| part(divisor).clamp(config.max_entry_bytes, default);
+        BookieConfig {
+            add_queue_bytes: queue(config.add_queue_bytes, 8),
+            connection_add_bytes: queue(config.connection_add_bytes, 8),
+            read_in_flight_bytes: queue(config.read_in_flight_bytes, 16),
+            index_cache_bytes: config.index_cache_bytes.min(part(8)),
+            recent_bytes: config.recent_bytes.min(part(32)),
+            ..config
+        }
+    }
 
     fn check(config: &BookieConfig) -> Result<(), CliError> {
         config.check().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))

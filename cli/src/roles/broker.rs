@@ -1,10 +1,22 @@
 //! `tidemill broker`.
 
+use std::{
+    net::SocketAddr,
+    sync::{Arc, LazyLock},
+};
+
 use tidemill_broker::{BrokerConfig, BrokerHandle};
-use tidemill_runtime::{Metrics, Supervisor};
+use tidemill_console::Console;
+use tidemill_runtime::{Metrics, Supervisor, SystemClock};
 
 use super::Role;
 use crate::error::{CliError, start_failed};
+
+/// The smallest budget that has room for the largest write.
+const MIN_MEMORY: u64 = 64 << 20;
+
+/// A process has one HTTP port, and so one console.
+static CONSOLE: LazyLock<Console> = LazyLock::new(Console::default);
 
 /// Serves partitions.
 pub(crate) struct Broker;
@@ -15,43 +27,118 @@ impl Role for Broker {
     const NAME: &'static str = "broker";
     const SERVES_READERS: bool = true;
     const KEYS: &'static [(&'static str, &'static str)] = &[
-        ("listen", "Address of the gRPC server"),
-        ("advertise", "host:port under which clients reach it"),
-        ("name", "Name such as broker-0; with the cluster it is the identity"),
-        ("zone", "Failure zone"),
-        ("meta", "host:port of the metadata quorum's members, comma-separated"),
-        ("memory-bytes", "Memory budget: in-flight 25 %, tail cache 50 %, catch-up 25 %"),
-        ("produce-wait-ms", "Wait for room in the in-flight budget"),
-        ("stream-credit-bytes", "Unanswered bytes per produce stream"),
-        ("partition-credit-bytes", "Unanswered bytes per partition of a stream"),
-        ("max-message-bytes", "max.message.bytes of topics that do not set it"),
-        ("max-copies", "Topics get at most so many copies"),
-        ("ensemble-change-delay-ms", "A bookie away for longer is replaced"),
-        ("ensemble-change-delay-restart-ms", "The same after an announced restart"),
-        ("roll-bytes", "roll.bytes of topics that do not set it"),
-        ("roll-ms", "roll.ms of topics that do not set it"),
-        ("idle-close-ms", "An idle ledger is closed after"),
-        ("time-settle-ms", "Retention by time waits for two ticks of quorum time so far apart"),
-        ("internal-partitions", "Partitions of __consumer_offsets, fixed by the first broker that needs it"),
-        ("retention-ms", "retention.ms of topics that do not set it"),
-        ("group-lag-series", "Partitions of groups with a series in the metric of the lag, 0 = none"),
-        ("compacted-ledger-bytes", "Largest ledger that key compaction writes"),
-        ("compaction-keys-bytes", "Memory for the keys of a compaction; more take several passes"),
-        ("compaction-bytes-per-second", "What all compactions of this broker read and write"),
-        ("takeover-concurrency", "Partitions that are opened at once"),
-        ("drain-deadline-ms", "Longest drain at a stop"),
+        ("listen", "Listen address of the gRPC server"),
+        ("advertise", "Address that clients connect to [default: the listen address]"),
+        ("sqs-listen", "Listen address of the SQS API [default: disabled]"),
+        ("sqs-optional", "Start without the SQS API if its address is in use, instead of failing"),
+        ("sqs-public-url", "Scheme and host of SQS queue URLs [default: the Host header of each request]"),
+        ("kafka-listen", "Listen address of the Kafka protocol [default: disabled]"),
+        ("kafka-advertise", "Address that Kafka clients connect to [default: the Kafka listen address]"),
+        (
+            "kafka-external-listen",
+            "Listen address of a second Kafka listener, for outside clients [default: disabled]",
+        ),
+        ("kafka-external-advertise", "Address that its clients connect to [default: its listen address]"),
+        ("kafka-auto-create-topics", "Create a missing topic when a Kafka client asks for it"),
+        ("kafka-optional", "Start without the Kafka listener if its address is in use, instead of failing"),
+        ("name", "Name that identifies the broker; it must be unique in the cluster"),
+        ("zone", "Failure zone of the broker"),
+        ("meta", "Addresses of the metadata quorum's members, comma-separated"),
+        (
+            "memory-bytes",
+            "Memory budget for writes, caches and responses; the default is lowered to half of a container memory limit",
+        ),
+        ("produce-wait-ms", "How long a write waits for memory before it fails with OVERLOADED"),
+        ("stream-credit-bytes", "Maximum unacknowledged data per produce stream"),
+        ("partition-credit-bytes", "Maximum unacknowledged data per partition of a produce stream"),
+        ("max-message-bytes", "Default maximum batch size of a topic (max.message.bytes)"),
+        (
+            "max-copies",
+            "Upper limit for the replication factor, for clusters with few bookies [default: no limit]",
+        ),
+        ("ensemble-change-delay-ms", "How long a bookie can be unreachable before a ledger replaces it"),
+        (
+            "ensemble-change-delay-restart-ms",
+            "How long a bookie that announced a restart can be unreachable before a ledger replaces it",
+        ),
+        ("roll-bytes", "Default size at which a partition starts a new ledger (roll.bytes)"),
+        ("roll-ms", "Default age at which a partition starts a new ledger (roll.ms)"),
+        ("idle-close-ms", "How long a ledger stays open without writes"),
+        (
+            "time-settle-ms",
+            "How long the quorum's clock must run without a jump before time-based retention deletes data",
+        ),
+        (
+            "internal-partitions",
+            "Number of partitions of __consumer_offsets; fixed when that topic is created",
+        ),
+        ("retention-ms", "Default retention time of a topic (retention.ms)"),
+        (
+            "group-lag-series",
+            "Maximum number of per-partition series in the consumer lag metric; 0 disables them",
+        ),
+        ("compacted-ledger-bytes", "Maximum size of a ledger that compaction writes"),
+        ("compaction-keys-bytes", "Memory for a compaction's key table; more keys need several passes"),
+        (
+            "compaction-bytes-per-second",
+            "Maximum combined read and write rate of all compactions, per second",
+        ),
+        (
+            "offload",
+            "Prefix to offload topics to: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a folder",
+        ),
+        (
+            "offload-endpoint",
+            "URL of an S3-compatible service [default: AWS_ENDPOINT_URL, or the provider's own]",
+        ),
+        ("offload-region", "Region of an S3 bucket [default: AWS_REGION, or us-east-1]"),
+        ("offload-credentials", "Source of the bucket's credentials: env, workload-identity or instance"),
+        ("offload-bytes-per-second", "Maximum upload rate of this broker, per second; 0 disables the limit"),
+        (
+            "offload-cache-bytes",
+            "Memory for reads from the bucket, in addition to memory-bytes [default: an eighth of memory-bytes, taken from it]",
+        ),
+        ("offload-catalog-ms", "Time between two catalogs in the bucket, from which a cluster is restored"),
+        (
+            "offload-deletion-lag-ms",
+            "How long bookies keep a ledger after its upload, unless its topic sets local.retention.ms",
+        ),
+        (
+            "offload-max-wait-ms",
+            "Time until a record's ledger is sealed for upload, unless its topic sets offload.max.wait.ms",
+        ),
+        ("offload-min-free-bytes", "A bookie with less free space loses its offloaded ledgers at once"),
+        (
+            "restore-from",
+            "Prefix of another cluster that a new cluster is restored from; give it to all brokers",
+        ),
+        ("takeover-concurrency", "Maximum number of partitions that are opened concurrently"),
+        ("console", "What the web console at /ui/ on the HTTP port allows: off, read-only or actions"),
+        ("drain-deadline-ms", "Time limit for handing over partitions at shutdown"),
     ];
+
+    /// The other half is left for connections, compaction and the allocator.
+    fn defaults_within(memory_limit: u64) -> BrokerConfig {
+        let config = BrokerConfig::default();
+        BrokerConfig { memory_bytes: (memory_limit / 2).clamp(MIN_MEMORY, config.memory_bytes), ..config }
+    }
+
+    fn routes(listen: SocketAddr) -> axum::Router {
+        CONSOLE.routes(listen)
+    }
 
     fn check(config: &BrokerConfig) -> Result<(), CliError> {
         config.check().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
     }
 
     async fn start(
-        config: BrokerConfig,
+        mut config: BrokerConfig,
         sup: &Supervisor,
         metrics: &Metrics,
     ) -> Result<BrokerHandle, CliError> {
-        tidemill_broker::start(config, sup, metrics)
+        let mut fronts = super::fronts::bind(&mut config).await?;
+        fronts.push(CONSOLE.front(config.name.clone(), config.console));
+        tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, fronts, sup, metrics)
             .await
             .map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
     }

@@ -14,28 +14,31 @@ impl Role for Meta {
     type Handle = MetaHandle;
     const NAME: &'static str = "meta";
     const KEYS: &'static [(&'static str, &'static str)] = &[
-        ("data-dir", "Folder of the log and the snapshots"),
-        ("listen", "Address of the gRPC server"),
-        ("advertise", "host:port under which others reach it"),
-        ("name", "Name for people, such as meta-0"),
-        ("session-ttl-ms", "A session that is not renewed for so long ends"),
-        ("raft-heartbeat-ms", "The leader's heartbeat"),
-        ("raft-election-min-ms", "Shortest election time-out"),
-        ("raft-election-max-ms", "Longest election time-out"),
-        ("tick-ms", "Time between ticks of the quorum's clock"),
-        ("snapshot-every", "Log entries between snapshots"),
-        ("rebalance-after-ms", "A returning broker gets its share back after"),
+        ("data-dir", "Directory for the Raft log and snapshots"),
+        ("listen", "Listen address of the gRPC server"),
+        ("advertise", "Address that other members connect to [default: the listen address]"),
+        ("name", "Display name, such as meta-0"),
+        ("session-ttl-ms", "How long a broker's or bookie's session lasts without renewal"),
+        ("raft-heartbeat-ms", "Interval between Raft heartbeats"),
+        ("raft-election-min-ms", "Minimum Raft election timeout"),
+        ("raft-election-max-ms", "Maximum Raft election timeout"),
+        ("tick-ms", "Interval at which the quorum's clock advances"),
+        ("snapshot-every", "Number of log entries between snapshots"),
+        ("rebalance-after-ms", "How long a returning broker must be live before partitions move back"),
         (
             "lost-after-ms",
-            "A bookie without a session for so long is declared lost, one bookie or one zone at a time",
+            "How long a bookie can be down before it is declared lost; applies to one bookie or one zone at a time",
         ),
         (
             "repair-grace-ms",
-            "An owner rolls its ledger away from a bookie that leaves within, else the auditor recovers it",
+            "How long a broker has to move an open ledger off a departing bookie before the ledger is fenced and recovered",
         ),
-        ("compare-every-ms", "All replicas of each closed ledger are compared so often"),
-        ("repairs-per-bookie", "Repairs that one bookie gets at once"),
-        ("purge-wait-ms", "A deleted topic is purged when two ticks were past its time, so far apart"),
+        ("compare-every-ms", "Interval between comparisons of each closed ledger's replicas"),
+        ("repairs-per-bookie", "Maximum number of concurrent repairs per bookie"),
+        (
+            "purge-wait-ms",
+            "How long the quorum's clock must be past a deleted topic's deadline before the topic is purged",
+        ),
     ];
 
     fn check(config: &MetaConfig) -> Result<(), CliError> {

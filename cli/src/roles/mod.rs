@@ -2,6 +2,8 @@
 
 pub(crate) mod bookie;
 pub(crate) mod broker;
+mod fronts;
+pub(crate) mod keys;
 pub(crate) mod meta;
 mod predecessor;
 
@@ -28,14 +30,14 @@ pub(crate) const OTHER_VARIABLES: [&str; 2] = ["TIDEMILL_SERVER", logs::LOG_ENV]
 /// Flags of every role; the configuration keys come on top, each as a flag of its own.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RoleFlags {
-    /// Configuration file (YAML).
-    #[arg(long)]
+    /// YAML configuration file. Environment variables and flags override it. [default: none]
+    #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Print the effective configuration with the source of each value, and end.
+    /// Validate the configuration, print every value with its source, and exit.
     #[arg(long)]
     pub(crate) print_config: bool,
-    /// Address of the HTTP port: /metrics, /livez, /readyz; off when absent.
-    #[arg(long)]
+    /// HTTP address for /metrics, /livez, /readyz and a broker's console. [default: disabled]
+    #[arg(long, value_parser = tidemill_types::units::parse_listen_address)]
     pub(crate) http: Option<SocketAddr>,
     /// End when standard input ends.
     #[arg(long, hide = true)]
@@ -56,6 +58,14 @@ pub(crate) trait Role {
     const CORES_PER_WORKER: usize = 1;
     /// Whether records go out through it, so that it needs [`bulk_threads`].
     const SERVES_READERS: bool = false;
+    /// Its defaults in a container with this memory limit, in bytes. No budget exceeds the ordinary default.
+    fn defaults_within(_memory_limit: u64) -> Self::Config {
+        Self::Config::default()
+    }
+    /// Its own pages on an HTTP port that listens on this address.
+    fn routes(_listen: SocketAddr) -> axum::Router {
+        axum::Router::new()
+    }
     /// Whether it can work with this configuration.
     fn check(config: &Self::Config) -> Result<(), CliError>;
     /// Starts it. What it needs may come later: it waits.
@@ -72,8 +82,15 @@ pub(crate) trait Role {
 
 /// Adds one flag per configuration key to the role's command.
 pub(crate) fn with_keys<R: Role>(command: Command) -> Command {
-    R::KEYS.iter().fold(command, |c, (key, help)| {
-        c.arg(Arg::new(*key).long(*key).help(*help).value_name("VALUE").help_heading("Configuration keys"))
+    keys::of::<R>().into_iter().fold(command, |command, key| {
+        let help = format!("{} [default: {}]", key.description, key.default);
+        command.arg(
+            Arg::new(key.name)
+                .long(key.name)
+                .help(help)
+                .value_name(key.value_name)
+                .help_heading(keys::HEADING),
+        )
     })
 }
 
@@ -85,7 +102,9 @@ fn given<R: Role>(matches: &ArgMatches) -> Vec<(&'static str, String)> {
 
 /// The layers of a role: defaults, file, environment, flags.
 fn layers<R: Role>(flags: &RoleFlags, given: &[(&str, String)]) -> Result<Layers, CliError> {
-    let mut layers = Layers::new(&R::Config::default()).map_err(config_error)?;
+    let defaults =
+        tidemill_runtime::memory::cgroup_limit().map_or_else(R::Config::default, R::defaults_within);
+    let mut layers = Layers::new(&defaults).map_err(config_error)?;
     if let Some(file) = &flags.config {
         layers.file(file).map_err(config_error)?;
     }
@@ -105,17 +124,19 @@ pub(crate) fn config_error(e: ConfigError) -> CliError {
         ConfigError::File { .. } | ConfigError::Value { .. } => ErrorCode::InvalidArgument,
     };
     CliError::new("configuration", e.to_string(), code)
-        .help("--print-config shows every key with its value and source")
+        .help("`tidemill ROLE --help` lists the keys of a role (meta, bookie or broker)")
 }
 
 /// Runs the role until a signal or a fatal error.
 #[expect(clippy::needless_pass_by_value, reason = "the flags end here")]
 pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatches) -> Result<(), CliError> {
     let layers = layers::<R>(&flags, &given::<R>(matches))?;
-    if flags.print_config {
-        return crate::output::print(&layers.print());
-    }
     let config: R::Config = layers.build().map_err(config_error)?;
+    if flags.print_config {
+        // Printed first, because it shows where a rejected value came from.
+        crate::output::print(&layers.print())?;
+        return R::check(&config);
+    }
     logs::start(global, logs::level(global, logs::SERVER))?;
     let runtime = runtime_on(R::CORES_PER_WORKER)?;
     if R::SERVES_READERS {
@@ -139,7 +160,9 @@ async fn serve<R: Role>(args: &RoleFlags, config: R::Config) -> Result<(), CliEr
     let pages = Supervisor::new(health.clone());
     if let Some(listen) = args.http {
         let title = format!("tidemill {}", R::NAME);
-        http::serve(&pages, listen, &title, health, metrics.clone()).await.map_err(|e| bind_error(&e))?;
+        http::serve_with(&pages, listen, &title, health, metrics.clone(), R::routes(listen))
+            .await
+            .map_err(|e| bind_error(&e))?;
     }
     let part = sup.apart();
     let handle = tokio::select! {
@@ -163,13 +186,11 @@ pub(crate) fn ended(sup: &Supervisor) -> Result<(), CliError> {
             let code = code_at_end(&why).unwrap_or(ErrorCode::Internal);
             let help = match code {
                 ErrorCode::WrongCluster => {
-                    "put the disks of this cluster in place, or name the quorum that these disks belong to; nothing was written to them"
+                    "mount this cluster's disks, or set --meta to the quorum that these disks belong to; the disks were not modified"
                 }
-                _ => {
-                    "see the log above for the first error; the data on disk is read again at the next start"
-                }
+                _ => "see the log above for the first error; the data on disk is recovered at the next start",
             };
-            Err(CliError::new("the process cannot go on", why, code).help(help))
+            Err(CliError::new("the process cannot continue", why, code).help(help))
         }
     }
 }
@@ -214,6 +235,18 @@ mod tests {
         let mut flags: Vec<&str> = R::KEYS.iter().map(|(k, _)| *k).collect();
         flags.sort_unstable();
         assert_eq!(keys, flags, "{}", R::NAME);
+    }
+
+    #[test]
+    fn a_memory_limit_lowers_the_budgets_and_they_stay_valid() {
+        for (limit, broker_mib, queue_mib) in [(32 << 20, 64, 8), (256 << 20, 128, 32), (64 << 30, 1_024, 64)]
+        {
+            let (broker, bookie) =
+                (broker::Broker::defaults_within(limit), bookie::Bookie::defaults_within(limit));
+            assert_eq!((broker.memory_bytes >> 20, bookie.add_queue_bytes >> 20), (broker_mib, queue_mib));
+            broker.check().unwrap();
+            bookie.check().unwrap();
+        }
     }
 
     #[test]

@@ -6,24 +6,39 @@ use tidemill_meta_client::{MetaClient, MetaStatus};
 use tidemill_runtime::Supervisor;
 use tidemill_types::{ClusterId, ErrorCode};
 
-use super::{layout::Layout, plan::Plan, voters};
-use crate::error::CliError;
+use super::{bucket::BucketArgs, layout::Layout, plan::Plan, voters};
+use crate::{commands::metadata, error::CliError, output};
 
 /// Waits until every member of the quorum answers, makes a quorum of them when all are empty, lets all of them vote, and
 /// returns the cluster's id.
 pub(crate) async fn quorum(
     client: &MetaClient,
+    bucket: &BucketArgs,
     plan: &Plan,
     layout: &mut Layout,
     sup: &Supervisor,
 ) -> Result<ClusterId, CliError> {
     let addresses = plan.meta_addresses();
     let statuses = all_statuses(client, &addresses, sup).await?;
+    if let Some(backup) = &bucket.restore_metadata {
+        let state = metadata::load(backup, &bucket.store).await?;
+        let summary = metadata::summary(&state);
+        let restored = metadata::restore(client, &addresses, state).await;
+        let cluster = restored.map_err(|e| {
+            e.help(
+                "--restore-metadata needs empty meta directories; leave it out once the quorum is restored",
+            )
+        })?;
+        output::note(&format!("restored {summary}"));
+        layout.state.initialised = true;
+        layout.save()?;
+        return Ok(cluster);
+    }
     if let Some(cluster) = statuses.iter().find_map(|s| s.cluster) {
         if let Some(other) = statuses.iter().filter_map(|s| s.cluster).find(|c| *c != cluster) {
             let why = format!("its members belong to different clusters, {cluster} and {other}");
             return Err(CliError::new("the metadata quorum", why, ErrorCode::WrongCluster)
-                .help("folders of meta members were mixed up: put the right ones in place"));
+                .help("restore the meta directories that belong to this cluster"));
         }
         layout.state.initialised = true;
         layout.save()?;
@@ -38,16 +53,16 @@ pub(crate) async fn quorum(
     if let Some(found) = old_data(layout, plan) {
         return Err(CliError::new(
             "the metadata quorum is empty",
-            format!("but {found}: making a new cluster beside old data would lose it"),
+            format!("but {found}: creating a new cluster would lose the existing data"),
             ErrorCode::Conflict,
         )
-        .help("restore the meta directories, or choose an empty --data-dir"));
+        .help("restore the meta directories, use --restore-metadata with a backup, or choose an empty --data-dir"));
     }
     let cluster = ClusterId(uuid::Uuid::new_v4());
     client
         .initialize(cluster, &addresses)
         .await
-        .map_err(|e| CliError::new("making the metadata quorum", e.to_string(), e.code()))?;
+        .map_err(|e| CliError::new("initialising the metadata quorum", e.to_string(), e.code()))?;
     layout.state.initialised = true;
     layout.save()?;
     Ok(cluster)
@@ -92,7 +107,7 @@ pub(crate) fn stopped(sup: &Supervisor) -> CliError {
 fn old_data(layout: &Layout, plan: &Plan) -> Option<String> {
     if layout.state.initialised {
         return Some(format!(
-            "{} says that a cluster was made here",
+            "{} shows that a cluster was created here",
             layout.root().join("up.json").display()
         ));
     }

@@ -29,8 +29,8 @@ pub(super) fn check(plan: &Plan) -> Result<(), CliError> {
             && let Some(other) = known.insert(id, &bookie.name)
         {
             let why = format!(
-                "its disk and that of {other} are the same, both are bookie {id}: one of them is a copy. Put the right one in place of it, or \
-                 empty that folder, and a new bookie starts there"
+                "its disk and that of {other} both belong to bookie {id}, so one of them is a copy; restore the original disk, or \
+                 empty the directory to start a new bookie there"
             );
             return Err(start_failed(&bookie.name, &why, ErrorCode::Conflict));
         }

@@ -21,9 +21,9 @@ use crate::error::CliError;
 /// What to do when a child ends by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Restart {
-    /// Start it again, at most twice a second.
+    /// Restart it, at most twice a second.
     Always,
-    /// Leave it.
+    /// Leave it stopped.
     Never,
 }
 
@@ -58,7 +58,7 @@ pub(crate) fn run(sup: &Supervisor, root: &Path, spec: Spec, restart: Restart) -
 /// Starts it when the process of an earlier run, which still holds the log, has ended: it drains when its parent is gone.
 async fn when_free(sup: &Supervisor, files: &Files, spec: &Spec) -> Option<Child> {
     let key = format!("{}/start", spec.name);
-    sup.health().waits_for(&key, "a process of an earlier run of this member has not ended yet");
+    sup.health().waits_for(&key, "this member's process from an earlier run is still running");
     let started = loop {
         tokio::select! {
             () = sup.token().cancelled() => break None,
@@ -86,7 +86,7 @@ async fn keep(sup: Supervisor, files: Files, spec: Spec, restart: Restart, first
             status = child.wait() => {
                 match status {
                     Ok(s) => tracing::warn!(member = spec.name, status = %s, log = %files.log.display(), "member ended"),
-                    Err(e) => tracing::error!(member = spec.name, error = %e, "member cannot be waited for"),
+                    Err(e) => tracing::error!(member = spec.name, error = %e, "cannot wait for the member's process"),
                 }
                 files.forget_pid();
                 if restart == Restart::Never {
@@ -125,9 +125,9 @@ async fn keep(sup: Supervisor, files: Files, spec: Spec, restart: Restart, first
 async fn end(child: &mut Child, stdin: Option<ChildStdin>, name: &str) {
     drop(stdin);
     if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
-        tracing::error!(member = name, "did not end in time, killing it");
+        tracing::error!(member = name, "the member did not exit in time; killing it");
         if let Err(e) = child.kill().await {
-            tracing::error!(member = name, error = %e, "cannot be killed");
+            tracing::error!(member = name, error = %e, "cannot kill the member's process");
         }
     }
 }
@@ -184,7 +184,7 @@ impl Files {
 
     fn forget_pid(&self) {
         if let Err(e) = fs::remove_file(&self.pid) {
-            tracing::debug!(error = %e, "pid file was gone already");
+            tracing::debug!(error = %e, "the pid file was already removed");
         }
     }
 }

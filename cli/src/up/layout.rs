@@ -59,7 +59,7 @@ impl Layout {
         let fail = |e: std::io::Error| {
             let what = format!("data directory {}", root.display());
             CliError::new(what, e.to_string(), ErrorCode::BadDirectory)
-                .help("choose a directory that this user may write with --data-dir")
+                .help("choose a writable directory with --data-dir")
         };
         fs::create_dir_all(root).map_err(fail)?;
         let lock =
@@ -69,8 +69,12 @@ impl Layout {
         while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
             if Instant::now() >= end {
                 let what = format!("data directory {}", root.display());
-                return Err(CliError::new(what, "another process runs a cluster on it", ErrorCode::Conflict)
-                    .help("end that process, or choose another directory with --data-dir"));
+                return Err(CliError::new(
+                    what,
+                    "another process is running a cluster in it",
+                    ErrorCode::Conflict,
+                )
+                .help("stop that process, or choose another directory with --data-dir"));
             }
             if let Some(waits) = waits.take() {
                 waits();
@@ -84,7 +88,7 @@ impl Layout {
                     if s.version == 1 {
                         Ok(Some(s))
                     } else {
-                        Err(format!("version {}, 1 expected", s.version))
+                        Err(format!("unsupported version {}: expected 1", s.version))
                     }
                 })
                 .map_err(|e| CliError::usage(format!("{}", root.join("up.json").display()), e))?,
@@ -110,7 +114,7 @@ impl Layout {
             // The rest would be no majority, and would wait for ever.
             Some(wanted) if wanted < has => Err(CliError::new(
                 format!("data directory {}", self.root.display()),
-                format!("its quorum has {has} members, --metas {wanted} would start fewer"),
+                format!("its quorum has {has} members, but --metas {wanted} would start fewer"),
                 ErrorCode::Conflict,
             )
             .help(format!("start it with --metas {has}, or without --metas"))),
@@ -140,6 +144,15 @@ impl Layout {
     /// No member gets these ports.
     pub(crate) fn keep_free(&mut self, ports: impl IntoIterator<Item = u16>) {
         self.given.extend(ports);
+    }
+
+    /// Reserves a loopback port for this cluster, unless it is in use or another cluster has reserved it.
+    pub(crate) fn claim_if_free(&mut self, port: u16) -> bool {
+        let is_unassigned = !self.given.contains(&port);
+        self.keep_free([port]);
+        let claim =
+            claim(port).filter(|_| is_unassigned && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
+        claim.map(|claim| self.claims.push(claim)).is_some()
     }
 
     /// The member's port: the one of the last run while nobody else took it, else a free one. None of the others has it: they do not
@@ -271,6 +284,16 @@ mod tests {
         assert_ne!(layout.port("m-1").unwrap(), port);
         layout.keep_free([port]);
         assert_ne!(layout.port("m-0").unwrap(), port);
+    }
+
+    #[tokio::test]
+    async fn a_port_that_is_bound_or_reserved_cannot_be_claimed() {
+        let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+        let (mut layout, mut other) =
+            (open(dirs[0].path()).await.unwrap(), open(dirs[1].path()).await.unwrap());
+        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        assert!(!layout.claim_if_free(bound.local_addr().unwrap().port()));
+        assert!(!layout.claim_if_free(other.port("m-0").unwrap()));
     }
 
     #[tokio::test]

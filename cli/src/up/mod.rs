@@ -1,9 +1,11 @@
 //! `tidemill up`: a whole cluster on this machine.
 
 mod bootstrap;
+pub(crate) mod bucket;
 mod check;
 pub(crate) mod child;
 mod layout;
+pub(crate) mod listeners;
 mod members;
 mod pages;
 mod plan;
@@ -44,10 +46,7 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     signals::watch(&sup, false)?;
     let waits = || {
         if !global.quiet {
-            output::note(&format!(
-                "waiting for the end of the process that runs a cluster on {}",
-                args.data_dir.display()
-            ));
+            output::note(&format!("waiting for another process to release {}", args.data_dir.display()));
         }
     };
     let mut layout = tokio::select! {
@@ -56,15 +55,20 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     };
     let plan = Plan::new(args, &mut layout)?;
     check::check(&plan)?;
+    tokio::select! {
+        checked = bucket::check(&plan, !layout.state.initialised && args.bucket.restore_metadata.is_none()) => checked?,
+        () = sup.token().cancelled() => return Err(bootstrap::stopped(&sup)),
+    }
     layout.save()?;
     let metrics = Metrics::new();
     let pages = Supervisor::new(health.clone());
     pages::announce(args, &plan, &metrics);
-    http::serve(&pages, args.http, &pages::title(args, &plan), health.clone(), metrics.clone())
+    let (title, console) = (pages::title(args, &plan), pages::console(args, &plan));
+    let http = http::serve_with(&pages, args.http, &title, health.clone(), metrics.clone(), console)
         .await
         .map_err(|e| roles::bind_error(&e).help("choose other ports with --listen and --http"))?;
     let cluster = Cluster::new(args, &sup, &metrics);
-    let result = cluster.run(global, args, &plan, &mut layout, &sup).await;
+    let result = cluster.run(global, &UpArgs { http, ..args.clone() }, &plan, &mut layout, &sup).await;
     pages.stop().await;
     result
 }
@@ -128,7 +132,7 @@ impl Cluster {
         self.start_role(args, layout, &plan.metas, sup, 0).await?;
         let client = MetaClient::connect(MetaClientConfig::new(plan.meta_addresses()), &sup.child());
         let id = tokio::select! {
-            id = bootstrap::quorum(&client, plan, layout, sup) => id?,
+            id = bootstrap::quorum(&client, &args.bucket, plan, layout, sup) => id?,
             // Whatever it waits for: a quorum without a majority answers nobody.
             () = sup.token().cancelled() => return Err(bootstrap::stopped(sup)),
         };
@@ -136,6 +140,7 @@ impl Cluster {
         self.start_role(args, layout, &plan.bookies, sup, 1).await?;
         self.start_role(args, layout, &plan.brokers, sup, 2).await?;
         ready::wait(&client, plan, &old, sup).await?;
+        bucket::announce_restore(&args.bucket, &client).await?;
         Ok(id)
     }
 
@@ -202,14 +207,27 @@ fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {
         some(plan.brokers.len(), "broker"),
         args.data_dir.display(),
     ));
+    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("kafka-listen")) {
+        output::note(&format!("Kafka bootstrap server: {address}"));
+    } else if args.kafka.is_none() {
+        output::note("Kafka is off because its default port is in use; choose an address with --kafka");
+    }
+    if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("sqs-listen")) {
+        output::note(&format!("SQS endpoint: http://{address}"));
+    } else if args.sqs.is_none() {
+        output::note("SQS is off because its default port is in use; choose an address with --sqs");
+    }
+    output::note(&format!("console: http://{}/ui/", args.http));
 }
 
 /// What so few bookies cannot do.
 fn weak(bookies: u8) -> Option<&'static str> {
     match bookies {
-        0 | 1 => Some("1 bookie instead of 3: topics get one copy, and a lost disk is lost data"),
+        0 | 1 => {
+            Some("1 bookie instead of 3: the replication factor is 1, so losing the disk loses the data")
+        }
         2 => Some(
-            "2 bookies instead of 3: topics get two copies, and nothing is written while a bookie is away",
+            "2 bookies instead of 3: the replication factor is 2, and writes stop while a bookie is down",
         ),
         _ => None,
     }

@@ -4,7 +4,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use tidemill_runtime::Metrics;
 
 use super::plan::{Member, Plan};
-use crate::args::UpArgs;
+use crate::{
+    args::UpArgs,
+    roles::{Role, broker::Broker},
+};
 
 /// Registers `tidemill_up_member{member, role, address, metrics} 1` for each member. `metrics` is the page of a member that
 /// is a process of its own; in one process the metrics of all members stand on the same page, and the label is empty.
@@ -16,7 +19,7 @@ pub(crate) fn announce(args: &UpArgs, plan: &Plan, metrics: &Metrics) {
         metrics.register("up", &labels, |r| {
             let one = Gauge::<i64>::default();
             one.set(1);
-            r.register("member", "A member of this cluster and where its metrics are", one);
+            r.register("member", "A member of this cluster and the address of its metrics", one);
         });
     }
 }
@@ -32,6 +35,14 @@ pub(crate) fn title(args: &UpArgs, plan: &Plan) -> String {
         text.push('\n');
     }
     text.trim_end().to_owned()
+}
+
+/// The console. A broker that is a process of its own serves it on its own port.
+pub(crate) fn console(args: &UpArgs, plan: &Plan) -> axum::Router {
+    match plan.brokers.first().filter(|_| args.processes) {
+        Some(broker) => tidemill_console::redirect_to(broker.http),
+        None => Broker::routes(args.http),
+    }
 }
 
 fn all(plan: &Plan) -> impl Iterator<Item = &Member> {

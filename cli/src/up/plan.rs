@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::layout::Layout;
+use super::{layout::Layout, listeners};
 use crate::{
     args::{Setting, UpArgs},
     error::CliError,
@@ -40,6 +40,8 @@ impl Plan {
     /// Chooses names, ports and configuration.
     pub(crate) fn new(args: &UpArgs, layout: &mut Layout) -> Result<Self, CliError> {
         layout.keep_free([args.listen.port(), args.http.port()]);
+        let kafka = listeners::address(args.kafka, "kafka", tidemill_kafka::DEFAULT_PORT, layout)?;
+        let sqs = listeners::address(args.sqs, "sqs", tidemill_sqs::DEFAULT_PORT, layout)?;
         let metas = members(layout.metas(args.metas)?, "meta", layout, |layout, name| {
             vec![("data-dir".to_owned(), layout.member_dir(name).display().to_string())]
         })?;
@@ -53,12 +55,24 @@ impl Plan {
         let mut brokers = members(args.brokers, "broker", layout, |_, _| {
             let mut keys = vec![("meta".to_owned(), meta_list.clone())];
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
+            keys.extend(args.bucket.broker_keys());
+            if args.http.ip().is_loopback() {
+                keys.push(("console".to_owned(), "actions".to_owned()));
+            }
             if args.bookies < COPIES {
                 keys.push(("max-copies".to_owned(), args.bookies.to_string()));
             }
             keys
         })?;
+        if let Some(first) = kafka {
+            serve_kafka(&mut brokers, first, args.kafka.is_none(), layout)?;
+        }
         if let Some(first) = brokers.first_mut() {
+            first.keys.extend(sqs.map(|address| ("sqs-listen".to_owned(), address.to_string())));
+            if args.sqs.is_none() && sqs.is_some() {
+                // Another program may still take the default port before the broker binds it.
+                first.keys.push(("sqs-optional".to_owned(), true.to_string()));
+            }
             let chosen = first.listen.port();
             first.listen = args.listen;
             if first.listen.port() == 0 {
@@ -89,12 +103,42 @@ impl Member {
         }
     }
 
+    /// The value of one of its configuration keys.
+    pub(crate) fn key(&self, name: &str) -> Option<&str> {
+        self.keys.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
     /// The command line of its process.
     pub(crate) fn args(&self) -> Vec<String> {
         let mut args = vec![self.role.to_owned(), format!("--http={}", self.http)];
         args.extend(self.keys.iter().map(|(k, v)| format!("--{k}={v}")));
         args
     }
+}
+
+/// Gives every broker a Kafka listener, because clients connect to each partition's owner. An `optional` one may fail to bind.
+fn serve_kafka(
+    brokers: &mut [Member],
+    first: SocketAddr,
+    optional: bool,
+    layout: &mut Layout,
+) -> Result<(), CliError> {
+    for (i, broker) in brokers.iter_mut().enumerate() {
+        let mut listen = first;
+        if i > 0 {
+            listen.set_port(layout.port(&format!("{}-kafka", broker.name))?);
+        }
+        let mut keys = vec![
+            ("kafka-listen", listen.to_string()),
+            ("kafka-auto-create-topics", true.to_string()),
+            ("kafka-optional", optional.to_string()),
+        ];
+        if listen.ip().is_unspecified() {
+            keys.push(("kafka-advertise", format!("localhost:{}", listen.port())));
+        }
+        broker.keys.extend(keys.into_iter().map(|(key, value)| (key.to_owned(), value)));
+    }
+    Ok(())
 }
 
 fn members(

@@ -26,9 +26,9 @@ pub(crate) async fn old_sessions(
         let ended = client.end_session(session, member.id, member.incarnation);
         tokio::select! {
             ended = ended => match ended {
-                Ok(()) => tracing::info!(member = member.name, %session, "the session of a killed process is ended"),
+                Ok(()) => tracing::info!(member = member.name, %session, "closed the session of a killed process"),
                 // It expires by itself.
-                Err(error) => tracing::warn!(member = member.name, %error, "an old session could not be ended"),
+                Err(error) => tracing::warn!(member = member.name, %error, "cannot close an old session"),
             },
             () = sup.token().cancelled() => return Err(stopped(sup)),
         }
@@ -83,7 +83,7 @@ async fn members(
                 }
                 Some(what) => sup.health().waits_for("members", &what),
             },
-            Ok(_) => sup.health().waits_for("members", "the quorum gave an answer of another kind"),
+            Ok(_) => sup.health().waits_for("members", "the quorum returned an unexpected response"),
             Err(e) => sup.health().waits_for("members", &e.to_string()),
         }
         tokio::select! {

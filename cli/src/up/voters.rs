@@ -25,11 +25,11 @@ pub(super) async fn settle(
     loop {
         let here: Vec<_> = addresses.iter().map(String::as_str).zip(&statuses).collect();
         let Some(change) = next(&here)? else { return Ok(()) };
-        tracing::info!(?change, "the quorum changes its members");
+        tracing::info!(?change, "changing the quorum's membership");
         match client.change_members(&change).await {
             Ok(()) => {}
             Err(MetaError::Refused { code, why }) => {
-                return Err(CliError::new("change of the quorum's members", why, code));
+                return Err(CliError::new("change the quorum's membership", why, code));
             }
             Err(e) => {
                 // No leader yet, or the answer was lost: what is true now decides the next step.
@@ -62,10 +62,12 @@ fn next(here: &[(&str, &MetaStatus)]) -> Result<Option<MemberChange>, CliError> 
     if let Some(old) = lost.first() {
         let left = voters.len() - lost.len();
         if left * 2 <= voters.len() {
-            let why =
-                format!("only {left} of its {} voters have their data: a majority is lost", voters.len());
+            let why = format!(
+                "only {left} of its {} voters still have their data, which is not a majority",
+                voters.len()
+            );
             return Err(CliError::new("the metadata quorum", why, ErrorCode::Conflict)
-                .help("put the folders of the other meta members back; nothing was changed"));
+                .help("restore the directories of the other meta members; nothing was changed"));
         }
         return Ok(Some(MemberChange::Remove(old.node)));
     }
@@ -159,6 +161,6 @@ mod tests {
         let e = decide(&[(1, true)], &THREE).unwrap_err();
         assert!(e.why.contains("3 voters") && e.help.unwrap().contains("--metas 3"), "{}", e.why);
         let e = decide(&[(1, true), (22, false), (33, false)], &THREE).unwrap_err();
-        assert!(e.why.contains("a majority is lost"), "{}", e.why);
+        assert!(e.why.contains("is not a majority"), "{}", e.why);
     }
 }

@@ -17,11 +17,11 @@ const MIN_RECORD_BYTES: u64 = 16;
 /// When a run ends.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct BoundArgs {
-    /// End after so many records.
+    /// Stop after this many records. [default: no limit]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) records: Option<u64>,
-    /// End after so long; 10s when there is no --records either.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    /// Stop after this long. [default: 10s, or no limit with --records]
+    #[arg(long, value_parser = tidemill_types::units::parse_duration)]
     pub(super) duration: Option<Duration>,
 }
 
@@ -45,41 +45,42 @@ impl BoundArgs {
 /// Flags of `bench produce` and `bench e2e`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LoadArgs {
-    /// The topic; created when missing.
+    /// Topic to use. It is created if it does not exist.
     #[arg(long, default_value = "tidemill-bench")]
     pub(super) topic: String,
-    /// Partitions of a topic that is created.
+    /// Number of partitions if the topic is created.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(super) partitions: u32,
     #[command(flatten)]
     pub(super) bound: BoundArgs,
-    /// Load without measuring for so long first; the bounds count from its end.
-    #[arg(long, default_value = "0s", value_parser = humantime::parse_duration)]
+    /// Unmeasured warm-up time before the run.
+    #[arg(long, default_value = "0s", value_parser = tidemill_types::units::parse_duration)]
     pub(super) warmup: Duration,
-    /// Bytes of each value, 16 bytes to 1MiB; hexadecimal digits, so that compression halves them.
+    /// Value size, 16B to 1MiB. Values are hexadecimal digits, which compress to about half.
     #[arg(long, default_value = "100B", value_name = "SIZE", value_parser = record_bytes)]
     pub(super) record_bytes: ByteSize,
-    /// Records per second of all producers; 0 = as fast as possible.
+    /// Total records per second, or 0 for no limit. [default: 0 for produce, 1000 for e2e]
     #[arg(long, value_name = "N")]
     pub(super) rate: Option<u64>,
-    /// Number of different keys, used in turn; 0 = no key.
+    /// Number of distinct keys, used in rotation, or 0 for no keys.
     #[arg(long, default_value_t = 0, value_name = "N")]
     pub(super) keys: u64,
     #[command(flatten)]
     pub(super) producer: ProducerArgs,
-    /// Producers.
+    /// Number of producers.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub(super) producers: u32,
-    /// Batches of a partition that are unanswered at once, 1 to 5.
+    /// Maximum unacknowledged batches per partition, 1 to 5.
     #[arg(long, default_value_t = 5, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=5))]
     pub(super) in_flight: u8,
-    /// Without a producer id: retries can write twice, and one batch of a partition is unanswered at once. Compare with --in-flight 1.
+    /// Disable idempotence. Retries can then create duplicates, and only one batch per partition is in flight, so
+    /// compare with --in-flight 1.
     #[arg(long)]
     pub(super) no_idempotence: bool,
     /// Print the report as JSON.
     #[arg(long)]
     pub(super) json: bool,
-    /// Write the report as a page with charts, too.
+    /// Also write an HTML report with charts to this file. [default: none]
     #[arg(long, value_name = "FILE")]
     pub(super) report: Option<PathBuf>,
 }
@@ -87,10 +88,10 @@ pub(crate) struct LoadArgs {
 /// Flags of `bench consume`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReadArgs {
-    /// The topic; `tidemill bench produce` fills it.
+    /// Topic to read. `tidemill bench produce` fills it.
     #[arg(long, default_value = "tidemill-bench")]
     pub(super) topic: String,
-    /// Consumers at once, each with a connection of its own; each reads everything.
+    /// Number of consumers. Each has its own connection and reads every record.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) consumers: u32,
     #[command(flatten)]
@@ -101,11 +102,11 @@ pub(crate) struct ReadArgs {
 }
 
 pub(super) fn record_bytes(text: &str) -> Result<ByteSize, String> {
-    let size: ByteSize = text.parse()?;
+    let size = crate::args::size(text)?;
     if (ByteSize::b(MIN_RECORD_BYTES)..=ByteSize::mib(1)).contains(&size) {
         Ok(size)
     } else {
-        Err("16B to 1MiB expected".to_owned())
+        Err("expected 16B to 1MiB".to_owned())
     }
 }
 

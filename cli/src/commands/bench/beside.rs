@@ -35,14 +35,14 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(3_600);
 /// Flags of the load.
 #[derive(Clone, Debug, Args)]
 pub(super) struct BesideArgs {
-    /// Bytes of each value, 16 bytes to 1MiB.
+    /// Value size, 16B to 1MiB.
     #[arg(long, default_value = "100B", value_name = "SIZE", value_parser = record_bytes)]
     pub(super) record_bytes: ByteSize,
-    /// Records per second that are written to another topic meanwhile and in between.
+    /// Records per second of the background load on another topic.
     #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
-    /// Length of each stretch in between.
-    #[arg(long, default_value = "15s", value_parser = humantime::parse_duration)]
+    /// Length of each baseline period.
+    #[arg(long, default_value = "15s", value_parser = tidemill_types::units::parse_duration)]
     duration: Duration,
     #[command(flatten)]
     producer: ProducerArgs,
@@ -119,7 +119,7 @@ impl Bench<'_> {
     }
 
     fn interrupted(&self) -> CliError {
-        interrupted(self.name, "by a signal")
+        interrupted(self.name, "interrupted by a signal")
     }
 }
 

@@ -20,13 +20,13 @@ use crate::{
 /// Flags of `bench catch-up`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CatchUpArgs {
-    /// Times that everything is read, each between two stretches without a reader.
+    /// Number of times to read the topic, each between two baseline periods.
     #[arg(long, default_value_t = 6, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Records that are there to be read, in a topic that is made for this run and deleted after it.
+    /// Number of records in the temporary topic.
     #[arg(long, default_value_t = 6_000_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
-    /// Its partitions.
+    /// Number of partitions of the temporary topic.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     partitions: u32,
     #[command(flatten)]
@@ -62,7 +62,7 @@ async fn measure(args: &CatchUpArgs, bench: &Bench<'_>, topic: &str) -> Result<V
             consume::everything(bench.client, topic, bench.stop).await?;
             Ok(begin.elapsed())
         };
-        let short = "everything was read before anything beside it was measured: more --records are needed";
+        let short = "the read finished before write latency could be measured; increase --records";
         all.push(beside.during(short, reading).await?);
     }
     let took: Duration = all.iter().sum();

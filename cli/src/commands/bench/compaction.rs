@@ -27,16 +27,16 @@ const CLOSE: Duration = Duration::from_secs(60);
 /// Flags of `bench compaction`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CompactionArgs {
-    /// Changelogs: topics that are made for this run and deleted after it. Each is compacted between two stretches without a compaction.
+    /// Number of temporary topics to compact, each between two baseline periods.
     #[arg(long, default_value_t = 6, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Updates of each changelog.
+    /// Number of records per topic.
     #[arg(long, default_value_t = 3_000_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     updates: u64,
-    /// Different keys in each.
+    /// Number of distinct keys per topic.
     #[arg(long, default_value_t = 50_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     keys: u64,
-    /// Partitions of each.
+    /// Number of partitions per topic.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     partitions: u32,
     #[command(flatten)]
@@ -94,7 +94,7 @@ async fn measure(args: &CompactionArgs, bench: &Bench<'_>, logs: &[String]) -> R
             clean(args, bench, log).await?;
             Ok(begin.elapsed())
         };
-        let short = "a compaction was over before anything beside it was measured: more --updates are needed";
+        let short = "a compaction finished before write latency could be measured; increase --updates";
         let took = beside.during(short, compacted).await?;
         let after = chains(args, bench.client, log).await.map_err(|e| failed(&e))?;
         let only = |of: &Chains, not: &Chains| -> u64 {
@@ -167,7 +167,7 @@ async fn chains(args: &CompactionArgs, client: &Client, log: &str) -> Result<Cha
 
 /// Waits until all updates stand in closed ledgers.
 async fn closed(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<(), CliError> {
-    let what = "ledgers of less than 1 MiB are not closed: more --updates or fewer --partitions are needed";
+    let what = "ledgers below 1 MiB are not closed; increase --updates or reduce --partitions";
     let ask = async || {
         let mut records = 0;
         for p in 0..args.partitions {
@@ -190,7 +190,7 @@ async fn begun(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<()
         }
         Ok(None)
     };
-    bench.until((PATIENCE, "the compaction did not begin"), ask).await
+    bench.until((PATIENCE, "the compaction did not start"), ask).await
 }
 
 /// Waits until every partition is clean.
@@ -207,5 +207,5 @@ async fn clean(args: &CompactionArgs, bench: &Bench<'_>, log: &str) -> Result<()
         }
         Ok(Some(()))
     };
-    bench.until((PATIENCE, "the compaction did not end"), ask).await
+    bench.until((PATIENCE, "the compaction did not finish"), ask).await
 }

@@ -20,11 +20,11 @@ const AT_ONCE: usize = 64;
 /// Flags of `bench connections`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectionArgs {
-    /// Connections; each needs a file descriptor here and one at the broker (`ulimit -n`).
+    /// Number of connections. Each needs a file descriptor here and on the broker (`ulimit -n`).
     #[arg(long, default_value_t = 1_000, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=50_000))]
     connections: u32,
-    /// How long they are held: the time to look at the brokers' memory.
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    /// How long to keep the connections open.
+    #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     duration: Duration,
 }
 
@@ -38,13 +38,13 @@ pub(super) async fn run(
     let open = stream::iter(0..args.connections).map(|_| connect::open(global)).buffer_unordered(AT_ONCE);
     let clients: Vec<Client> = tokio::select! {
         clients = open.try_collect() => clients?,
-        () = stop.cancelled() => return Err(interrupted("bench connections", "by a signal")),
+        () = stop.cancelled() => return Err(interrupted("bench connections", "interrupted by a signal")),
     };
     let opened = begin.elapsed().as_secs_f64();
     output::note(&format!("{} connections are open for {:?}", clients.len(), args.duration));
     tokio::select! {
         () = tokio::time::sleep(args.duration) => {}
-        () = stop.cancelled() => return Err(interrupted("bench connections", "by a signal")),
+        () = stop.cancelled() => return Err(interrupted("bench connections", "interrupted by a signal")),
     }
     let begin = Instant::now();
     // A small answer, whether there is such a topic or not.
@@ -55,7 +55,7 @@ pub(super) async fn run(
     let asked = stream::iter(clients.iter().map(ask)).buffer_unordered(AT_ONCE);
     let answered = asked.try_fold(0_u32, |n, _| async move { Ok(n + 1) }).await.map_err(|e| failed(&e))?;
     Ok(format!(
-        "{} connections opened in {opened:.2} s; {answered} of them answered after {:?} of rest, in {:.2} s\n",
+        "{} connections opened in {opened:.2} s; {answered} of them answered after {:?} idle, in {:.2} s\n",
         clients.len(),
         args.duration,
         begin.elapsed().as_secs_f64()

@@ -35,9 +35,9 @@ pub(super) async fn run(
     client: &Client,
     stop: &CancellationToken,
 ) -> Result<Report, CliError> {
-    let all = partitions(client, &args.topic)
-        .await
-        .map_err(|e| e.help(format!("`tidemill bench produce --topic {}` makes and fills it", args.topic)))?;
+    let all = partitions(client, &args.topic).await.map_err(|e| {
+        e.help(format!("`tidemill bench produce --topic {}` creates and fills it", args.topic))
+    })?;
     let settings = args.settings(all.len());
     let mut clients = vec![client.clone()];
     while clients.len() < args.consumers as usize {
@@ -120,7 +120,10 @@ async fn read(client: Client, all: Vec<TopicPartition>, shared: Arc<Shared>) -> 
         };
         let Step::Events(events) = step else { break };
         if events.is_empty() && got.last.elapsed() > *patience {
-            let why = format!("nothing came for {} s before the ends of the partitions", patience.as_secs());
+            let why = format!(
+                "no records arrived for {} s, and the end of the topic was not reached",
+                patience.as_secs()
+            );
             return Err(CliError::new("bench consume", why, ErrorCode::DeadlineExceeded));
         }
         for event in events {

@@ -57,9 +57,9 @@ pub(super) async fn run(
     let reading = tokio::spawn(read(consumer, (stamp, warm), expected, received, patience));
     let loaded = load::run(args, rate, producers, begin, Some(stamp), stop).await?;
     acked.send_replace(Some(loaded.acks.count()));
-    let tally = reading
-        .await
-        .map_err(|e| CliError::new("bench e2e", format!("the reader ended: {e}"), ErrorCode::Internal))??;
+    let tally = reading.await.map_err(|e| {
+        CliError::new("bench e2e", format!("the consumer failed: {e}"), ErrorCode::Internal)
+    })??;
     drop(progress);
     let c = loaded.counters;
     Ok(Report {

@@ -33,29 +33,29 @@ const SETTLE: Duration = Duration::from_secs(60);
 /// Flags of `bench group`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GroupArgs {
-    /// The topic; created when missing.
+    /// Topic to use. It is created if it does not exist.
     #[arg(long, default_value = "tidemill-bench-group")]
     topic: String,
-    /// Partitions of a topic that is created.
+    /// Number of partitions if the topic is created.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: u32,
-    /// Members; one of them leaves in the middle.
+    /// Number of group members. One leaves during the run.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(2..=1_000))]
     members: u32,
-    /// Records per second of the whole topic, so that a pause shows.
+    /// Total records per second.
     #[arg(long, default_value_t = 5_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     rate: u64,
-    /// Length of each of the three parts: before, after, commits.
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    /// Length of each phase: before the rebalance, after it, and the commit test.
+    #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     duration: Duration,
-    /// The member that leaves says nothing: it stops as a killed process does.
+    /// Stop the member without leaving the group, as if it crashed.
     #[arg(long)]
     silent: bool,
-    /// Then make so many groups without members, each with one committed offset: look at the memory of the brokers.
+    /// Afterwards, create this many empty groups with one committed offset each, to measure broker memory.
     #[arg(long, default_value_t = 0, value_name = "N", value_parser = clap::value_parser!(u64).range(..=1_000_000))]
     idle_groups: u64,
-    /// Session time-out of the members.
-    #[arg(long, default_value = "6s", value_parser = humantime::parse_duration)]
+    /// Session timeout of the members.
+    #[arg(long, default_value = "6s", value_parser = tidemill_types::units::parse_duration)]
     session: Duration,
     /// Print the report as JSON.
     #[arg(long)]

@@ -22,22 +22,22 @@ use crate::{
 /// Flags of `bench idempotence`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct IdempotenceArgs {
-    /// The topic; created when missing.
+    /// Topic to use. It is created if it does not exist.
     #[arg(long, default_value = "tidemill-bench")]
     topic: String,
-    /// Partitions of a topic that is created.
+    /// Number of partitions if the topic is created.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Pairs of a run with and a run without.
+    /// Number of run pairs, one with and one without idempotence.
     #[arg(long, default_value_t = 12, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pairs: u32,
-    /// Records of each run, as fast as they are taken.
+    /// Records per run, sent as fast as possible.
     #[arg(long, default_value_t = 1_000_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
-    /// Load without measuring for so long before each run.
-    #[arg(long, default_value = "500ms", value_parser = humantime::parse_duration)]
+    /// Unmeasured warm-up time before each run.
+    #[arg(long, default_value = "500ms", value_parser = tidemill_types::units::parse_duration)]
     warmup: Duration,
-    /// Bytes of each value, 16 bytes to 1MiB.
+    /// Value size, 16B to 1MiB.
     #[arg(long, default_value = "100B", value_name = "SIZE", value_parser = record_bytes)]
     record_bytes: ByteSize,
     #[command(flatten)]
@@ -117,7 +117,7 @@ async fn rate(
     let begin = Instant::now();
     let done = load::run(&load, 0, producers, begin, None, stop).await?;
     if stop.is_cancelled() {
-        return Err(interrupted("bench idempotence", "by a signal"));
+        return Err(interrupted("bench idempotence", "interrupted by a signal"));
     }
     if let Some(why) = done.acks.first_failure {
         return Err(CliError::new("bench idempotence", why, ErrorCode::NotWritten));

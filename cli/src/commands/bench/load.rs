@@ -92,15 +92,16 @@ pub(super) async fn run(
             let _nobody_waits_any_more = tx.send(sender.run());
         };
         std::thread::Builder::new().name(format!("sender-{index}")).spawn(work).map_err(|e| {
-            CliError::new("bench", format!("no thread for a sender: {e}"), ErrorCode::Internal)
+            CliError::new("bench", format!("cannot start a producer thread: {e}"), ErrorCode::Internal)
         })?;
         senders.push(rx);
     }
     let mut acks = Tally::new(measured)?;
     let mut sum = Counters::default();
     for done in senders {
-        let (tally, c) =
-            done.await.map_err(|_| CliError::new("bench", "a sender ended early", ErrorCode::Internal))?;
+        let (tally, c) = done
+            .await
+            .map_err(|_| CliError::new("bench", "a producer stopped early", ErrorCode::Internal))?;
         acks.add(tally)?;
         sum.sent += c.sent;
         sum.acked += c.acked;

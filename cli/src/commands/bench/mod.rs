@@ -11,12 +11,15 @@ mod group;
 mod html;
 mod idempotence;
 mod load;
+mod messages;
+mod offload;
 mod pairs;
 mod payload;
 mod produce;
 mod repair;
 mod report;
 mod tally;
+mod transactions;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -30,8 +33,10 @@ use self::{
     connections::ConnectionArgs,
     group::GroupArgs,
     idempotence::IdempotenceArgs,
+    messages::MessagesArgs,
     repair::RepairArgs,
     report::Report,
+    transactions::TransactionArgs,
 };
 use super::{
     connect::{self, failed, interrupted},
@@ -49,7 +54,8 @@ const E2E_RATE: u64 = 1_000;
 #[derive(Clone, Debug, Args)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct BenchArgs {
-    /// Without a command: `bench produce` with its defaults, and the report as a page with charts.
+    /// Without a subcommand, run `bench produce` with its defaults and write an HTML report to this file. [default:
+    /// none]
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     #[command(subcommand)]
@@ -67,12 +73,10 @@ impl BenchArgs {
                 let defaults = defaults.map_err(|e| CliError::usage("bench", e.to_string()))?;
                 Ok(BenchCommand::Produce(LoadArgs { report, ..defaults }))
             }
-            (None, None) => {
-                Err(CliError::usage("bench", "needs a command or --report")
-                    .help("see `tidemill bench --help`"))
-            }
+            (None, None) => Err(CliError::usage("bench", "a subcommand or --report is required")
+                .help("see `tidemill bench --help`")),
             (Some(_), Some(_)) => {
-                Err(CliError::usage("--report", "stands alone, or behind `produce` or `e2e`"))
+                Err(CliError::usage("--report", "use it without a subcommand, or after `produce` or `e2e`"))
             }
         }
     }
@@ -81,25 +85,31 @@ impl BenchArgs {
 /// Below `tidemill bench`.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Write; latency from when a record was due to its acknowledgement.
+    /// Measure write throughput, and latency from the scheduled send time to the acknowledgement.
     Produce(LoadArgs),
-    /// Read a topic from its start up to where it ends.
+    /// Measure read throughput from the start of a topic to its current end.
     Consume(ReadArgs),
-    /// Write and read at once; latency from when a record was due to its receipt. 1 000 records per second by default.
+    /// Measure end-to-end latency from the scheduled send time to receipt.
     E2e(LoadArgs),
-    /// Let a member leave its group: time without an owner, pauses of what is not moved, commits per second.
+    /// Measure a rebalance after a member leaves its group, and the commit rate.
     Group(GroupArgs),
-    /// Read everything that is stored: records per second, and acknowledgements of another load in between and meanwhile.
+    /// Measure catch-up reads and their effect on write latency.
     CatchUp(CatchUpArgs),
-    /// Compact changelogs: bytes per second, and acknowledgements of another load in between and meanwhile.
+    /// Measure compaction throughput and its effect on write latency.
     Compaction(CompactionArgs),
-    /// Empty bookies: bytes per second, and acknowledgements of another load in between and meanwhile. Needs one bookie more than
-    /// topics have copies.
+    /// Measure re-replication throughput and its effect on write latency. This drains bookies, and requires one
+    /// more bookie than the replication factor.
     Repair(RepairArgs),
-    /// Write with and without producer ids and sequences in turn: what they cost.
+    /// Measure uploads to the bucket, their effect on write latency, and reads from it. This needs the bucket's credentials.
+    Offload(offload::OffloadArgs),
+    /// Measure the cost of idempotent writes.
     Idempotence(IdempotenceArgs),
-    /// Hold many idle connections: how fast they open, and that each still works at the end.
+    /// Open many idle connections and check that each still works afterwards.
     Connections(ConnectionArgs),
+    /// Measure what it costs to publish through a broker that has to forward. Requires at least two brokers.
+    Messages(MessagesArgs),
+    /// Measure what transactions cost in write throughput, commit latency and catch-up reads.
+    Transactions(TransactionArgs),
 }
 
 /// Runs it.
@@ -115,9 +125,16 @@ pub(crate) fn run(global: &Global, args: BenchArgs) -> Result<(), CliError> {
             BenchCommand::Compaction(args) => {
                 return output::print(&compaction::run(args, &client, &stop).await?);
             }
+            BenchCommand::Offload(args) => return output::print(&offload::run(args, &client, &stop).await?),
             BenchCommand::Repair(args) => return output::print(&repair::run(args, &client, &stop).await?),
             BenchCommand::Idempotence(args) => {
                 return output::print(&idempotence::run(args, &client, &stop).await?);
+            }
+            BenchCommand::Messages(args) => {
+                return output::print(&messages::run(args, &client, &stop).await?);
+            }
+            BenchCommand::Transactions(args) => {
+                return output::print(&transactions::run(args, &client, &stop).await?);
             }
             BenchCommand::Connections(args) => {
                 return output::print(&connections::run(global, args, &stop).await?);
@@ -137,7 +154,7 @@ pub(crate) fn run(global: &Global, args: BenchArgs) -> Result<(), CliError> {
 fn verdict(report: &Report, stopped: bool) -> Result<(), CliError> {
     let what = format!("bench {}", report.command);
     if stopped {
-        return Err(interrupted(what, "by a signal; the figures are of the time before it"));
+        return Err(interrupted(what, "interrupted by a signal; the results cover the time before it"));
     }
     let because = report.first_failure.as_ref().map_or_else(String::new, |e| format!("; first failure: {e}"));
     if report.not_written + report.unknown > 0 {

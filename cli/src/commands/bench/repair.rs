@@ -30,13 +30,13 @@ const LEDGER_BYTES: &str = "16777216";
 /// Flags of `bench repair`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RepairArgs {
-    /// Bookies that are emptied, one after the other, each between two stretches without a repair.
+    /// Number of drains, each between two baseline periods.
     #[arg(long, default_value_t = 6, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// What is written for each of them, to topics that are made for this run and deleted after it.
-    #[arg(long, default_value = "512MiB", value_name = "SIZE")]
+    /// Data to write to a temporary topic for each drain.
+    #[arg(long, default_value = "512MiB", value_name = "SIZE", value_parser = crate::args::size)]
     bytes: ByteSize,
-    /// Partitions of each of these topics.
+    /// Number of partitions per temporary topic.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     partitions: u32,
     #[command(flatten)]
@@ -131,13 +131,13 @@ async fn empty(
         Ok(done(&needs).then_some(()))
     };
     let repairing = |b: &v1::BookieNeeds| b.named == 0 || b.needs.iter().any(|n| n.why == "repairing");
-    bench.until((PATIENCE, "no repair began"), async || ask(repairing).await).await?;
+    bench.until((PATIENCE, "no repair started"), async || ask(repairing).await).await?;
     let begin = Instant::now();
     let copied = async {
-        bench.until((PATIENCE, "the repairs did not end"), async || ask(|b| b.named == 0).await).await?;
+        bench.until((PATIENCE, "the repairs did not finish"), async || ask(|b| b.named == 0).await).await?;
         Ok(begin.elapsed())
     };
-    let short = "a bookie was empty before anything beside it was measured: more --bytes are needed";
+    let short = "a drain finished before write latency could be measured; increase --bytes";
     Ok(Emptied { took: beside.during(short, copied).await?, bytes })
 }
 

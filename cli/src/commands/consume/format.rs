@@ -35,7 +35,7 @@ pub(super) fn parse(text: &str) -> Result<Format, String> {
         "json" => return Ok(Format::Json),
         _ if !text.contains('%') => {
             return Err(
-                "value, json or a format with at least one of %t %p %o %k %v %h %T expected".to_owned()
+                "expected value, json, or a format with at least one of %t %p %o %k %v %h %T".to_owned()
             );
         }
         _ => {}
@@ -89,8 +89,8 @@ pub(super) fn parse(text: &str) -> Result<Format, String> {
 
 fn unknown(mark: char, next: Option<char>) -> String {
     match next {
-        Some(c) => format!("{mark}{c} is unknown; {mark}{mark} stands for {mark}"),
-        None => format!("a single {mark} at the end; {mark}{mark} stands for {mark}"),
+        Some(c) => format!("{mark}{c} is unknown; write {mark}{mark} for a literal {mark}"),
+        None => format!("the format ends with a single {mark}; write {mark}{mark} for a literal {mark}"),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use tidemill_client::Start;
+use tidemill_types::units::parse_time;
 
 /// Where to begin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,55 +11,42 @@ pub(crate) struct From {
     pub(crate) start: Start,
 }
 
-/// Reads earliest, latest, OFFSET or @TIMESTAMP.
+/// Parses `earliest`, `latest`, an offset or a time. A plain number is an offset, so a Unix time needs a leading `@`;
+/// other times may have one.
 pub(crate) fn parse(text: &str) -> Result<From, String> {
-    let start = match text {
-        "earliest" => Start::Earliest,
-        "latest" => Start::Latest,
-        _ => match text.strip_prefix('@') {
-            Some(time) => Start::Timestamp(time_ms(time)?),
-            None => match text.parse::<i64>() {
-                Ok(offset) if offset >= 0 => Start::Offset(offset),
-                Ok(_) => return Err("an offset is 0 or more".to_owned()),
-                Err(_) => return Err("earliest, latest, an offset or @TIMESTAMP expected".to_owned()),
-            },
-        },
-    };
-    Ok(From { start })
+    parse_at(text, now_ms()).map(|start| From { start })
 }
 
-/// ms since 1970 from digits or RFC 3339, with `Z` or an offset of hours and minutes.
-fn time_ms(text: &str) -> Result<i64, String> {
-    if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
-        return text.parse().map_err(|_| format!("{text} ms are too many"));
+fn parse_at(text: &str, now_ms: i64) -> Result<Start, String> {
+    let text = text.trim();
+    match (text.to_ascii_lowercase().as_str(), text.parse::<i64>()) {
+        ("earliest", _) => Ok(Start::Earliest),
+        ("latest", _) => Ok(Start::Latest),
+        (_, Ok(offset @ 0..)) => Ok(Start::Offset(offset)),
+        (_, Ok(_)) => {
+            Err("an offset cannot be negative, and a relative time needs a unit, such as -1h".to_owned())
+        }
+        (word, _) if !word.ends_with("now") && !word.contains(|c: char| c.is_ascii_digit()) => {
+            Err("expected earliest, latest, an offset, or a time such as -1h or 2026-01-31T12:00:00Z"
+                .to_owned())
+        }
+        _ => parse_time(text.strip_prefix('@').unwrap_or(text), now_ms)
+            .map(Start::Timestamp)
+            .map_err(|e| e.to_string()),
     }
-    let wrong = || "ms since 1970 or a time such as 2026-01-31T12:00:00Z expected".to_owned();
-    let (local, east_minutes) = zone(text).ok_or_else(wrong)?;
-    let time = humantime::parse_rfc3339(&format!("{local}Z")).map_err(|_| wrong())?;
-    let since = time.duration_since(UNIX_EPOCH).map_err(|_| wrong())?;
-    debug_assert!(time >= SystemTime::UNIX_EPOCH);
-    let ms = i64::try_from(since.as_millis()).map_err(|_| wrong())?;
-    Ok((ms - east_minutes * 60_000).max(0))
 }
 
-/// The local time and the minutes that it is ahead of UTC.
-fn zone(text: &str) -> Option<(&str, i64)> {
-    if let Some(local) = text.strip_suffix(['Z', 'z']) {
-        return Some((local, 0));
-    }
-    let at = text.len().checked_sub(6)?;
-    let (local, zone) = (text.get(..at)?, text.get(at..)?);
-    let sign = match zone.as_bytes()[0] {
-        b'+' => 1,
-        b'-' => -1,
-        _ => return None,
-    };
-    let (hours, minutes) = zone[1..].split_once(':')?;
-    let number = |s: &str, max: i64| {
-        let digits = s.len() == 2 && s.bytes().all(|b| b.is_ascii_digit());
-        s.parse::<i64>().ok().filter(|n| digits && *n <= max)
-    };
-    Some((local, sign * (number(hours, 23)? * 60 + number(minutes, 59)?)))
+/// This machine's clock, in milliseconds since 1970.
+pub(crate) fn now_ms() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+}
+
+/// The warning for an offset that no partition has reached, which is often a Unix time without its `@`.
+pub(crate) fn past_the_end(offset: i64) -> String {
+    format!(
+        "warning: offset {offset} is past the end of every partition; if it is a Unix time, write @{offset}"
+    )
 }
 
 #[cfg(test)]
@@ -67,30 +55,26 @@ mod tests {
 
     #[test]
     fn forms() {
-        let start = |s: &str| parse(s).map(|f| f.start);
+        let start = |text: &str| parse_at(text, 10_000_000);
         assert_eq!(start("earliest"), Ok(Start::Earliest));
-        assert_eq!(start("latest"), Ok(Start::Latest));
+        assert_eq!(start("Latest"), Ok(Start::Latest));
         assert_eq!(start("17"), Ok(Start::Offset(17)));
-        assert_eq!(start("@1700000000123"), Ok(Start::Timestamp(1_700_000_000_123)));
-        assert_eq!(start("@1970-01-02T00:00:01Z"), Ok(Start::Timestamp(86_401_000)));
-        assert_eq!(start("@1970-01-02T00:00:01.5Z"), Ok(Start::Timestamp(86_401_500)));
-        assert_eq!(start("@1970-01-02T02:30:00+02:30"), Ok(Start::Timestamp(86_400_000)));
-        assert_eq!(start("@1970-01-01T19:00:00-05:00"), Ok(Start::Timestamp(86_400_000)));
-        for bad in [
-            "",
-            "-1",
-            "first",
-            "@",
-            "@x",
-            "@1970-01-02",
-            "@1970-01-02T00:00:01",
-            "@99999999999999999999",
-            "@1970-01-02T00:00:01+0200",
-            "@1970-01-02T00:00:01+99:00",
-            "@é+00:00",
-            "@+é0:00",
+        for (text, ms) in [
+            ("@1700000000123", 1_700_000_000_123),
+            ("@1970-01-02T00:00:01.5Z", 86_401_500),
+            ("@1970-01-02T02:30:00+02:30", 86_400_000),
+            ("1970-01-01T19:00:00-0500", 86_400_000),
+            ("@1970-01-02", 86_400_000),
+            ("1970-01-02", 86_400_000),
+            ("-1h", 6_400_000),
+            ("@-1h", 6_400_000),
+            ("@now", 10_000_000),
+            ("now", 10_000_000),
         ] {
-            assert!(parse(bad).is_err(), "{bad}");
+            assert_eq!(start(text), Ok(Start::Timestamp(ms)), "{text}");
+        }
+        for bad in ["", "-1", "first", "@", "@x", "@1700000000", "@1970-01-02T00:00:01", "@é+00:00"] {
+            assert!(start(bad).is_err(), "{bad}");
         }
     }
 }

@@ -24,8 +24,8 @@ const SESSION: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration:
 
 /// The value of `--session-timeout`.
 pub(super) fn session(text: &str) -> Result<Duration, String> {
-    let time = humantime::parse_duration(text).map_err(|e| e.to_string())?;
-    if SESSION.contains(&time) { Ok(time) } else { Err("100ms to 1h expected".to_owned()) }
+    let time = tidemill_types::units::parse_duration(text).map_err(|e| e.to_string())?;
+    if SESSION.contains(&time) { Ok(time) } else { Err("expected 100ms to 1h".to_owned()) }
 }
 
 /// A member that prints.
@@ -33,6 +33,8 @@ struct Member<'a> {
     client: &'a Client,
     group: &'a str,
     consumer: GroupConsumer,
+    /// Where reading began in each partition.
+    starts: BTreeMap<TopicPartition, i64>,
     /// Behind what was given to the printer.
     printed: BTreeMap<TopicPartition, i64>,
     /// Behind what is on standard output and is not committed yet.
@@ -90,8 +92,18 @@ async fn join<'a>(args: &ConsumeArgs, group: &'a str, client: &'a Client) -> Res
     };
     let consumer = client.group_consumer(config).await.map_err(|e| failed(&e))?;
     let ends = args.until_end.then(|| Ends::new(all_ends.iter().map(|(p, end)| (p.clone(), -1, *end))));
-    let (printed, written) = (BTreeMap::new(), BTreeMap::new());
-    Ok(Member { client, group, consumer, printed, written, ends, all_ends, committed_at: Instant::now() })
+    let (starts, printed, written) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    Ok(Member {
+        client,
+        group,
+        consumer,
+        starts,
+        printed,
+        written,
+        ends,
+        all_ends,
+        committed_at: Instant::now(),
+    })
 }
 
 impl Member<'_> {
@@ -119,6 +131,7 @@ impl Member<'_> {
                     return Ok(());
                 }
             }
+            self.pass_markers();
             // On standard output first, committed then.
             self.write(printer)?;
             if self.committed_at.elapsed() >= COMMIT {
@@ -130,7 +143,7 @@ impl Member<'_> {
             if let Some(timeout) = args.idle.timeout
                 && last.elapsed() >= timeout
             {
-                let why = format!("nothing came for {}", span(timeout));
+                let why = format!("no records arrived for {}", span(timeout));
                 return Err(CliError::new(what, why, ErrorCode::DeadlineExceeded).help(
                     "--timeout sets how long to wait; `tidemill group describe` shows members and lag",
                 ));
@@ -141,7 +154,13 @@ impl Member<'_> {
     /// Prints it; true when it was the last record wanted.
     async fn event(&mut self, event: GroupEvent, printer: &mut Printer) -> Result<bool, CliError> {
         match event {
-            GroupEvent::Assigned(_) => Ok(false),
+            GroupEvent::Assigned(parts) => {
+                for p in parts {
+                    let start = self.consumer.position(&p.topic, p.partition).unwrap_or(0);
+                    self.starts.insert(p, start);
+                }
+                Ok(false)
+            }
             GroupEvent::Revoking(parts) => {
                 self.write(printer)?;
                 self.commit().await?;
@@ -157,7 +176,9 @@ impl Member<'_> {
                     self.written.remove(p);
                 }
                 let n = parts.len();
-                output::note(&format!("warning: {n} partitions went to other members before a commit"));
+                output::note(&format!(
+                    "warning: {n} partitions were reassigned before their offsets were committed; some records may be delivered again"
+                ));
                 Ok(false)
             }
             GroupEvent::Read(event) => self.print(event, printer),
@@ -188,6 +209,23 @@ impl Member<'_> {
         let done = printer.event(event)?;
         self.printed.extend(next);
         Ok(done)
+    }
+
+    /// Everything polled is printed, so the markers and aborted records that follow it count as read too. Otherwise the group's lag
+    /// would never reach zero.
+    fn pass_markers(&mut self) {
+        for p in self.consumer.assignment() {
+            let Some(position) = self.consumer.position(&p.topic, p.partition) else { continue };
+            // Records after the end were dropped, not printed.
+            let next = match (&self.ends, self.all_ends.get(&p)) {
+                (None, _) => position,
+                (Some(_), Some(end)) => position.min(*end),
+                (Some(_), None) => continue,
+            };
+            if self.starts.get(&p).is_some_and(|start| next > *start) {
+                self.printed.insert(p, next);
+            }
+        }
     }
 
     fn write(&mut self, printer: &mut Printer) -> Result<(), CliError> {

@@ -34,8 +34,8 @@ impl Args for IdleArgs {
             Arg::new(ID)
                 .long("timeout")
                 .value_name("DURATION")
-                .value_parser(humantime::parse_duration)
-                .help("End with exit code 5 when nothing came for so long; also how long a call may take"),
+                .value_parser(tidemill_types::units::parse_duration)
+                .help("Exit with code 5 if no record arrives for this long; also the request timeout [default: wait indefinitely]"),
         )
     }
 
@@ -52,7 +52,7 @@ mod tests {
 
     #[derive(Parser)]
     struct Line {
-        #[arg(long, global = true, default_value = "30s", value_parser = humantime::parse_duration)]
+        #[arg(long, global = true, default_value = "30s", value_parser = tidemill_types::units::parse_duration)]
         timeout: Duration,
         #[command(subcommand)]
         command: Sub,

@@ -28,7 +28,7 @@ struct Header<'a> {
 }
 
 /// A string when the bytes are one, else `{"base64": "..."}`.
-struct Text<'a>(&'a [u8]);
+pub(in crate::commands) struct Text<'a>(pub(in crate::commands) &'a [u8]);
 
 impl Serialize for Text<'_> {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {

@@ -2,10 +2,11 @@
 
 mod ends;
 mod format;
-pub(super) mod from;
+pub(crate) mod from;
 mod group;
 mod idle;
-mod json;
+pub(super) mod json;
+mod last;
 mod printer;
 mod source;
 
@@ -17,8 +18,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use clap::Args;
-use tidemill_client::{At, Client, ErrorCode, Event, Start, TopicPartition};
+use clap::{Args, ValueEnum};
+use tidemill_client::{At, Client, ErrorCode, Event, Isolation, Start, TopicPartition};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use printer::{gap_text, trouble};
@@ -39,35 +40,58 @@ const WAIT: Duration = Duration::from_secs(1);
 /// `tidemill consume`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConsumeArgs {
-    /// The topics.
+    /// Topics to read.
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
-    /// Read this partition only, of one topic.
-    #[arg(long)]
+    /// Read only this partition of a single topic. [default: all partitions]
+    #[arg(long, short)]
     partition: Option<u32>,
-    /// Read as a member of this group: from its committed offsets on, committing where it begins and what was printed,
-    /// nothing else.
-    #[arg(long, conflicts_with = "partition")]
+    /// Read as a member of this consumer group. Reading resumes at the committed offsets, and only the start
+    /// position and printed records are committed. [default: no group]
+    #[arg(long, short, conflicts_with = "partition")]
     group: Option<String>,
-    /// With --group: the others get this member's partitions when nothing was heard of it for so long, 100ms to 1h. Without it the
-    /// group's own time-out counts, 45s unless it is configured.
+    /// With --group, reassign this member's partitions after this long without a heartbeat, 100ms to 1h. [default:
+    /// the group's setting, or 45s]
     #[arg(long, value_name = "DURATION", requires = "group", value_parser = group::session)]
     session_timeout: Option<Duration>,
-    /// Where to begin (with --group: in partitions without a committed offset): earliest, latest, an offset, or @TIMESTAMP (ms since 1970 or 2026-01-31T12:00:00Z).
-    #[arg(long, default_value = "earliest", value_parser = from::parse, allow_hyphen_values = true)]
+    /// Where to start: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
+    /// @UNIX_MS. With --group, this applies only to partitions without a committed offset.
+    #[arg(long, default_value = "earliest", value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
     from: From,
-    /// End where the partitions ended at the start.
+    /// Print the last N records of each partition, and exit. [default: start at --from]
+    #[arg(long, value_name = "N", conflicts_with_all = ["from", "group"], value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    last: Option<u32>,
+    /// With --last, keep waiting for new records.
+    #[arg(long, short, conflicts_with = "until_end")]
+    follow: bool,
+    /// Exit at the current end of each partition.
     #[arg(long)]
     until_end: bool,
-    /// End after so many records.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    /// Exit after this many records. [default: no limit]
+    #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     max: Option<u64>,
+    /// Which records of transactions to read.
+    #[arg(long, value_enum, default_value = "read_committed")]
+    isolation: IsolationArg,
     #[command(flatten)]
     idle: IdleArgs,
-    /// value, json, or a format: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T timestamp in ms,
-    /// %% a per cent sign, \n \t \r \0 \\ escapes. One record per line.
+    /// Output format, one record per line: value, json, or a template with %t (topic), %p (partition), %o (offset),
+    /// %k (key), %v (value), %h (headers), %T (timestamp in ms), %% and the escapes `\t`, `\r`, `\0`, `\\` and
+    /// `\n`.
     #[arg(long, short, default_value = "value", value_name = "value|json|FORMAT", value_parser = format::parse)]
     output: Format,
+}
+
+/// `--isolation`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum IsolationArg {
+    /// Skip aborted records, and wait for open transactions.
+    #[value(alias = "read-committed")]
+    ReadCommitted,
+    /// Read every acknowledged record.
+    #[value(alias = "read-uncommitted")]
+    ReadUncommitted,
 }
 
 /// Runs it.
@@ -78,13 +102,13 @@ pub(crate) fn run(global: &Global, args: ConsumeArgs) -> Result<(), CliError> {
 
 fn check(args: &ConsumeArgs) -> Result<(), CliError> {
     if args.partition.is_some() && args.topics.len() != 1 {
-        let why = format!("{} topics were named, it goes with one", args.topics.len());
+        let why = format!("it requires exactly one topic, but {} were given", args.topics.len());
         return Err(CliError::usage("--partition", why));
     }
     let mut names: Vec<_> = args.topics.iter().collect();
     names.sort();
     match names.windows(2).find(|w| w[0] == w[1]) {
-        Some(twice) => Err(CliError::usage("consume", format!("topic {:?} is named twice", twice[0]))),
+        Some(twice) => Err(CliError::usage("consume", format!("topic {:?} is listed twice", twice[0]))),
         None => Ok(()),
     }
 }
@@ -95,6 +119,10 @@ async fn consume(
     client: Client,
     stop: CancellationToken,
 ) -> Result<(), CliError> {
+    let client = client.with_isolation(match args.isolation {
+        IsolationArg::ReadCommitted => Isolation::ReadCommitted,
+        IsolationArg::ReadUncommitted => Isolation::ReadUncommitted,
+    });
     let what = format!("consume {}", args.topics.join(", "));
     let begin = Instant::now();
     let done = Arc::new(AtomicU64::new(0));
@@ -131,7 +159,7 @@ async fn consume(
     match printer.lost {
         0 => Ok(()),
         lost => Err(CliError::new(what, format!("{lost} offsets are lost"), ErrorCode::DataLoss)
-            .help("the gaps are named above; `tidemill partition describe` shows the ledgers")),
+            .help("the gaps are listed above; `tidemill partition describe` shows the ledgers")),
     }
 }
 
@@ -171,9 +199,9 @@ async fn read(
         if let Some(timeout) = args.idle.timeout
             && last.elapsed() >= timeout
         {
-            let why = format!("nothing came for {}", span(timeout));
+            let why = format!("no records arrived for {}", span(timeout));
             return Err(CliError::new(what, why, ErrorCode::DeadlineExceeded)
-                .help("--timeout sets how long to wait; `tidemill partition describe` shows whether there is an owner"));
+                .help("--timeout sets how long to wait; `tidemill partition describe` shows whether the partition has an owner"));
         }
     }
 }
@@ -182,23 +210,28 @@ async fn read(
 async fn open(args: &ConsumeArgs, client: &Client) -> Result<Source, CliError> {
     let start = args.from.start;
     let Some(one) = args.partition else {
-        if !args.until_end {
+        if !args.until_end && args.last.is_none() {
             return Source::follow(client, &args.topics, start).await;
         }
         let mut all = Vec::new();
         for topic in &args.topics {
             all.extend(partitions(client, topic).await?);
         }
-        return Source::until_end(client, all, start).await;
+        return match args.last {
+            Some(count) => last::open(client, all, count, args.follow).await,
+            None => Source::until_end(client, all, start).await,
+        };
     };
     let topic = &args.topics[0];
     let all = partitions(client, topic).await?;
     let count = all.len();
     let Some(found) = all.into_iter().find(|p| p.partition == one) else {
-        let why = format!("the topic has {count} partitions");
-        return Err(CliError::new(format!("partition {topic}/{one}"), why, ErrorCode::UnknownPartition));
+        let why = format!("topic {topic:?} has partitions 0 to {}", count.saturating_sub(1));
+        return Err(CliError::new(format!("invalid partition {one}"), why, ErrorCode::UnknownPartition));
     };
-    if args.until_end {
+    if let Some(count) = args.last {
+        last::open(client, vec![found], count, args.follow).await
+    } else if args.until_end {
         if let Start::Offset(offset) = start {
             inside(client, &found, offset).await?;
         }

@@ -76,7 +76,7 @@ impl Printer {
         if self.out.is_empty() {
             return Ok(());
         }
-        let done = output::write_to(&mut std::io::stdout().lock(), &self.out);
+        let done = output::write(&self.out);
         self.wrote(&done);
         done
     }
@@ -95,7 +95,7 @@ impl Printer {
 /// What is said about a gap.
 pub(crate) fn gap_text(gap: &Gap) -> String {
     let why = match gap.kind {
-        GapKind::Trimmed => "removed by retention or by hand",
+        GapKind::Trimmed => "removed by retention or truncation",
         GapKind::Compacted => "removed by compaction",
         GapKind::DataLoss => "lost",
     };
@@ -107,17 +107,18 @@ pub(crate) fn trouble(event: Event) -> Result<(), CliError> {
     match event {
         Event::Batch(_) | Event::Gap(_) => Ok(()),
         Event::Corrupt { source, offset, next_offset, message } => {
-            Err(CliError::new(format!("read {source} at offset {offset}"), message, ErrorCode::Corrupt)
-                .help(format!("`--partition {} --from {next_offset}` goes on behind it", source.partition)))
+            Err(CliError::new(format!("read {source} at offset {offset}"), message, ErrorCode::Corrupt).help(
+                format!("`--partition {} --from {next_offset}` skips the corrupt batch", source.partition),
+            ))
         }
         Event::OutOfRange { source, offset, log_start, log_end } => Err(CliError::new(
             format!("read {source} at offset {offset}"),
             format!("the partition has offsets {log_start} to {log_end} (exclusive)"),
             ErrorCode::OffsetOutOfRange,
         )
-        .help("--from earliest begins at the first record, --from latest behind the last one")),
+        .help("use --from earliest or --from latest; a Unix time needs a leading @")),
         Event::Failed { source, error } if error.retryable => {
-            output::note(&format!("warning: {source}: {error}; trying further"));
+            output::note(&format!("warning: {source}: {error}; retrying"));
             Ok(())
         }
         Event::Failed { error, .. } => Err(failed(&error)),

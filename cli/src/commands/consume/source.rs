@@ -79,6 +79,11 @@ impl Source {
             (p, start.unwrap_or(end), end)
         });
         let bounds: Vec<_> = bounds.collect();
+        if let Start::Offset(offset) = start
+            && bounds.iter().all(|(_, _, end)| offset > *end)
+        {
+            crate::output::note(&super::from::past_the_end(offset));
+        }
         let mut consumer = client.consumer(ConsumerConfig::default());
         let open = bounds.iter().filter(|(_, from, end)| from < end);
         // The earliest one may move on until it is read.
@@ -86,6 +91,20 @@ impl Source {
         let assigned = open.map(|(p, from, _)| (&*p.topic, p.partition, at(*from)));
         consumer.assign(assigned).map_err(|e| failed(&e))?;
         Ok(Self { consumer, ends: Some(Ends::new(bounds)) })
+    }
+
+    /// Each partition from its first offset to its second, or without an end if `follow` is set.
+    pub(super) fn between(
+        client: &Client,
+        bounds: Vec<(TopicPartition, i64, i64)>,
+        follow: bool,
+    ) -> Result<Self, CliError> {
+        let mut consumer = client.consumer(ConsumerConfig::default());
+        let open = bounds.iter().filter(|(_, from, end)| follow || from < end);
+        consumer
+            .assign(open.map(|(p, from, _)| (&*p.topic, p.partition, Start::Offset(*from))))
+            .map_err(|e| failed(&e))?;
+        Ok(Self { consumer, ends: (!follow).then(|| Ends::new(bounds)) })
     }
 
     /// Goes on at `offset`, after a batch that cannot be read.

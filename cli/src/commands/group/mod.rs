@@ -17,61 +17,73 @@ use crate::{args::Global, error::CliError};
 /// Below `tidemill group`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// List groups.
+    /// List consumer groups.
     List {
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Show members, what they have, and how far they are.
+    /// Show a group's members, assignments, committed offsets and lag.
     Describe {
-        /// The group.
+        /// Group name.
         name: String,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Move committed offsets of a group without members; shows the plan unless --execute is given.
+    /// Reset the committed offsets of a group that has no members. Without --execute, this only shows the plan.
     Reset {
-        /// The group.
+        /// Group name.
         name: String,
-        /// Partitions of this topic; without any: all that the group has committed.
+        /// Reset this topic. Repeatable. [default: every topic with committed offsets]
         #[arg(long = "topic", value_name = "TOPIC")]
         topics: Vec<String>,
-        /// Only these partitions of the topics.
+        /// Reset only this partition of the topics. Repeatable. [default: all partitions]
         #[arg(long = "partition", value_name = "N", requires = "topics")]
         partitions: Vec<u32>,
-        /// Where to: earliest, latest, an offset, or @TIMESTAMP (ms since 1970 or 2026-01-31T12:00:00Z).
-        #[arg(long, value_parser = super::consume::parse_start, allow_hyphen_values = true)]
+        /// New position: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
+        /// @UNIX_MS.
+        #[arg(long, value_name = "POSITION", value_parser = super::consume::parse_start, allow_hyphen_values = true)]
         to: tidemill_client::Start,
-        /// Do it.
+        /// Apply the change instead of showing the plan.
         #[arg(long)]
         execute: bool,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Forget a group without members and its committed offsets.
+    /// Delete a group that has no members, including its committed offsets.
     Delete {
-        /// The group.
+        /// Group name.
         name: String,
     },
-    /// Print the committed offsets as JSON, for `import`.
+    /// Delete the committed offsets of some topics from a group that has no members.
+    DeleteOffsets {
+        /// Group name.
+        name: String,
+        /// Topic whose offsets are deleted. Repeatable.
+        #[arg(long = "topic", value_name = "TOPIC", required = true)]
+        topics: Vec<String>,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Print a group's committed offsets as JSON, for `group import`.
     Export {
-        /// The group.
+        /// Group name.
         name: String,
     },
-    /// Set committed offsets of a group without members from the JSON of `export`.
+    /// Set the committed offsets of a group that has no members from the output of `group export`.
     Import {
-        /// The group.
+        /// Group name.
         name: String,
-        /// The file; - for standard input.
+        /// File to read, or - for standard input.
         #[arg(long, short, default_value = "-")]
         file: PathBuf,
-        /// Do it; without it the plan is shown.
+        /// Apply the change instead of showing the plan.
         #[arg(long)]
         execute: bool,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
@@ -94,6 +106,10 @@ pub(crate) fn run(global: &Global, command: GroupCommand) -> Result<(), CliError
                 reset::run(&client, &name, &topics, &partitions, &to, (execute, output)).await
             }
             GroupCommand::Delete { name } => groups.delete(&name).await.map_err(|e| failed(&e)),
+            GroupCommand::DeleteOffsets { name, topics, output } => {
+                reset::run(&client, &name, &topics, &[], &tidemill_client::ResetTo::Remove, (true, output))
+                    .await
+            }
             GroupCommand::Export { name } => offsets::export(&client, &name).await,
             GroupCommand::Import { name, execute, output, .. } => {
                 let to = offsets::parse(&input.unwrap_or_default())?;

@@ -7,7 +7,7 @@ use tidemill_client::{Client, ErrorCode, ResetTo, TopicPartition};
 
 use crate::{
     commands::connect::failed,
-    error::{CliError, unreadable},
+    error::{CliError, json_reason, unreadable},
     output,
 };
 
@@ -20,7 +20,7 @@ const VERSION: u32 = 1;
 
 /// The file.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object")]
 struct File {
     kind: String,
     version: u32,
@@ -29,7 +29,7 @@ struct File {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object")]
 struct Offset {
     topic: String,
     partition: u32,
@@ -52,14 +52,14 @@ pub(super) async fn export(client: &Client, name: &str) -> Result<(), CliError> 
         })
         .collect();
     if offsets.is_empty() {
-        let why = "it has committed no offsets";
+        let why = "the group has no committed offsets";
         return Err(CliError::new(format!("export group {name}"), why, ErrorCode::UnknownGroup)
             .help("`tidemill group list` shows the groups"));
     }
     let file = File { kind: KIND.to_owned(), version: VERSION, group: name.to_owned(), offsets };
     let text = serde_json::to_string_pretty(&file)
         .map_err(|e| CliError::new("output", e.to_string(), ErrorCode::Internal))?;
-    output::print(&format!("{text}\n"))
+    output::write(format!("{text}\n").as_bytes())
 }
 
 /// The bytes of a file or of standard input.
@@ -72,18 +72,24 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, CliError> {
     };
     from.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(|e| unreadable(file, &e))?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(CliError::usage(file.display().to_string(), format!("more than {MAX_BYTES} bytes")));
+        return Err(CliError::usage(
+            file.display().to_string(),
+            format!("the file is larger than {MAX_BYTES} bytes"),
+        ));
     }
     Ok(bytes)
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Result<ResetTo, CliError> {
-    let wrong =
-        |why: String| CliError::usage("import", why).help("it takes what `tidemill group export` printed");
-    let file: File = serde_json::from_slice(bytes).map_err(|e| wrong(e.to_string()))?;
+    let wrong = |why: String| {
+        CliError::usage("import", why).help("the input must be the output of `tidemill group export`")
+    };
+    let text = tidemill_types::text::decode(bytes).map_err(|e| wrong(e.to_string()))?;
+    let file: File =
+        serde_json::from_str(&text).map_err(|e| wrong(format!("line {}: {}", e.line(), json_reason(&e))))?;
     if file.kind != KIND || file.version != VERSION {
         return Err(wrong(format!(
-            "{:?} of version {}, {KIND:?} of version {VERSION} expected",
+            "the file has kind {:?} and version {}; expected kind {KIND:?} and version {VERSION}",
             file.kind, file.version
         )));
     }

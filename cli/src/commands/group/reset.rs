@@ -33,9 +33,7 @@ pub(super) async fn run(
     let done = client.groups().reset(name, topics, partitions, to, execute).await;
     let done = done.map_err(|e| match (e.code, topics, to) {
         (_, _, ResetTo::Exact(_)) => failed(&e),
-        (Some(ErrorCode::InvalidArgument), [], _) => {
-            failed(&e).help("--topic names the topics that are meant")
-        }
+        (Some(ErrorCode::InvalidArgument), [], _) => failed(&e).help("name the topics to reset with --topic"),
         _ => failed(&e),
     })?;
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
@@ -54,8 +52,14 @@ pub(super) async fn run(
         })
         .collect();
     table::print(form, &["TOPIC", "PARTITION", "FROM", "TO"], &[], rows)?;
+    if let ResetTo::Offset(offset) = to
+        && !done.changes.is_empty()
+        && done.changes.iter().all(|change| change.to < *offset)
+    {
+        output::note(&crate::commands::consume::from::past_the_end(*offset));
+    }
     if !done.executed {
-        output::note("this is a plan; --execute carries it out");
+        output::note("this is a plan; add --execute to apply it");
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use tidemill_client::{Client, v1};
+use tidemill_types::text::escape;
 
 use crate::{
     commands::{
@@ -17,7 +18,7 @@ pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> 
     let all = client.groups().list().await.map_err(|e| failed(&e))?;
     if !all.missing.is_empty() {
         let n = all.missing.len();
-        output::note(&format!("warning: {n} coordinators did not answer, their groups are missing"));
+        output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
     }
     let rows = all
         .groups
@@ -78,9 +79,14 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             ]
         })
         .collect();
+    let lag = if d.offsets.is_empty() { "unknown".to_owned() } else { total.to_string() };
     let mut text = format!(
-        "group: {}\nstate: {}\nassignor: {}\nepoch: {}\ncoordinator: {}\nlag: {total}\n",
-        s.name, s.state, s.assignor, s.epoch, s.coordinator
+        "group: {}\nstate: {}\nassignor: {}\nepoch: {}\ncoordinator: {}\nlag: {lag}\n",
+        s.name,
+        s.state,
+        s.assignor,
+        s.epoch,
+        escape(&s.coordinator)
     );
     if !members.is_empty() {
         text.push('\n');

@@ -41,12 +41,20 @@ pub(super) async fn apply(
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
     done.extend(groups::apply(client, manifests, dry_run).await?);
     print(&done, dry_run, form)?;
-    refusals(&done)
+    note_paused(&done);
+    refusals(&done, dry_run)
+}
+
+/// Names the objects that were skipped.
+pub(super) fn note_paused(done: &[(&Manifest, Done)]) {
+    for (m, _) in done.iter().filter(|(_, d)| *d == Done::Paused) {
+        output::note(&format!("note: {} is paused and was skipped", m.full_name()));
+    }
 }
 
 /// As `tidemill apply -f`, for `tidemill up -f`.
 pub(crate) async fn apply_files(client: &Client, files: &[PathBuf]) -> Result<(), CliError> {
-    let manifests = read::all(files, "default")?;
+    let manifests = read::all(files, false, "default")?;
     apply(client, &manifests, false, Duration::from_secs(10), Output::Table).await
 }
 
@@ -54,7 +62,7 @@ fn word(done: &Done) -> Option<&'static str> {
     Some(match done {
         Done::Created => "created",
         Done::Configured(_) | Done::Undeleted => "configured",
-        Done::Unchanged => "unchanged",
+        Done::Unchanged | Done::Paused => "unchanged",
         Done::Refused(..) => return None,
     })
 }
@@ -69,7 +77,7 @@ fn print(done: &[(&Manifest, Done)], dry_run: bool, form: Output) -> Result<(), 
             .collect();
         output::print(&lines)?;
         for (m, _) in done.iter().filter(|(_, d)| *d == Done::Undeleted) {
-            output::note(&format!("note: {} was deleted and has its records back", m.full_name()));
+            output::note(&format!("note: {} was restored with its records", m.full_name()));
         }
         return Ok(());
     }
@@ -102,7 +110,7 @@ fn print(done: &[(&Manifest, Done)], dry_run: bool, form: Output) -> Result<(), 
 }
 
 /// All refusals in one error, with the exit code of the worst.
-pub(super) fn refusals(done: &[(&Manifest, Done)]) -> Result<(), CliError> {
+pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), CliError> {
     let refused: Vec<(&Manifest, &str, &str)> = done
         .iter()
         .filter_map(|(m, d)| match d {
@@ -132,12 +140,17 @@ pub(super) fn refusals(done: &[(&Manifest, Done)]) -> Result<(), CliError> {
         .iter()
         .map(|(m, reason, message)| format!("{} ({}): {reason}: {message}", m.full_name(), m.at))
         .collect();
-    let (what, why) = match &lines[..] {
+    let error = match &lines[..] {
         [one] => {
             let (what, why) = one.split_once(": ").unwrap_or(("apply", one));
-            (what.to_owned(), why.to_owned())
+            CliError::new(what, why, code)
         }
-        many => (format!("{} objects were refused", many.len()), format!("\n  {}", many.join("\n  "))),
+        many => CliError::new("manifests", format!("{} objects were rejected:", many.len()), code).list(many),
     };
-    Err(CliError::new(what, why, code).exit(exit).help("the rest was done; applying again does what is left"))
+    let help = match (dry_run, done.len() > refused.len()) {
+        (true, _) => "nothing was changed; fix the cause and retry",
+        (false, true) => "the other objects were processed; fix the cause and run the command again",
+        (false, false) => "fix the cause and run the command again",
+    };
+    Err(error.exit(exit).help(help))
 }

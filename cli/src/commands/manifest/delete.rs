@@ -57,11 +57,13 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
         }
     }
     for (m, _) in &releases {
-        output::print(&format!("{} deleted\n", m.full_name()))?;
-        output::note("note: the topic stays, only its claim was freed (deletionPolicy Retain)");
+        output::print(&format!("{} deleted{}\n", m.full_name(), if dry_run { " (dry run)" } else { "" }))?;
+        output::note(
+            "note: the topic is kept and no longer managed by the manifest (deletionPolicy: Retain)",
+        );
     }
     done.extend(groups::delete(client, all, dry_run).await?);
-    apply::refusals(&done)
+    apply::refusals(&done, dry_run)
 }
 
 /// By name, without a manifest.
@@ -89,7 +91,7 @@ pub(super) async fn named(
         if !claim.uid.is_empty() && claim.uid != plan::manifest_uid(namespace, &show::object_name(topic)) {
             let why = format!("topic {} is claimed by {}", topic.name, claim.owner);
             return Err(CliError::new(format!("{}/{name}", kind.full()), why, ErrorCode::TopicClaimed)
-                .help("delete the object that claims it, or name its namespace with -n"));
+                .help("delete the object that owns it, or give its namespace with -n"));
         }
         deletions.push(v1::TopicDeletion {
             name: topic.name.clone(),
@@ -119,15 +121,15 @@ fn told(name: &str, result: v1::DeletionResult, dry_run: bool) -> Result<Option<
             return Ok(Some(Done::Refused(verdict.reason, verdict.message)));
         }
         v1::DeletionDone::NotHolder => {
-            let holder = result.held_by.map_or_else(|| "nobody".to_owned(), |c| c.owner);
-            output::note(&format!("note: {name}: the topic belongs to {holder} by now and is left alone"));
+            let holder = result.held_by.map_or_else(|| "no object".to_owned(), |c| c.owner);
+            output::note(&format!("note: {name}: the topic now belongs to {holder} and was not deleted"));
         }
         v1::DeletionDone::Tombstoned | v1::DeletionDone::Already | v1::DeletionDone::Absent => {
             output::print(&format!("{name} deleted{suffix}\n"))?;
             if let Some(t) = result.topic.and_then(|t| t.tombstone) {
                 let at = show::time(t.purge_at_ms);
                 output::note(&format!(
-                    "note: its records stay until {at}; applying it again brings them back"
+                    "note: its records are kept until {at}; apply the manifest again to restore them"
                 ));
             }
         }

@@ -1,6 +1,7 @@
 //! `describe`.
 
 use tidemill_client::{Client, v1};
+use tidemill_types::text::escape;
 
 use super::{Kind, get, groups, show};
 use crate::{
@@ -36,18 +37,19 @@ fn text(t: &v1::TopicState, partitions: &[v1::Partition]) -> String {
         ("Topic", format!("{} (id {})", t.name, t.id)),
         (
             "Claimed by",
-            t.claim.as_ref().map_or_else(|| "nobody".to_owned(), |c| format!("{} (uid {})", c.owner, c.uid)),
+            t.claim.as_ref().map_or_else(|| "(none)".to_owned(), |c| format!("{} (uid {})", c.owner, c.uid)),
         ),
         ("Ready", format!("{ready} ({reason})")),
         ("Partitions", t.partitions.to_string()),
         ("Created", show::time(t.created_ms)),
     ];
     if let Some(tombstone) = &t.tombstone {
-        let by = tombstone.former.as_ref().map_or("nobody", |c| c.owner.as_str());
-        lines.push(("Deleted", format!("{} by {by}", show::time(tombstone.deleted_ms))));
+        let by = tombstone.former.as_ref().map_or_else(String::new, |c| format!(" by {}", c.owner));
+        lines.push(("Deleted", format!("{}{by}", show::time(tombstone.deleted_ms))));
         lines.push(("Purge at", show::time(tombstone.purge_at_ms)));
     }
-    let mut out: String = lines.into_iter().map(|(k, v)| format!("{:<12}{v}\n", format!("{k}:"))).collect();
+    let mut out: String =
+        lines.into_iter().map(|(k, v)| format!("{:<12}{}\n", format!("{k}:"), escape(&v))).collect();
     out.push_str("Config:\n");
     let mut config: Vec<_> = t.config.iter().collect();
     config.sort();

@@ -23,23 +23,24 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     let plans = topics::plans(manifests, &seen, false);
     let mut done = topics::apply(client, plans, true, Duration::ZERO).await.map_err(of_diff)?;
     done.extend(groups::apply(client, manifests, true).await.map_err(of_diff)?);
+    apply::note_paused(&done);
     let mut text = String::new();
     for (m, d) in &done {
         let lines = match d {
             Done::Created => vec!["would be created".to_owned()],
             Done::Undeleted => vec!["deleted -> undeleted".to_owned()],
             Done::Configured(changes) => changes.clone(),
-            Done::Unchanged | Done::Refused(..) => continue,
+            Done::Unchanged | Done::Paused | Done::Refused(..) => continue,
         };
         text.push_str(&m.full_name());
         text.push('\n');
         for line in lines {
             text.push_str("  ");
-            text.push_str(&line);
+            text.push_str(&tidemill_types::text::escape(&line));
             text.push('\n');
         }
     }
     output::print(&text)?;
-    apply::refusals(&done).map_err(of_diff)?;
+    apply::refusals(&done, true).map_err(of_diff)?;
     if text.is_empty() { Ok(()) } else { Err(CliError::quiet(Exit::Failed)) }
 }

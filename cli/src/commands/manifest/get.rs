@@ -4,10 +4,7 @@ use tidemill_client::{Client, v1};
 
 use super::{Kind, groups, observe, show};
 use crate::{
-    commands::{
-        Output,
-        table::{self, Row},
-    },
+    commands::table::{Listing, Row},
     error::CliError,
 };
 
@@ -31,26 +28,27 @@ pub(super) async fn topics(
     names.iter().map(find).collect()
 }
 
-pub(super) async fn get(
+pub(super) async fn listing(
     client: &Client,
     kind: Kind,
     names: &[String],
     namespace: &str,
-    form: Output,
-) -> Result<(), CliError> {
+) -> Result<Listing, CliError> {
     if kind == Kind::ConsumerGroup {
-        return groups::get(client, names, namespace, form).await;
+        return groups::listing(client, names, namespace).await;
     }
-    let rows = topics(client, kind, names, namespace).await?.iter().map(row).collect();
-    table::print(
-        form,
+    let found = topics(client, kind, names, namespace).await?;
+    let defaults =
+        observe::named(client, found.iter().take(1).map(|t| t.name.clone()).collect()).await?.defaults();
+    let rows = found.iter().map(|topic| row(topic, &defaults)).collect();
+    Ok((
         &["NAME", "READY", "REASON", "PARTITIONS", "COPIES"],
         &["TOPIC", "CLAIMED-BY", "PURGE-AT", "CONFIG"],
         rows,
-    )
+    ))
 }
 
-fn row(t: &v1::TopicState) -> Row {
+fn row(t: &v1::TopicState, defaults: &std::collections::BTreeMap<String, String>) -> Row {
     let (ready, reason) = show::ready(t);
     let name = show::object_name(t);
     let mut config: Vec<String> =
@@ -72,6 +70,6 @@ fn row(t: &v1::TopicState) -> Row {
             t.tombstone.as_ref().map_or_else(|| "-".to_owned(), |t| show::time(t.purge_at_ms)),
             config.join(","),
         ],
-        json: show::manifest(t),
+        json: show::manifest(t, defaults),
     }
 }

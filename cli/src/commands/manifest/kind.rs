@@ -54,12 +54,12 @@ impl Kind {
 /// `KIND NAME...`, `KIND/NAME NAME...`.
 pub(super) fn parse(text: &str, mut names: Vec<String>) -> Result<(Kind, Vec<String>), CliError> {
     let (kind, first) = text.split_once('/').map_or((text, None), |(k, n)| (k, Some(n)));
-    let allowed = "topic (tmt) and consumergroup (tmcg)";
+    let allowed = "topic (tmt) or consumergroup (tmcg)";
     let kind = Kind::typed(kind)
-        .ok_or_else(|| CliError::usage("kind", format!("{kind:?} is given, allowed are {allowed}")))?;
+        .ok_or_else(|| CliError::usage(format!("unknown kind {kind:?}"), format!("expected {allowed}")))?;
     if kind == Kind::Cluster {
-        return Err(CliError::usage("kind", "a cluster without Kubernetes is no object")
-            .help("`tidemill cluster status` shows it"));
+        return Err(CliError::usage("kind", "Cluster objects exist only in Kubernetes")
+            .help("`tidemill cluster status` shows this cluster"));
     }
     if let Some(first) = first {
         names.insert(0, first.to_owned());
@@ -78,7 +78,7 @@ mod tests {
         }
         let two = parse("tmcg/a", vec!["b".into()]).unwrap();
         assert_eq!(two, (Kind::ConsumerGroup, vec!["a".to_owned(), "b".to_owned()]));
-        assert!(parse("pod", vec![]).unwrap_err().why.contains("allowed are"));
+        assert!(parse("pod", vec![]).unwrap_err().why.contains("expected topic"));
         assert!(parse("cluster", vec![]).is_err());
     }
 }

@@ -6,13 +6,17 @@ mod cluster;
 mod delete;
 mod describe;
 mod diff;
+mod documents;
+mod folders;
 mod get;
 mod groups;
 mod kind;
+mod normalise;
 mod observe;
 mod read;
 mod show;
 mod topics;
+mod watch;
 
 use std::path::PathBuf;
 
@@ -25,10 +29,13 @@ use crate::{args::Global, error::CliError};
 /// Where manifests come from.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Files {
-    /// A file, a folder of .yaml, .yml and .json files, or - for standard input; may be given several times.
+    /// Manifest file, directory of .yaml, .yml and .json files, or - for standard input. Repeatable.
     #[arg(short = 'f', long = "filename", required = true, value_name = "FILE|DIR|-")]
     pub(crate) files: Vec<PathBuf>,
-    /// Namespace of manifests that name none.
+    /// Also read the subdirectories of directories.
+    #[arg(short = 'R', long)]
+    pub(crate) recursive: bool,
+    /// Namespace for manifests that do not set one.
     #[arg(short = 'n', long, default_value = "default")]
     pub(crate) namespace: String,
 }
@@ -38,13 +45,13 @@ pub(crate) struct Files {
 pub(crate) struct ApplyArgs {
     #[command(flatten)]
     files: Files,
-    /// Tell what would happen and change nothing.
+    /// Show what would happen without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Wait at most so long until every partition has an owner, up to 30s.
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    /// How long to wait for every partition to get an owner, at most 30s.
+    #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     wait: std::time::Duration,
-    /// Form of the output.
+    /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
 }
@@ -52,15 +59,18 @@ pub(crate) struct ApplyArgs {
 /// `tidemill get`.
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    /// topics or consumergroups; also KIND/NAME.
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
-    /// Names.
+    /// Object names.
     names: Vec<String>,
     /// Namespace of the objects.
     #[arg(short = 'n', long, default_value = "default")]
     namespace: String,
-    /// Form of the output.
+    /// Keep running, and print each object again when it changes.
+    #[arg(long, short)]
+    watch: bool,
+    /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
 }
@@ -68,10 +78,10 @@ pub(crate) struct GetArgs {
 /// `tidemill describe`.
 #[derive(Debug, Args)]
 pub(crate) struct DescribeArgs {
-    /// topic or consumergroup; also KIND/NAME.
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
-    /// Names.
+    /// Object names.
     names: Vec<String>,
     /// Namespace of the objects.
     #[arg(short = 'n', long, default_value = "default")]
@@ -81,21 +91,25 @@ pub(crate) struct DescribeArgs {
 /// `tidemill delete`.
 #[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
-    /// topic or consumergroup; also KIND/NAME.
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]", required_unless_present = "files")]
     kind: Option<String>,
-    /// Names.
+    /// Object names.
     names: Vec<String>,
-    /// What stands in these manifests instead, with their own deletionPolicy and purgeAfter.
+    /// Delete the objects in these manifests, following their deletionPolicy and purgeAfter. Repeatable. [default:
+    /// none]
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", conflicts_with = "kind")]
     files: Vec<PathBuf>,
-    /// Namespace of manifests that name none.
+    /// Also read the subdirectories of directories.
+    #[arg(short = 'R', long)]
+    recursive: bool,
+    /// Namespace for manifests that do not set one.
     #[arg(short = 'n', long, default_value = "default")]
     namespace: String,
-    /// With KIND: a deleted topic keeps its records for so long.
-    #[arg(long, default_value = "72h", value_parser = humantime::parse_duration)]
+    /// How long a topic that is deleted by name keeps its records.
+    #[arg(long, default_value = "72h", value_parser = tidemill_types::units::parse_duration)]
     purge_after: std::time::Duration,
-    /// Tell what would happen and change nothing.
+    /// Show what would happen without changing anything.
     #[arg(long)]
     dry_run: bool,
 }
@@ -111,7 +125,7 @@ pub(crate) struct DiffArgs {
 #[expect(clippy::needless_pass_by_value, reason = "what the command line gave is used up here")]
 pub(crate) fn apply(global: &Global, args: ApplyArgs) -> Result<(), CliError> {
     // Nothing is asked of a cluster for manifests that are wrong.
-    let manifests = read::all(&args.files.files, &args.files.namespace)?;
+    let manifests = read::all(&args.files.files, args.files.recursive, &args.files.namespace)?;
     connect::run(global, |client| async move {
         apply::apply(&client, &manifests, args.dry_run, args.wait, args.output).await
     })
@@ -120,7 +134,7 @@ pub(crate) fn apply(global: &Global, args: ApplyArgs) -> Result<(), CliError> {
 /// `tidemill diff`.
 #[expect(clippy::needless_pass_by_value, reason = "what the command line gave is used up here")]
 pub(crate) fn diff(global: &Global, args: DiffArgs) -> Result<(), CliError> {
-    let manifests = read::all(&args.files.files, &args.files.namespace)?;
+    let manifests = read::all(&args.files.files, args.files.recursive, &args.files.namespace)?;
     connect::run(global, |client| async move { diff::diff(&client, &manifests).await })
 }
 
@@ -128,7 +142,11 @@ pub(crate) fn diff(global: &Global, args: DiffArgs) -> Result<(), CliError> {
 pub(crate) fn get(global: &Global, args: GetArgs) -> Result<(), CliError> {
     let (kind, names) = kind::parse(&args.kind, args.names)?;
     connect::run(global, |client| async move {
-        get::get(&client, kind, &names, &args.namespace, args.output).await
+        if args.watch {
+            return watch::watch(&client, kind, &names, &args.namespace, args.output).await;
+        }
+        let (heads, wide_heads, rows) = get::listing(&client, kind, &names, &args.namespace).await?;
+        super::table::print(args.output, heads, wide_heads, rows)
     })
 }
 
@@ -146,12 +164,13 @@ pub(crate) fn delete(global: &Global, args: DeleteArgs) -> Result<(), CliError> 
     if let Some(kind) = &args.kind {
         let (kind, names) = kind::parse(kind, args.names)?;
         if names.is_empty() {
-            return Err(CliError::usage("delete", "no name is given").help("tidemill delete topic NAME"));
+            return Err(CliError::usage("delete", "a name is required")
+                .help("for example: tidemill delete topic orders"));
         }
         return connect::run(global, |client| async move {
             delete::named(&client, kind, &names, &args.namespace, args.purge_after, args.dry_run).await
         });
     }
-    let manifests = read::all(&args.files, &args.namespace)?;
+    let manifests = read::all(&args.files, args.recursive, &args.namespace)?;
     connect::run(global, |client| async move { delete::manifests(&client, &manifests, args.dry_run).await })
 }

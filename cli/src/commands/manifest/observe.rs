@@ -53,6 +53,11 @@ impl Observed {
         self.page = page;
     }
 
+    /// The values of the keys that a topic does not set.
+    pub(super) fn defaults(&self) -> std::collections::BTreeMap<String, String> {
+        wire::topic::observed(None, &self.page).defaults
+    }
+
     /// What the plan of one topic needs.
     pub(super) fn of(&self, topic: &str) -> TopicObserved {
         wire::topic::observed(self.topics.get(topic), &self.page)

@@ -13,8 +13,11 @@ use tidemill_crd::{
     topic::{self, Violation},
 };
 
-use super::Kind;
-use crate::error::{CliError, unreadable};
+use super::{Kind, documents, folders, normalise::normalise};
+use crate::{
+    error::{CliError, unreadable},
+    output,
+};
 
 /// Largest file, bytes.
 const MAX_FILE: u64 = 16 << 20;
@@ -33,6 +36,8 @@ pub(crate) struct Manifest {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) object: Object,
+    /// `get` printed it for a topic or group that no object manages. Applying it unedited must not claim that.
+    pub(crate) unmanaged_export: bool,
 }
 
 /// Its content.
@@ -69,10 +74,11 @@ impl Manifest {
 }
 
 /// Reads and checks everything.
-pub(crate) fn all(files: &[PathBuf], namespace: &str) -> Result<Vec<Manifest>, CliError> {
+pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result<Vec<Manifest>, CliError> {
     let mut problems = Vec::new();
     let mut out: Vec<Manifest> = Vec::new();
-    for path in paths(files)? {
+    let files = if recursive { folders::with_subfolders(files)? } else { files.to_vec() };
+    for path in paths(&files, recursive)? {
         let (name, text) = content(&path)?;
         documents(&name, &text, namespace, &mut out, &mut problems);
         if out.len() > MAX_DOCUMENTS {
@@ -86,23 +92,24 @@ pub(crate) fn all(files: &[PathBuf], namespace: &str) -> Result<Vec<Manifest>, C
         if more > 0 {
             problems.push(format!("and {more} more"));
         }
-        let why =
-            if problems.len() == 1 { problems.remove(0) } else { format!("\n  {}", problems.join("\n  ")) };
-        return Err(
-            CliError::usage("manifests", why).help("nothing was applied; mend the manifests and try again")
-        );
+        let error = match &problems[..] {
+            [one] => CliError::usage("manifests", one),
+            many => CliError::usage("manifests", "validation failed:").list(many),
+        };
+        return Err(error.help("nothing was applied; fix the manifests and retry"));
     }
     if out.is_empty() {
-        return Err(CliError::usage("manifests", "there is no document in them"));
+        return Err(CliError::usage("manifests", "the input contains no objects"));
     }
     Ok(out)
 }
 
 /// Files as given; those of a folder in order of name, not of its subfolders.
-fn paths(files: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
+fn paths(files: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, CliError> {
     let mut out = Vec::new();
     for file in files {
         if file.is_dir() {
+            folders::refuse_kustomize(file)?;
             let fail = |e: std::io::Error| CliError::usage(file.display().to_string(), e.to_string());
             let mut found = Vec::new();
             for entry in fs::read_dir(file).map_err(fail)? {
@@ -110,9 +117,18 @@ fn paths(files: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
                 let known = path
                     .extension()
                     .and_then(|e| e.to_str())
-                    .is_some_and(|e| ["yaml", "yml", "json"].contains(&e));
+                    .is_some_and(|e| ["yaml", "yml", "json"].contains(&e.to_ascii_lowercase().as_str()));
                 if known && path.is_file() {
                     found.push(path);
+                } else if recursive && files.contains(&path) {
+                    continue;
+                } else if !path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b".")) {
+                    let why = if path.is_dir() {
+                        "subdirectories are not read without -R"
+                    } else {
+                        "it is not a .yaml, .yml or .json file"
+                    };
+                    output::note(&format!("note: skipped {}: {why}", path.display()));
                 }
             }
             found.sort();
@@ -122,7 +138,10 @@ fn paths(files: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
         }
     }
     if out.len() > MAX_FILES {
-        return Err(CliError::usage("manifests", format!("{} files, at most {MAX_FILES}", out.len())));
+        return Err(CliError::usage(
+            "manifests",
+            format!("found {} files; the maximum is {MAX_FILES}", out.len()),
+        ));
     }
     Ok(out)
 }
@@ -135,66 +154,61 @@ fn content(path: &Path) -> Result<(String, String), CliError> {
         let file = fs::File::open(path).map_err(|e| unreadable(path, &e))?;
         (name, Box::new(file))
     };
-    let mut text = String::new();
-    let read = from.take(MAX_FILE + 1).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let read = from.take(MAX_FILE + 1).read_to_end(&mut bytes);
     read.map_err(|e| CliError::usage(name.clone(), e.to_string()))?;
-    if text.len() as u64 > MAX_FILE {
-        return Err(CliError::usage(name, format!("more than {MAX_FILE} bytes")));
+    if bytes.len() as u64 > MAX_FILE {
+        return Err(CliError::usage(name, format!("the file is larger than {MAX_FILE} bytes")));
     }
+    let text =
+        tidemill_types::text::decode(&bytes).map_err(|e| CliError::usage(name.clone(), e.to_string()))?;
     Ok((name, text))
 }
 
 /// Reads each document of a file; one that is not YAML ends the file.
 fn documents(file: &str, text: &str, namespace: &str, out: &mut Vec<Manifest>, problems: &mut Vec<String>) {
-    let mut reader = text.as_bytes();
-    for (i, document) in serde_saphyr::read::<_, Value>(&mut reader).enumerate() {
-        let at = format!("{file} document {}", i + 1);
-        match document {
-            Err(e) => {
-                problems.push(format!("{at}: {}", first_line(&e.to_string())));
-                return;
-            }
-            Ok(Value::Null) => {}
-            // What `kubectl get -o yaml` prints for several objects.
-            Ok(Value::Object(map)) if map.get("kind").is_some_and(|k| k == "List") => {
-                let items = map.get("items").and_then(Value::as_array).cloned().unwrap_or_default();
-                for (n, item) in items.into_iter().enumerate() {
-                    one(&format!("{at} item {}", n + 1), item, namespace, out, problems);
-                }
-            }
-            Ok(value) => one(&at, value, namespace, out, problems),
+    let found = documents::split(file, text);
+    if found.is_empty() {
+        output::note(&format!("note: {file} contains no objects"));
+    }
+    for (at, value) in found {
+        match value.map_err(|why| vec![why]).and_then(|value| check(at.clone(), value, namespace)) {
+            Ok(manifest) => out.push(manifest),
+            Err(found) => problems.extend(found.into_iter().map(|p| format!("{at}: {p}"))),
         }
     }
 }
 
-fn first_line(text: &str) -> &str {
-    text.lines().next().unwrap_or(text)
-}
-
-fn one(at: &str, value: Value, namespace: &str, out: &mut Vec<Manifest>, problems: &mut Vec<String>) {
-    match check(at.to_owned(), value, namespace) {
-        Ok(m) => out.push(m),
-        Err(found) => problems.extend(found.into_iter().map(|p| format!("{at}: {p}"))),
+fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<String>> {
+    let findings = normalise(&mut value);
+    for note in findings.notes {
+        output::note(&format!("note: {at}: {note}"));
     }
-}
-
-fn check(at: String, value: Value, namespace: &str) -> Result<Manifest, Vec<String>> {
     let text = |path: &str| value.pointer(path).and_then(Value::as_str).map(str::to_owned);
     let version = format!("{GROUP}/{VERSION}");
-    let mut wrong = Vec::new();
+    let mut wrong = findings.errors;
     if text("/apiVersion").as_deref() != Some(&version) {
-        wrong.push(format!("apiVersion: {version} is needed"));
+        wrong.push(format!("apiVersion: expected {version}"));
     }
     let kind_name = text("/kind").unwrap_or_default();
     let kind = Kind::of(&kind_name);
     if kind.is_none() {
-        wrong.push(format!("kind: {kind_name:?} is given, allowed are Cluster, Topic, ConsumerGroup"));
+        wrong.push(format!("kind: {kind_name:?} is not supported; expected Cluster, Topic or ConsumerGroup"));
     }
     let name = text("/metadata/name").unwrap_or_default();
-    if !is_object_name(&name) {
-        wrong.push("metadata.name: 1 to 253 lower-case letters, digits, '-' and '.', needed".to_owned());
+    let exported = value.pointer("/status/claimedBy");
+    let unmanaged_export = exported.is_some_and(Value::is_null);
+    // `get` names an unmanaged object after its topic or group, whose names allow more characters.
+    let own_name = [text("/status/topicName"), text("/status/groupName")].contains(&Some(name.clone()));
+    if !(is_object_name(&name) || exported.is_some() && own_name) {
+        wrong.push(
+            "metadata.name: expected a string of 1 to 253 lower-case letters, digits, '-' and '.'".to_owned(),
+        );
     }
     let namespace = text("/metadata/namespace").unwrap_or_else(|| namespace.to_owned());
+    if namespace.contains(|c: char| c.is_control() || c == '/') {
+        wrong.push(format!("metadata.namespace: {namespace:?} contains '/' or a control character"));
+    }
     let Some(kind) = kind.filter(|_| wrong.is_empty()) else { return Err(wrong) };
     let schema = structure::schema_of(&kind_name).map_err(|e| vec![e.to_string()])?.unwrap_or_default();
     wrong
@@ -206,7 +220,13 @@ fn check(at: String, value: Value, namespace: &str) -> Result<Manifest, Vec<Stri
         let all: Vec<String> = v.into_iter().map(|v| format!("{}: {}", v.field, v.message)).collect();
         if all.is_empty() { Ok(()) } else { Err(all) }
     };
-    let mut value = value;
+    // Applying the export of a deleted topic would restore it as a side effect.
+    if value.pointer("/status/pendingPurgeAt").is_some() && unmanaged_export {
+        output::note(&format!(
+            "note: {at}: topic {name} is deleted; remove the status from its manifest to restore it"
+        ));
+        value["spec"]["paused"] = Value::Bool(true);
+    }
     // What was written by a server is nobody's wish.
     if let Some(map) = value.as_object_mut() {
         map.remove("status");
@@ -228,7 +248,7 @@ fn check(at: String, value: Value, namespace: &str) -> Result<Manifest, Vec<Stri
             Object::Group(Box::new(group))
         }
     };
-    Ok(Manifest { at, name, namespace, object })
+    Ok(Manifest { at, name, namespace, object, unmanaged_export })
 }
 
 fn is_object_name(name: &str) -> bool {
@@ -246,13 +266,13 @@ fn twice(all: &[Manifest], problems: &mut Vec<String>) {
     let mut groups: BTreeMap<&str, &Manifest> = BTreeMap::new();
     for m in all {
         if let Some(first) = objects.insert((m.kind(), &m.namespace, &m.name), &m.at) {
-            problems.push(format!("{}: {} stands already in {first}", m.at, m.full_name()));
+            problems.push(format!("{}: {} is already defined in {first}", m.at, m.full_name()));
         } else if let Object::Topic(t) = &m.object
             && let Some(first) = topics.insert(t.topic_name(), m)
         {
             let name = t.topic_name();
             problems.push(format!(
-                "{}: spec.topicName: topic {name} is already that of {} in {}",
+                "{}: spec.topicName: topic {name} is already used by {} in {}",
                 m.at,
                 first.full_name(),
                 first.at
@@ -262,7 +282,7 @@ fn twice(all: &[Manifest], problems: &mut Vec<String>) {
         {
             let name = g.group_name();
             problems.push(format!(
-                "{}: spec.groupName: group {name} is already that of {} in {}",
+                "{}: spec.groupName: group {name} is already used by {} in {}",
                 m.at,
                 first.full_name(),
                 first.at
@@ -306,30 +326,30 @@ mod tests {
     #[test]
     fn problems_name_file_document_and_field() {
         for (text, want) in [
-            (topic("a", "  colour: red\n"), "f.yaml document 1: spec.colour: is not known"),
+            (topic("a", "  colour: red\n"), "f.yaml document 1: spec.colour: is not a known field"),
             (
                 topic("a", "  replication: {copies: 1, ackQuorum: 2}\n"),
-                "f.yaml document 1: spec.replication: ackQuorum is at most copies",
+                "f.yaml document 1: spec.replication: ackQuorum must not exceed copies",
             ),
             (
                 topic("A", ""),
-                "f.yaml document 1: metadata.name: 1 to 253 lower-case letters, digits, '-' and '.', needed",
+                "f.yaml document 1: metadata.name: expected a string of 1 to 253 lower-case letters, digits, '-' and '.'",
             ),
             (
                 topic("a", "").replace("Topic", "Pod"),
-                "f.yaml document 1: kind: \"Pod\" is given, allowed are Cluster, Topic, ConsumerGroup",
+                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic or ConsumerGroup",
             ),
             (
                 topic("a", "").replace("v1alpha1", "v9"),
-                "f.yaml document 1: apiVersion: tidemill.dev/v1alpha1 is needed",
+                "f.yaml document 1: apiVersion: expected tidemill.dev/v1alpha1",
             ),
             (
                 format!("{}---\n{}", topic("a", ""), topic("a", "")),
-                "f.yaml document 2: topic.tidemill.dev/a stands already in f.yaml document 1",
+                "f.yaml document 2: topic.tidemill.dev/a is already defined in f.yaml document 1",
             ),
             (
                 format!("{}---\n{}", topic("a", ""), topic("b", "  topicName: a\n")),
-                "f.yaml document 2: spec.topicName: topic a is already that of topic.tidemill.dev/a in f.yaml document 1",
+                "f.yaml document 2: spec.topicName: topic a is already used by topic.tidemill.dev/a in f.yaml document 1",
             ),
         ] {
             assert_eq!(read(&text).unwrap_err(), [want], "{text}");

@@ -1,8 +1,13 @@
 //! Topics of a cluster as objects.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Map, Value, json};
 use tidemill_client::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{
+    ErrorCode,
+    units::{format_millis, format_size},
+};
 
 use super::Kind;
 use crate::error::CliError;
@@ -29,10 +34,10 @@ pub(super) fn is_named(t: &v1::TopicState, namespace: &str, name: &str) -> bool 
 
 pub(super) fn not_found(kind: Kind, name: &str) -> CliError {
     let (code, help) = match kind {
-        Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` shows what there is"),
-        _ => (ErrorCode::UnknownTopic, "`tidemill get topics` shows what there is"),
+        Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` lists the groups"),
+        _ => (ErrorCode::UnknownTopic, "`tidemill get topics` lists the topics"),
     };
-    CliError::new(format!("{}/{name}", kind.full()), "there is no such object", code).help(help)
+    CliError::new(format!("{}/{name}", kind.full()), "the object does not exist", code).help(help)
 }
 
 /// A moment, as text.
@@ -50,8 +55,43 @@ pub(super) fn ready(t: &v1::TopicState) -> (&'static str, &'static str) {
     }
 }
 
-/// The object as a manifest with its status.
-pub(super) fn manifest(t: &v1::TopicState) -> Value {
+/// The `clusterRef` of printed manifests. The schema requires one, and a cluster does not know its object's name.
+pub(super) fn cluster_ref() -> Value {
+    json!({"name": "default"})
+}
+
+/// Adds the topic's retention, and every other setting that differs from the cluster's `defaults`, to `spec`.
+fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BTreeMap<String, String>) {
+    let (mut retention, mut config) = (Map::new(), Map::new());
+    for (key, value) in t.config.iter().collect::<BTreeMap<_, _>>() {
+        let spelled =
+            |format: fn(u64) -> String| json!(value.parse().map_or_else(|_| "Unlimited".to_owned(), format));
+        match key.as_str() {
+            "retention.ms" => retention.insert("time".to_owned(), spelled(format_millis)),
+            "copies" | "ackQuorum" => None,
+            _ if defaults.get(key) == Some(value) => None,
+            "retention.bytes" => retention.insert("bytes".to_owned(), spelled(format_size)),
+            "max.message.bytes" => spec.insert("maxMessageBytes".to_owned(), spelled(format_size)),
+            "cleanup.policy" => {
+                let policy = match value.as_str() {
+                    "delete" => "Delete",
+                    "compact" => "Compact",
+                    _ => "CompactAndDelete",
+                };
+                spec.insert("cleanupPolicy".to_owned(), json!(policy))
+            }
+            _ => config.insert(key.clone(), json!(value)),
+        };
+    }
+    for (field, map) in [("retention", retention), ("config", config)] {
+        if !map.is_empty() {
+            spec.insert(field.to_owned(), Value::Object(map));
+        }
+    }
+}
+
+/// The object as a manifest with its status. `apply` accepts it and changes nothing.
+pub(super) fn manifest(t: &v1::TopicState, defaults: &BTreeMap<String, String>) -> Value {
     let (namespace, name) = object_of(t);
     let mut metadata = Map::new();
     metadata.insert("name".to_owned(), json!(name));
@@ -70,6 +110,11 @@ pub(super) fn manifest(t: &v1::TopicState) -> Value {
         "replication".to_owned(),
         json!({"copies": number("copies"), "ackQuorum": number("ackQuorum")}),
     );
+    spec.insert("clusterRef".to_owned(), cluster_ref());
+    add_settings(&mut spec, t, defaults);
+    if t.claim.is_none() {
+        spec.insert("adoption".to_owned(), json!("IfMatches"));
+    }
     let (status, reason) = ready(t);
     let mut of = Map::new();
     of.insert("topicId".to_owned(), json!(t.id));
@@ -102,7 +147,7 @@ mod tests {
         let claim = v1::TopicClaim { uid: "manifest:team/a".into(), owner: "Topic team/a".into() };
         let t = v1::TopicState { name: "orders.v1".into(), claim: Some(claim), ..v1::TopicState::default() };
         assert!(is_named(&t, "team", "a") && is_named(&t, "x", "orders.v1") && !is_named(&t, "x", "a"));
-        let m = manifest(&t);
+        let m = manifest(&t, &BTreeMap::new());
         assert_eq!(
             (m["metadata"]["name"].as_str(), m["spec"]["topicName"].as_str()),
             (Some("a"), Some("orders.v1"))

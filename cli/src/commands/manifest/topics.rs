@@ -29,6 +29,8 @@ pub(super) enum Done {
     /// It was deleted and is back.
     Undeleted,
     Unchanged,
+    /// Skipped because of `spec.paused`.
+    Paused,
     /// Reason and message of the verdict.
     Refused(String, String),
 }
@@ -86,12 +88,16 @@ pub(super) async fn apply<'a>(
     for (m, plan) in plans {
         let request = plan.actions.into_iter().next().map(wire::topic::request);
         match (request, plan.verdict) {
+            (_, v) if m.unmanaged_export && v.reason == "Adopting" && plan.differences.is_empty() => {
+                out.push((m, Done::Unchanged));
+            }
+            (_, v) if v.outcome == Outcome::Paused => out.push((m, Done::Paused)),
             (Some(Request::Apply(wish)), _) => {
                 wishes.push((out.len(), wish));
                 out.push((m, Done::Unchanged));
             }
             (_, v) if v.outcome == Outcome::Rejected => out.push((m, Done::Refused(v.reason, v.message))),
-            // Settled, paused, or waiting for owners, which is no change.
+            // Settled, or waiting for owners, which is no change.
             _ => out.push((m, Done::Unchanged)),
         }
     }

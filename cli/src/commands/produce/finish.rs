@@ -35,7 +35,7 @@ pub(super) async fn finish(producer: &Producer, signals: &Signals, within: Durat
 
 fn waits(open: u64, within: Duration) -> String {
     format!(
-        "interrupted: waiting for the outcome of {} records, at most {}; a second signal ends the waiting",
+        "interrupted: waiting for the outcome of {} records, at most {}; send a second signal to stop waiting",
         count(open),
         span(within)
     )

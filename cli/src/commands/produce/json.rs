@@ -1,11 +1,18 @@
 //! A record as a JSON object, in the form that `consume -o json` prints.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{borrow::Cow, fmt};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde::{Deserialize, de::IgnoredAny};
+use serde::{
+    Deserialize, Deserializer,
+    de::{self, IgnoredAny, MapAccess, SeqAccess, Visitor, value::MapAccessDeserializer},
+};
 
 use super::parse::Parsed;
+use crate::error::json_reason;
+
+/// The timestamp of a record that has none.
+const NO_TIMESTAMP: i64 = -1;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -14,8 +21,8 @@ struct Object<'a> {
     key: Option<Field<'a>>,
     #[serde(borrow)]
     value: Option<Field<'a>>,
-    #[serde(borrow)]
-    headers: Option<Headers<'a>>,
+    headers: Option<Headers>,
+    #[serde(default, deserialize_with = "timestamp")]
     timestamp: Option<i64>,
     partition: Option<u32>,
     /// What a reader adds and a writer cannot choose.
@@ -27,74 +34,116 @@ struct Object<'a> {
     _append_time: Option<IgnoredAny>,
 }
 
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "expected a string, null or {\"base64\": \"...\"}")]
-enum Field<'a> {
-    Text(#[serde(borrow)] Cow<'a, str>),
-    Bytes(#[serde(borrow)] Coded<'a>),
+/// `null` is how `consume` prints a record without a timestamp. Only an absent field means "now".
+fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, D::Error> {
+    Option::deserialize(deserializer).map(|ms| ms.or(Some(NO_TIMESTAMP)))
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Coded<'a> {
-    #[serde(borrow)]
-    base64: Cow<'a, str>,
+/// A key or value. A derived implementation would also read `["aGk="]` as `{"base64": "aGk="}`.
+struct Field<'a>(Cow<'a, [u8]>);
+
+impl<'de: 'a, 'a> Deserialize<'de> for Field<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(FieldVisitor).map(Field)
+    }
 }
 
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "expected headers as an object or as an array of {\"key\", \"value\"}")]
-enum Headers<'a> {
-    Map(#[serde(borrow)] BTreeMap<String, Option<Field<'a>>>),
-    List(#[serde(borrow)] Vec<OneHeader<'a>>),
-}
+struct FieldVisitor;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct OneHeader<'a> {
-    key: String,
-    #[serde(borrow)]
-    value: Option<Field<'a>>,
-}
+impl<'de> Visitor<'de> for FieldVisitor {
+    type Value = Cow<'de, [u8]>;
 
-impl<'a> Field<'a> {
-    fn decode(self) -> Result<Cow<'a, [u8]>, String> {
-        match self {
-            Self::Text(Cow::Borrowed(text)) => Ok(Cow::Borrowed(text.as_bytes())),
-            Self::Text(Cow::Owned(text)) => Ok(Cow::Owned(text.into_bytes())),
-            Self::Bytes(coded) => {
-                STANDARD.decode(coded.base64.as_bytes()).map(Cow::Owned).map_err(|e| format!("base64: {e}"))
-            }
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string, null or {\"base64\": \"...\"}")
+    }
+
+    fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Self::Value, E> {
+        Ok(Cow::Borrowed(text.as_bytes()))
+    }
+
+    fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
+        Ok(Cow::Owned(text.as_bytes().to_vec()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields)]
+        struct Encoded {
+            base64: String,
         }
+        let encoded = Encoded::deserialize(MapAccessDeserializer::new(map))?;
+        STANDARD.decode(encoded.base64).map(Cow::Owned).map_err(|_| de::Error::custom("invalid base64"))
+    }
+}
+
+/// Headers in their given order, duplicates included.
+struct Headers(Vec<(String, Option<Vec<u8>>)>);
+
+impl<'de> Deserialize<'de> for Headers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(Self(Vec::new()))
+    }
+}
+
+impl<'de> Visitor<'de> for Headers {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("headers as an object or as an array of {\"key\", \"value\"}")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some((key, value)) = map.next_entry::<String, Option<Field<'de>>>()? {
+            self.0.push((key, value.map(|field| field.0.into_owned())));
+        }
+        Ok(self)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut seq: A) -> Result<Self, A::Error> {
+        #[derive(Deserialize)]
+        #[serde(deny_unknown_fields, expecting = "a header as {\"key\", \"value\"}")]
+        struct Header<'a> {
+            key: String,
+            #[serde(borrow)]
+            value: Option<Field<'a>>,
+        }
+        while let Some(header) = seq.next_element::<Header<'de>>()? {
+            self.0.push((header.key, header.value.map(|field| field.0.into_owned())));
+        }
+        Ok(self)
     }
 }
 
 /// Reads an object.
 pub(super) fn parse(line: &[u8]) -> Result<Parsed<'_>, String> {
-    let object: Object<'_> = serde_json::from_slice(line).map_err(|e| reason(&e))?;
-    let own = |(key, value): (String, Option<Field<'_>>)| {
-        Ok::<_, String>((key, value.map(Field::decode).transpose()?.map(Cow::into_owned)))
-    };
-    let headers = match object.headers {
-        None => Vec::new(),
-        Some(Headers::Map(map)) => map.into_iter().map(own).collect::<Result<_, _>>()?,
-        Some(Headers::List(list)) => {
-            list.into_iter().map(|h| own((h.key, h.value))).collect::<Result<_, _>>()?
-        }
-    };
-    Ok(Parsed {
-        key: object.key.map(Field::decode).transpose()?,
-        value: object.value.map(Field::decode).transpose()?,
-        headers,
-        timestamp: object.timestamp,
-        partition: object.partition,
+    parse_fields(line).or_else(|why| {
+        let value = super::object_value::find(line).ok_or(why)?;
+        // An empty string of the same length keeps the columns in error messages right.
+        let mut rest = line.to_vec();
+        rest[value.clone()].fill(b' ');
+        rest[value.start..value.start + 2].fill(b'"');
+        let Parsed { key, headers, timestamp, partition, .. } = parse_fields(&rest)?;
+        let key = key.map(|key| Cow::Owned(key.into_owned()));
+        Ok(Parsed { key, value: Some(Cow::Borrowed(&line[value])), headers, timestamp, partition })
     })
 }
 
-/// The parser counts lines within the line; only its column says something.
-fn reason(e: &serde_json::Error) -> String {
-    let text = e.to_string();
-    let text = text.split(" at line ").next().unwrap_or_default().to_owned();
-    if e.column() > 0 { format!("{text} at column {}", e.column()) } else { text }
+fn parse_fields(line: &[u8]) -> Result<Parsed<'_>, String> {
+    if !line.trim_ascii_start().starts_with(b"{") {
+        return Err("expected one JSON object per line (`jq -c '.[]'` converts an array)".to_owned());
+    }
+    let object: Object<'_> = serde_json::from_slice(line).map_err(|e| {
+        let hint =
+            if e.is_eof() { "; each object must be on a single line (`jq -c .` converts it)" } else { "" };
+        format!("{} at column {}{hint}", json_reason(&e), e.column())
+    })?;
+    Ok(Parsed {
+        key: object.key.map(|field| field.0),
+        value: object.value.map(|field| field.0),
+        headers: object.headers.map_or_else(Vec::new, |headers| headers.0),
+        timestamp: object.timestamp,
+        partition: object.partition,
+    })
 }
 
 #[cfg(test)]
@@ -121,19 +170,29 @@ mod tests {
     }
 
     #[test]
+    fn nothing_is_reordered_or_filled_in() {
+        let p = parse(br#"{"headers":{"b":"1","a":"2","b":"3"},"timestamp":null}"#).unwrap();
+        let header = |key: &str, value: &str| (key.to_owned(), Some(value.as_bytes().to_vec()));
+        assert_eq!(p.headers, [header("b", "1"), header("a", "2"), header("b", "3")]);
+        assert_eq!(p.timestamp, Some(NO_TIMESTAMP));
+    }
+
+    #[test]
     fn what_is_refused() {
         for (line, why) in [
-            (&b""[..], "EOF"),
+            (&b"{"[..], "on a single line"),
+            (b"{\"value\":[\"aGk=\"]}", "expected a string, null or"),
+            (b"{\"value\":\"a\",\"value\":\"b\"}", "duplicate field"),
             (b"{\"value\":1}", "expected a string, null or"),
             (b"{\"valeu\":\"x\"}", "unknown field `valeu`"),
             (b"{\"value\":{\"base64\":\"?\"}}", "base64"),
             (b"{\"headers\":3}", "expected headers"),
-            (b"{\"partition\":-1}", "invalid value"),
-            (b"{\"value\":\"\xff\"}", "unicode"),
-            (b"[]x", "invalid length"),
+            (b"{\"partition\":-1}", "a whole number"),
+            (b"{\"value\":\"\xff\"}", "UTF-8"),
+            (b"[\"k\",\"v\"]", "one JSON object"),
         ] {
             let e = parse(line).unwrap_err();
-            assert!(e.contains(why) && !e.contains("line"), "{}: {e}", String::from_utf8_lossy(line));
+            assert!(e.contains(why) && !e.contains("at line"), "{}: {e}", String::from_utf8_lossy(line));
         }
     }
 }

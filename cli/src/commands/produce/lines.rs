@@ -9,7 +9,7 @@ use crate::error::CliError;
 
 /// Longest line, bytes without its end; the topic's own limit is usually lower and checked by the producer. It bounds
 /// what is held of a line whose end has not come.
-pub(super) const MAX_LINE_BYTES: usize = tidemill_runtime::defaults::MAX_ENTRY_BYTES;
+pub(crate) const MAX_LINE_BYTES: usize = tidemill_runtime::defaults::MAX_ENTRY_BYTES;
 /// Bytes asked for in one read.
 const READ_BYTES: usize = 64 << 10;
 /// Blocks that wait for the sender.
@@ -17,7 +17,7 @@ const BLOCKS: usize = 8;
 
 /// Why no more comes.
 #[derive(Debug)]
-pub(super) enum InputError {
+pub(crate) enum InputError {
     /// The line after the last whole one is longer than the limit.
     LongLine,
     /// The input failed.
@@ -25,10 +25,10 @@ pub(super) enum InputError {
 }
 
 /// Whole lines; the last one of the input may lack its end.
-pub(super) type Block = Result<Vec<u8>, InputError>;
+pub(crate) type Block = Result<Vec<u8>, InputError>;
 
 /// Starts the thread; it ends with the input, with the process, or when nobody receives.
-pub(super) fn start(input: Box<dyn Read + Send>) -> Result<mpsc::Receiver<Block>, CliError> {
+pub(crate) fn start(input: Box<dyn Read + Send>) -> Result<mpsc::Receiver<Block>, CliError> {
     let (tx, rx) = mpsc::channel(BLOCKS);
     std::thread::Builder::new()
         .name("tidemill-input".to_owned())
@@ -76,7 +76,7 @@ fn read(mut input: impl Read, max_line: usize, mut give: impl FnMut(Block) -> bo
 }
 
 /// The lines of a block without their ends.
-pub(super) fn split(block: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn split(block: &[u8]) -> impl Iterator<Item = &[u8]> {
     block.strip_suffix(b"\n").unwrap_or(block).split(|b| *b == b'\n')
 }
 

@@ -9,7 +9,7 @@ use tidemill_client::{Compression, ProducerConfig};
 /// `--compression`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Codec {
-    /// As it is.
+    /// No compression.
     None,
     /// LZ4.
     Lz4,
@@ -36,33 +36,32 @@ impl From<Codec> for Compression {
 /// Flags of everything that writes.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ProducerArgs {
-    /// How batches are compressed.
+    /// Compression codec for batches.
     #[arg(long, value_enum, default_value = "none")]
     pub(crate) compression: Codec,
-    /// A batch is closed before it exceeds this size, 1KiB to 1MiB.
+    /// Maximum batch size, 1KiB to 1MiB.
     #[arg(long, default_value = "256KiB", value_name = "SIZE", value_parser = batch_bytes)]
     pub(crate) batch_bytes: ByteSize,
-    /// A batch that is not full waits so long for more records.
-    #[arg(long, default_value = "5ms", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    /// How long a partly filled batch waits for more records.
+    #[arg(long, default_value = "5ms", value_name = "DURATION", value_parser = tidemill_types::units::parse_duration)]
     pub(crate) linger: Duration,
-    /// How long a record may take from being read to its success or failure, with all retries: 1s to 6h and more than
-    /// the linger. (--timeout bounds only single calls, such as finding the topic.)
+    /// Time limit for delivering a record, including retries: 1s to 6h, and longer than --linger.
     #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = delivery_timeout)]
     pub(crate) delivery_timeout: Duration,
 }
 
 fn batch_bytes(text: &str) -> Result<ByteSize, String> {
-    let size: ByteSize = text.parse()?;
+    let size = crate::args::size(text)?;
     if (ByteSize::kib(1)..=ByteSize::mib(1)).contains(&size) {
         Ok(size)
     } else {
-        Err("1KiB to 1MiB expected".to_owned())
+        Err("expected 1KiB to 1MiB".to_owned())
     }
 }
 
 fn delivery_timeout(text: &str) -> Result<Duration, String> {
-    let d = humantime::parse_duration(text).map_err(|e| e.to_string())?;
-    if (1..=6 * 3_600).contains(&d.as_secs()) { Ok(d) } else { Err("1s to 6h expected".to_owned()) }
+    let d = tidemill_types::units::parse_duration(text).map_err(|e| e.to_string())?;
+    if (1..=6 * 3_600).contains(&d.as_secs()) { Ok(d) } else { Err("expected 1s to 6h".to_owned()) }
 }
 
 impl ProducerArgs {

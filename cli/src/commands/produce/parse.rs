@@ -15,6 +15,17 @@ pub(super) enum Form {
     Json,
 }
 
+impl Form {
+    /// Whether the line is blank and cannot be a record. A plain blank line is a record with an empty value.
+    pub(super) fn skips(&self, line: &[u8]) -> bool {
+        match self {
+            Self::Plain => false,
+            Self::Keyed(separator) => line.trim_ascii().is_empty() && find(line, separator).is_none(),
+            Self::Json => line.trim_ascii().is_empty(),
+        }
+    }
+}
+
 /// A line as a record.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Parsed<'a> {
@@ -34,7 +45,7 @@ pub(super) fn parse<'a>(form: &Form, line: &'a [u8]) -> Result<Parsed<'a>, Strin
         Form::Plain => Ok(Parsed { value: Some(Cow::Borrowed(line)), ..Parsed::default() }),
         Form::Keyed(separator) => {
             let at = find(line, separator).ok_or_else(|| {
-                format!("there is no key separator {:?} in it", String::from_utf8_lossy(separator))
+                format!("the key separator {:?} is missing", String::from_utf8_lossy(separator))
             })?;
             Ok(Parsed {
                 key: Some(Cow::Borrowed(&line[..at])),
@@ -65,7 +76,7 @@ mod tests {
         let p = parse(&Form::Keyed(b"::".to_vec()), b"a:b::").unwrap();
         assert_eq!((p.key.as_deref(), p.value.as_deref()), (Some(&b"a:b"[..]), Some(&b""[..])));
         let e = parse(&Form::Keyed(b"|".to_vec()), b"a:b").unwrap_err();
-        assert_eq!(e, "there is no key separator \"|\" in it");
+        assert_eq!(e, "the key separator \"|\" is missing");
     }
 
     #[test]

@@ -26,8 +26,16 @@ pub(super) struct Pump<'a> {
     producer: &'a Producer,
     topic: &'a TopicHandle,
     pub(super) form: Form,
+    /// Whether lines keep their byte order marks and carriage returns.
+    pub(super) raw: bool,
     pub(super) headers: &'a [HeaderRef<'a>],
     pub(super) partition: Option<u32>,
+    /// Whether a line's own partition is ignored.
+    pub(super) ignore_partition: bool,
+    /// The key of records without one.
+    pub(super) key: Option<&'a [u8]>,
+    /// Whether a block holds lines. Otherwise it is one record.
+    pub(super) split: bool,
     pub(super) pace: Option<Pace>,
     /// Whether partitions and offsets are printed.
     pub(super) print: bool,
@@ -37,6 +45,7 @@ pub(super) struct Pump<'a> {
     pub(super) bytes: u64,
     /// The first record that was not delivered.
     pub(super) first: Option<DeliveryError>,
+    warned_of_timestamp: bool,
     waiting: VecDeque<Delivery>,
     out: Vec<u8>,
 }
@@ -47,8 +56,13 @@ impl<'a> Pump<'a> {
             producer,
             topic,
             form: Form::Plain,
+            raw: false,
+            warned_of_timestamp: false,
             headers: &[],
             partition: None,
+            ignore_partition: false,
+            key: None,
+            split: true,
             pace: None,
             print: false,
             lines: 0,
@@ -86,7 +100,8 @@ impl<'a> Pump<'a> {
     }
 
     async fn block(&mut self, block: &[u8], stop: &CancellationToken) -> Result<Option<Stop>, CliError> {
-        for line in lines::split(block) {
+        let (whole, parts) = if self.split { (None, Some(lines::split(block))) } else { (Some(block), None) };
+        for line in whole.into_iter().chain(parts.into_iter().flatten()) {
             if self.lines.is_multiple_of(TURN) {
                 self.look()?;
                 if self.first.is_some() {
@@ -141,12 +156,25 @@ impl<'a> Pump<'a> {
         if line.len() > MAX_LINE_BYTES {
             return Ok(Some(self.too_long(number)));
         }
+        let line = if self.raw { line } else { super::encoding::trim(line) };
+        if self.form.skips(line) {
+            return Ok(None);
+        }
         let parsed = match parse(&self.form, line) {
             Ok(parsed) => parsed,
             Err(why) => {
                 return Ok(Some(Stop::Line { line: number, why, code: ErrorCode::InvalidArgument }));
             }
         };
+        if !self.warned_of_timestamp
+            && let Some(ms @ 0..) = parsed.timestamp
+            && let Err(why) = tidemill_types::units::check_unix_millis(ms)
+        {
+            self.warned_of_timestamp = true;
+            output::note(&format!(
+                "warning: line {number}: the timestamp is stored as given, although {why}"
+            ));
+        }
         let sent = if parsed.headers.is_empty() {
             self.send(&parsed, self.headers, stop).await
         } else {
@@ -172,8 +200,8 @@ impl<'a> Pump<'a> {
         stop: &CancellationToken,
     ) -> Result<Result<Result<Delivery, ProducerError>, Stop>, CliError> {
         let record = SendRecord {
-            partition: self.partition.or(parsed.partition),
-            key: parsed.key.as_deref(),
+            partition: self.partition.or(parsed.partition.filter(|_| !self.ignore_partition)),
+            key: parsed.key.as_deref().or(self.key),
             value: parsed.value.as_deref(),
             headers,
             timestamp: parsed.timestamp,
@@ -201,7 +229,7 @@ impl<'a> Pump<'a> {
     }
 
     fn too_long(&self, line: u64) -> Stop {
-        let why = format!("longer than {MAX_LINE_BYTES} bytes");
+        let why = format!("the line is longer than {MAX_LINE_BYTES} bytes");
         Stop::Line { line, why, code: ErrorCode::MessageTooLarge }
     }
 
@@ -249,12 +277,12 @@ impl<'a> Pump<'a> {
         if self.out.is_empty() {
             return Ok(());
         }
-        let done = output::try_write(&mut std::io::stdout().lock(), &self.out);
+        let done = output::try_write(&self.out);
         self.out.clear();
         match done {
             Ok(()) => Ok(()),
             // Nobody reads the offsets any more; the records are to be written all the same.
-            Err(e) if e.kind() == io::ErrorKind::BrokenPipe => {
+            Err(e) if matches!(e.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::Interrupted) => {
                 self.print = false;
                 Ok(())
             }

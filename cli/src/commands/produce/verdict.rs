@@ -60,7 +60,7 @@ pub(super) fn verdict(
         Stop::End => String::new(),
         Stop::Failed => format!("stopped after line {lines}; "),
         Stop::Interrupted => format!("interrupted after line {lines}; "),
-        Stop::Input(e) => format!("the input failed after line {lines}: {e}; "),
+        Stop::Input(e) => format!("reading the input failed after line {lines}: {e}; "),
         Stop::Output(e) => format!("standard output failed after line {lines}: {e}; "),
         Stop::Line { line, why: reason, code: of_line } => {
             if unknown == 0 {
@@ -89,18 +89,17 @@ pub(super) fn verdict(
 
 fn help(stop: &Stop, not_written: u64, unknown: u64) -> String {
     if unknown > 0 {
-        return "records of unknown outcome may be in the topic: sending them again can write them twice; look with \
+        return "records of unknown outcome may be in the topic, so resending them can create duplicates; check with \
                 `tidemill consume`"
             .to_owned();
     }
     match stop {
-        Stop::Line { line: 1, .. } => "nothing was written; correct the input and begin again".to_owned(),
+        Stop::Line { line: 1, .. } => "nothing was written; fix the input and retry".to_owned(),
         Stop::Line { line, .. } if not_written == 0 => {
-            format!("lines before {line} were written; correct the input and go on from line {line}")
+            format!("lines before {line} were written; fix the input and continue from line {line}")
         }
         Stop::Interrupted if not_written == 0 => "the rest of the input was not sent".to_owned(),
-        _ => "`tidemill cluster status` shows what is missing; send the records that were not written again"
-            .to_owned(),
+        _ => "check `tidemill cluster status`, then resend the records that were not written".to_owned(),
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) async fn warn(client: &Client, wanted: Option<usize>) -> Result<(), C
     let bookies = status.members.iter().filter(|m| m.role == "bookie" && m.live).count();
     if bookies < wanted {
         output::note(&format!(
-            "warning: {wanted} copies were asked for and {bookies} bookies are there: records get {bookies} until there are more"
+            "warning: the replication factor is {wanted}, but only {bookies} bookies are live; records get {bookies} replicas until more bookies join"
         ));
     }
     Ok(())

@@ -1,12 +1,19 @@
 //! `tidemill topic`.
 
+mod changes;
 mod compaction;
+pub(super) mod config;
 mod copies;
+mod extent;
+mod ownership;
+mod remove;
+mod tiers;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use serde_json::json;
-use tidemill_client::{At, Client, OffsetQuery, Start, v1};
+use tidemill_client::{Client, v1};
 
+use self::config::ConfigArgs;
 use super::{
     Output,
     connect::{self, failed},
@@ -20,99 +27,88 @@ use crate::{args::Global, error::CliError};
 pub(crate) enum TopicCommand {
     /// Create a topic.
     Create {
-        /// 1 to 249 characters of a-z, A-Z, 0-9, '.', '_', '-'.
+        /// Topic name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
         name: String,
-        /// Number of partitions; it can grow, never shrink.
-        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+        /// Number of partitions. It can be increased later, but never reduced.
+        #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
         partitions: u32,
         #[command(flatten)]
         config: ConfigArgs,
-        /// Success when it exists with the same partitions and configuration.
+        /// Succeed if the topic already exists with the same partitions and configuration.
         #[arg(long)]
         if_not_exists: bool,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
     /// List topics.
     List {
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Show a topic with its partitions and owners.
+    /// Show a topic's configuration, partitions and their owners.
     Describe {
-        /// The topic.
+        /// Topic name.
         name: String,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Grow a topic or change its configuration.
+    /// Add partitions to a topic or change its configuration.
     Alter {
-        /// The topic.
+        /// Topic name.
         name: String,
-        /// New number of partitions, at least the present one.
-        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+        /// New number of partitions, at least the current one. [default: unchanged]
+        #[arg(long, short, value_parser = clap::value_parser!(u32).range(1..=100_000))]
         partitions: Option<u32>,
+        /// Add partitions even if a Kubernetes Topic manages the topic. That object then stalls until its spec.partitions
+        /// is raised to match.
+        #[arg(long)]
+        force: bool,
         #[command(flatten)]
         config: ConfigArgs,
-        /// Form of the output.
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete the oldest records of a topic: they are gone for every reader, and for ever.
-    Truncate {
-        /// The topic.
+    /// Upload all of a topic's records to the cluster's bucket now.
+    Offload {
+        /// Topic name.
         name: String,
-        /// Records below this go: an OFFSET, @TIMESTAMP (ms since 1970 or RFC 3339), or `latest` for all.
-        #[arg(long, value_name = "OFFSET|@TIMESTAMP|latest", value_parser = from::parse)]
+        /// Wait until a restore from the bucket would include the records and the committed offsets.
+        #[arg(long)]
+        wait: bool,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Permanently delete a topic's oldest records. On a terminal, this asks for confirmation.
+    Truncate {
+        /// Topic name.
+        name: String,
+        /// Delete the records before this position: an offset, latest (all records), or a time such as -7d,
+        /// 2026-01-31, 2026-01-31T12:00:00Z or @UNIX_MS.
+        #[arg(long, value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
         before: from::From,
-        /// Only these partitions; an OFFSET needs one. Repeatable, or comma-separated.
+        /// Partitions to truncate, comma-separated or repeated. Required with an offset. [default: all partitions]
         #[arg(long, value_name = "N", value_delimiter = ',')]
         partition: Vec<u32>,
-        /// Form of the output.
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+        /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a topic with all its records.
+    /// Permanently delete a topic and all its records. On a terminal, this asks for confirmation.
     Delete {
-        /// The topic.
+        /// Topic name.
         name: String,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
     },
-}
-
-/// Configuration of a topic.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ConfigArgs {
-    /// Keep records for this long, such as 7d.
-    #[arg(long, value_parser = humantime::parse_duration)]
-    retention: Option<std::time::Duration>,
-    /// Keep at most so much per partition, such as 10GiB.
-    #[arg(long)]
-    retention_bytes: Option<bytesize::ByteSize>,
-    /// Any configuration key; an empty value resets it.
-    #[arg(long = "config", value_name = "KEY=VALUE", value_parser = key_value)]
-    config: Vec<(String, String)>,
-}
-
-fn key_value(text: &str) -> Result<(String, String), String> {
-    text.split_once('=')
-        .map(|(k, v)| (k.to_owned(), v.to_owned()))
-        .ok_or_else(|| "KEY=VALUE expected".to_owned())
-}
-
-impl ConfigArgs {
-    fn pairs(self) -> Vec<(String, String)> {
-        let mut out = self.config;
-        if let Some(r) = self.retention {
-            out.push(("retention.ms".to_owned(), r.as_millis().to_string()));
-        }
-        if let Some(b) = self.retention_bytes {
-            out.push(("retention.bytes".to_owned(), b.as_u64().to_string()));
-        }
-        out
-    }
 }
 
 /// Runs it.
@@ -130,24 +126,38 @@ pub(crate) fn run(global: &Global, command: TopicCommand) -> Result<(), CliError
                 copies::warn(&client, wanted).await?;
                 print(output, vec![topic])
             }
-            TopicCommand::Alter { name, partitions, config, output } => {
+            TopicCommand::Alter { name, partitions, force, config, output } => {
                 let config = config.pairs();
                 if partitions.is_none() && config.is_empty() {
-                    return Err(CliError::usage("topic alter", "nothing is to be changed")
+                    return Err(CliError::usage("topic alter", "no change was given")
                         .help("give --partitions, --retention, --retention-bytes or --config"));
                 }
                 let wanted = copies::given(&config);
+                let warnings =
+                    ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
+                let before = admin.describe([&name]).await.map_err(|e| failed(&e))?.topics.pop();
                 let topic = admin
-                    .alter_topic(&name, partitions.unwrap_or(0), config)
+                    .alter_topic(&name, partitions.unwrap_or(0), config.clone())
                     .await
                     .map_err(|e| failed(&e))?;
+                if let Some(before) = before.filter(|_| !global.quiet) {
+                    changes::lines(&before, &topic, &config)
+                        .iter()
+                        .for_each(|line| crate::output::note(line));
+                }
+                for warning in warnings {
+                    crate::output::note(&warning);
+                }
                 copies::warn(&client, wanted).await?;
                 print(output, vec![topic])
             }
-            TopicCommand::Truncate { name, before, partition, output } => {
-                truncate(&client, &name, before.start, partition, output).await
+            TopicCommand::Truncate { name, before, partition, yes, output } => {
+                remove::truncate(&client, &name, before.start, partition, yes, output).await
             }
-            TopicCommand::Delete { name } => admin.delete_topic(&name).await.map_err(|e| failed(&e)),
+            TopicCommand::Offload { name, wait, output } => {
+                tiers::offload(global, &client, &name, wait, output).await
+            }
+            TopicCommand::Delete { name, yes } => remove::delete(&client, &name, yes).await,
             TopicCommand::List { output } => {
                 let all = admin.describe(Vec::<String>::new()).await.map_err(|e| failed(&e))?;
                 print(output, all.topics)
@@ -155,50 +165,6 @@ pub(crate) fn run(global: &Global, command: TopicCommand) -> Result<(), CliError
             TopicCommand::Describe { name, output } => describe(&client, &name, output).await,
         }
     })
-}
-
-async fn truncate(
-    client: &Client,
-    name: &str,
-    before: Start,
-    partitions: Vec<u32>,
-    form: Output,
-) -> Result<(), CliError> {
-    let partitions = match (partitions.is_empty(), before) {
-        (true, Start::Offset(_)) => {
-            return Err(CliError::usage(
-                "--before OFFSET",
-                "offsets of different partitions have nothing in common",
-            )
-            .help("name one with --partition, or give @TIMESTAMP or latest"));
-        }
-        (true, _) => (0..client.partitions(name).await.map_err(|e| failed(&e))?).collect(),
-        (false, _) => partitions,
-    };
-    let mut rows = Vec::new();
-    for partition in partitions {
-        let to = match before {
-            Start::Earliest => Some(0),
-            Start::Latest => None,
-            Start::Offset(offset) => Some(offset),
-            Start::Timestamp(ms) => {
-                let query = [OffsetQuery { topic: name.into(), partition, at: At::Timestamp(ms) }];
-                let found = client.list_offsets(&query).await.map_err(|e| failed(&e))?;
-                // No record is so young: all of them are older.
-                found.first().and_then(|f| f.offset)
-            }
-        };
-        let done = client.admin().delete_records(name, partition, to).await.map_err(|e| failed(&e))?;
-        rows.push(Row {
-            name: format!("{name}/{partition}"),
-            columns: vec![partition.to_string(), done.log_start.to_string(), done.high_watermark.to_string()],
-            wide: Vec::new(),
-            json: json!({
-                "topic": name, "partition": partition, "logStart": done.log_start, "highWatermark": done.high_watermark,
-            }),
-        });
-    }
-    table::print(form, &["PARTITION", "LOG START", "HIGH WATERMARK"], &[], rows)
 }
 
 fn json_of(t: &v1::Topic) -> serde_json::Value {
@@ -242,23 +208,45 @@ async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliEr
     let Some(topic) = answer.topics.into_iter().next() else {
         return Err(failed(&tidemill_client::ClientError::new(
             tidemill_types::ErrorCode::UnknownTopic,
-            format!("topic {name}: there is no such topic"),
+            format!("topic {name}: the topic does not exist"),
         )));
     };
-    let rows = topic
-        .partitions
-        .iter()
-        .map(|p| vec![p.index.to_string(), p.epoch.to_string(), p.owner_name.clone(), p.owner.clone()])
-        .collect();
+    let extents = extent::of(client, &topic).await;
+    let row = |p: &v1::Partition| {
+        let known = extents
+            .get(&p.index)
+            .map(|(start, end, size)| [start.to_string(), end.to_string(), crate::progress::bytes(*size)]);
+        let owner = [p.index.to_string(), p.epoch.to_string(), p.owner_name.clone(), p.owner.clone()];
+        owner.into_iter().chain(known.unwrap_or_else(|| ["?"; 3].map(str::to_owned))).collect()
+    };
+    let config: std::collections::BTreeMap<_, _> = topic.config.iter().collect();
     let text = format!(
-        "name: {}\nid: {}\nconfig: {}\n\n{}",
+        "name: {}\nid: {}\nconfig:\n{}\n{}",
         topic.name,
         topic.id,
-        config_text(&topic),
-        table::columns(&["PARTITION", "EPOCH", "OWNER", "ADDRESS"], rows)
+        config
+            .iter()
+            .map(|(key, value)| format!("  {key}={}\n", tidemill_types::text::escape(value)))
+            .collect::<String>(),
+        table::columns(
+            &["PARTITION", "EPOCH", "OWNER", "ADDRESS", "START", "END", "LOCAL SIZE"],
+            topic.partitions.iter().map(row).collect()
+        )
     );
+    let tiers = tiers::of(client, &topic).await;
+    let text = text + &tiers::section(&tiers);
     let compaction = compaction::of(client, &topic).await;
     let mut json = json_of(&topic);
+    for (position, p) in topic.partitions.iter().enumerate() {
+        if let Some((start, end, size)) = extents.get(&p.index) {
+            let fields = &mut json["partitions"][position];
+            (fields["logStart"], fields["logEnd"], fields["localBytes"]) =
+                (json!(start), json!(end), json!(size));
+        }
+    }
+    if !tiers.is_empty() {
+        json["tiers"] = tiers::json(&tiers);
+    }
     json["compaction"] = compaction::json(&compaction);
     table::object(form, &topic.name, &(text + &compaction::text(compaction)), &json)
 }

@@ -2,6 +2,7 @@
 
 mod read;
 mod report;
+mod transactions;
 mod value;
 mod write;
 
@@ -15,7 +16,7 @@ use std::{
 
 use bytesize::ByteSize;
 use clap::Args;
-use tidemill_client::{At, Client, ErrorCode};
+use tidemill_client::{At, Client, ErrorCode, Isolation};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -35,7 +36,7 @@ use crate::{
     output,
     progress::Progress,
 };
-use tidemill_history::{History, check};
+use tidemill_history::{History, check, check_transactions};
 
 /// Records of one run; the history of so many takes a few hundred MB.
 const MAX_RECORDS: u64 = 2_000_000;
@@ -45,24 +46,28 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// `tidemill verify`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// How long to write; ends earlier after 2 000 000 records.
-    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    /// How long to write. The run stops early after 2 000 000 records.
+    #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     duration: Duration,
-    /// Partitions of the topic that it creates.
+    /// Number of partitions of the temporary topic.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: u32,
-    /// Producers, each with a producer id of its own.
+    /// Number of producers, each with its own producer ID.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     producers: u32,
-    /// Records per second of all producers; 0 = as fast as possible.
+    /// Total records per second, or 0 for no limit.
     #[arg(long, default_value_t = 10_000, value_name = "N")]
     rate: u64,
-    /// Largest value; sizes vary from 32 bytes on.
+    /// Maximum value size, 32B to 512KiB. Sizes vary from 32 bytes up to this.
     #[arg(long, default_value = "256B", value_name = "SIZE", value_parser = record_bytes)]
     record_bytes: ByteSize,
+    /// Write in transactions, abort or abandon some of them, and also check for aborted reads, torn transactions and lost
+    /// commits.
+    #[arg(long)]
+    transactions: bool,
     #[command(flatten)]
     producer: ProducerArgs,
-    /// Keep the topic. One with violations is kept in any case.
+    /// Keep the temporary topic. It is always kept if a violation is found.
     #[arg(long)]
     keep: bool,
     /// Print the report as JSON.
@@ -71,9 +76,9 @@ pub(crate) struct VerifyArgs {
 }
 
 fn record_bytes(text: &str) -> Result<ByteSize, String> {
-    let size: ByteSize = text.parse()?;
+    let size = crate::args::size(text)?;
     let allowed = ByteSize::b(value::MIN_BYTES as u64)..=ByteSize::kib(512);
-    if allowed.contains(&size) { Ok(size) } else { Err("32B to 512KiB expected".to_owned()) }
+    if allowed.contains(&size) { Ok(size) } else { Err("expected 32B to 512KiB".to_owned()) }
 }
 
 /// Runs it.
@@ -92,7 +97,7 @@ async fn verify(
     client.admin().create_topic(&topic, args.partitions, [], false).await.map_err(|e| failed(&e))?;
     let result = tokio::select! {
         result = work(global, &args, &client, &topic, random.1, &stop) => result,
-        () = stop.cancelled() => Err(interrupted("verify", "by a signal")),
+        () = stop.cancelled() => Err(interrupted("verify", "interrupted by a signal")),
     };
     // What a violation was found in stays for who looks for its cause.
     let evidence = match &result {
@@ -143,17 +148,25 @@ async fn work(
         rate: args.rate,
         config: args.producer.config(),
     };
-    let Written { sent, first_failure } = write::write(client, topic, plan, stop, &acked).await?;
+    let (Written { sent, first_failure }, transactions) = if args.transactions {
+        let (written, transactions) = transactions::write(client, topic, &plan, &acked).await?;
+        (written, Some(transactions))
+    } else {
+        (write::write(client, topic, plan, stop, &acked).await?, None)
+    };
     let wrote = clock.elapsed();
-    finish.send_replace(Some(offsets(client, &all, At::Latest).await?));
+    // The high watermarks, so that a transaction that never ends shows as a stalled read.
+    let uncommitted = client.with_isolation(Isolation::ReadUncommitted);
+    finish.send_replace(Some(offsets(&uncommitted, &all, At::Latest).await?));
     let live = reading
         .await
-        .map_err(|e| CliError::new("verify", format!("the reader ended: {e}"), ErrorCode::Internal))??;
+        .map_err(|e| CliError::new("verify", format!("the consumer failed: {e}"), ErrorCode::Internal))??;
     let last = read::from_the_start(client, all, values, patience).await?;
     drop(progress);
 
     let history = History { sent, live, last };
-    let report = check(&history);
+    let report =
+        transactions.as_ref().map_or_else(|| check(&history), |all| check_transactions(&history, all));
     Ok(Run {
         topic: topic.to_owned(),
         partitions: args.partitions,
@@ -161,6 +174,7 @@ async fn work(
         wrote,
         took: clock.elapsed(),
         first_failure,
+        transactions: transactions.as_deref().map(transactions::Totals::of),
         report,
     })
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use tidemill_client::ErrorCode;
 
+use super::transactions::Totals;
 use crate::{
     commands::table::json_text,
     error::CliError,
@@ -25,6 +26,8 @@ pub(super) struct Run {
     pub(super) wrote: Duration,
     pub(super) took: Duration,
     pub(super) first_failure: Option<String>,
+    /// With `--transactions`.
+    pub(super) transactions: Option<Totals>,
     pub(super) report: Report,
 }
 
@@ -61,7 +64,7 @@ impl Run {
             count(per_second(r.sent, self.wrote)),
         );
         text.push_str(&format!(
-            "  acknowledged {}, not written {}, outcome unknown {} (of which {} are there)\n",
+            "  acknowledged {}, not written {}, outcome unknown {} (of which {} were stored)\n",
             count(r.acked),
             count(r.not_written),
             count(r.unknown),
@@ -72,6 +75,12 @@ impl Run {
             count(r.slowest_ns / 1_000_000),
             span(Duration::from_nanos(r.slowest_sent_ns)),
         ));
+        if let Some(Totals { committed, aborted, unknown }) = self.transactions {
+            let [committed, aborted, unknown] = [committed, aborted, unknown].map(count);
+            text.push_str(&format!(
+                "  transactions: {committed} committed, {aborted} aborted, {unknown} of unknown outcome\n"
+            ));
+        }
         if !r.pauses.is_empty() {
             text.push_str(&format!("  pauses of more than 1 s: {}\n", self.pauses()));
         }
@@ -92,7 +101,7 @@ impl Run {
             text.push_str(&format!("    {}\n", self.line(v)));
         }
         if r.violations.len() > SHOWN {
-            text.push_str(&format!("    and {} more; --json has all\n", r.violations.len() - SHOWN));
+            text.push_str(&format!("    and {} more; --json lists all\n", r.violations.len() - SHOWN));
         }
         text
     }
@@ -125,7 +134,7 @@ impl Run {
                 })
             })
             .collect();
-        let document = json!({
+        let mut document = json!({
             "topic": self.topic,
             "partitions": self.partitions,
             "producers": self.producers,
@@ -144,6 +153,10 @@ impl Run {
             "firstFailure": self.first_failure,
             "violations": violations,
         });
+        if let Some(t) = self.transactions {
+            document["transactions"] =
+                json!({"committed": t.committed, "aborted": t.aborted, "outcomeUnknown": t.unknown});
+        }
         json_text(&document)
     }
 
@@ -180,6 +193,7 @@ mod tests {
             wrote: Duration::from_secs(2),
             took: Duration::from_secs(3),
             first_failure: None,
+            transactions: None,
             report: Report { sent: 10, acked: 9, unknown: 1, violations, ..Report::default() },
         }
     }
@@ -188,7 +202,7 @@ mod tests {
     fn a_violation_is_named_with_its_place_and_fails() {
         let fault = Fault::Lost(Id { producer: 0, sequence: 4 });
         let r = run(vec![Violation { partition: 1, offset: Some(2), fault }]);
-        let place = "t/1 offset 2: lost: record 4 of producer 0 was acknowledged and is not there";
+        let place = "t/1 offset 2: lost: record 4 of producer 0 was acknowledged but is missing";
         assert!(r.text().contains(place), "{}", r.text());
         let e = r.verdict().unwrap_err();
         assert_eq!(e.exit, Exit::Failed);

@@ -70,8 +70,8 @@ pub(super) async fn write(
     }
     let mut written = Written { sent: vec![Vec::new(); plan.producers as usize], first_failure: None };
     while let Some(done) = tasks.join_next().await {
-        let (index, sent, failure) =
-            done.map_err(|e| CliError::new("verify", format!("a producer ended: {e}"), ErrorCode::Internal))?;
+        let (index, sent, failure) = done
+            .map_err(|e| CliError::new("verify", format!("a producer failed: {e}"), ErrorCode::Internal))?;
         written.sent[index as usize] = sent;
         written.first_failure = written.first_failure.or(failure);
     }
@@ -175,6 +175,6 @@ async fn collect(
     (outcomes, failure)
 }
 
-fn ns(clock: Instant) -> u64 {
+pub(super) fn ns(clock: Instant) -> u64 {
     u64::try_from(clock.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }

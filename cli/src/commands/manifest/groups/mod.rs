@@ -23,7 +23,7 @@ use super::{
     topics::Done,
 };
 use crate::{
-    commands::{Output, connect::failed, table},
+    commands::{connect::failed, table},
     error::CliError,
     output,
 };
@@ -89,9 +89,22 @@ async fn applied(
     group: &ConsumerGroup,
     dry_run: bool,
 ) -> Result<Done, CliError> {
+    if group.spec.paused {
+        return Ok(Done::Paused);
+    }
+    // The export of a group that was never configured has nothing to apply.
+    let spec = &group.spec;
+    let bare = spec.topics.is_empty()
+        && spec.assignment.is_none()
+        && spec.start_at.is_none()
+        && spec.reset.is_none();
     let mut done = Done::Unchanged;
     for _ in 0..ROUNDS {
         let (plan, declared) = planned(groups, m, group, false).await.map_err(|e| failed(&e))?;
+        let same = if declared { plan.differences.is_empty() && spec.reset.is_none() } else { bare };
+        if m.unmanaged_export && same && done == Done::Unchanged && exists(groups, group).await? {
+            return Ok(done);
+        }
         if !plan.actions.is_empty() && done == Done::Unchanged {
             done = if declared { Done::Configured(plan.differences.clone()) } else { Done::Created };
         }
@@ -115,6 +128,10 @@ async fn applied(
         }
     }
     Ok(done)
+}
+
+async fn exists(groups: &Groups, group: &ConsumerGroup) -> Result<bool, CliError> {
+    Ok(observe(groups, group.group_name()).await.map_err(|e| failed(&e))?.is_some())
 }
 
 fn refused(e: &ClientError) -> Done {
@@ -178,7 +195,7 @@ fn told(object: &str, group: &str, retained: bool, dry_run: bool) -> Result<(), 
     output::print(&format!("{object} deleted{suffix}\n"))?;
     if retained {
         output::note(&format!(
-            "note: group {group} stays with its offsets, only its claim was freed; `tidemill group delete {group}` forgets it"
+            "note: group {group} and its offsets are kept; `tidemill group delete {group}` deletes them"
         ));
     }
     Ok(())
@@ -195,15 +212,15 @@ pub(super) async fn let_go(
     for (name, s) in names.iter().zip(all) {
         let full = format!("{}/{name}", Kind::ConsumerGroup.full());
         let Some(claim) = s.claim else {
-            let why = format!("group {} is declared by no object", s.name);
+            let why = format!("group {} is not managed by a manifest", s.name);
             return Err(CliError::new(full, why, ErrorCode::UnknownGroup)
-                .help(format!("`tidemill group delete {}` forgets the group and its offsets", s.name)));
+                .help(format!("`tidemill group delete {}` deletes the group and its offsets", s.name)));
         };
         // Somebody else's object would bring it back.
         if claim.uid != plan::manifest_uid(namespace, &show::object_of(Some(&claim), &s.name).1) {
             let why = format!("group {} is claimed by {}", s.name, claim.owner);
             return Err(CliError::new(full, why, ErrorCode::GroupClaimed)
-                .help("delete the object that claims it, or name its namespace with -n"));
+                .help("delete the object that owns it, or give its namespace with -n"));
         }
         if !dry_run {
             client.groups().release(&s.name, &claim.uid, false).await.map_err(|e| failed(&e))?;
@@ -222,7 +239,7 @@ async fn listed(
     let all = client.groups().list().await.map_err(|e| failed(&e))?;
     if !all.missing.is_empty() {
         let n = all.missing.len();
-        output::note(&format!("warning: {n} coordinators did not answer, their groups are missing"));
+        output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
     }
     if names.is_empty() {
         return Ok(all.groups);
@@ -247,19 +264,17 @@ async fn shown(client: &Client, names: &[String], namespace: &str) -> Result<Vec
     Ok(found.into_iter().flatten().collect())
 }
 
-pub(super) async fn get(
+pub(super) async fn listing(
     client: &Client,
     names: &[String],
     namespace: &str,
-    form: Output,
-) -> Result<(), CliError> {
+) -> Result<table::Listing, CliError> {
     let rows = shown(client, names, namespace).await?.iter().map(show::row).collect();
-    table::print(
-        form,
+    Ok((
         &["NAME", "READY", "REASON", "STATE", "MEMBERS", "LAG"],
         &["GROUP", "CLAIMED-BY", "ASSIGNMENT", "TOPICS"],
         rows,
-    )
+    ))
 }
 
 pub(super) async fn describe(client: &Client, names: &[String], namespace: &str) -> Result<(), CliError> {

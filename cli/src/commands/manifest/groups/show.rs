@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 use tidemill_client::v1;
 use tidemill_crd::plan::{GroupWish, shown_assignor, shown_start};
-use tidemill_types::Assignor;
+use tidemill_types::{Assignor, text::escape};
 
 use super::{Kind, Shown, joined};
 use crate::commands::table::{self, Row};
@@ -77,6 +77,7 @@ fn manifest(s: &Shown) -> Value {
         metadata.insert("namespace".to_owned(), json!(namespace));
     }
     let mut spec = s.seen.config.as_ref().map(spec).unwrap_or_default();
+    spec.insert("clusterRef".to_owned(), crate::commands::manifest::show::cluster_ref());
     if object != name(s) {
         spec.insert("groupName".to_owned(), json!(name(s)));
     }
@@ -138,7 +139,7 @@ pub(super) fn text(s: &Shown) -> String {
         ("Group", name(s).to_owned()),
         (
             "Claimed by",
-            claim(s).map_or_else(|| "nobody".to_owned(), |c| format!("{} (uid {})", c.owner, c.uid)),
+            claim(s).map_or_else(|| "(none)".to_owned(), |c| format!("{} (uid {})", c.owner, c.uid)),
         ),
         ("Ready", format!("{ready} ({reason})")),
         ("State", s.seen.state.clone()),
@@ -157,7 +158,8 @@ pub(super) fn text(s: &Shown) -> String {
             format!("{} to {} at {}", r.id, r.to, crate::commands::manifest::show::time(r.at_ms)),
         ));
     }
-    let mut out: String = lines.into_iter().map(|(k, v)| format!("{:<12}{v}\n", format!("{k}:"))).collect();
+    let mut out: String =
+        lines.into_iter().map(|(k, v)| format!("{:<12}{}\n", format!("{k}:"), escape(&v))).collect();
     let parts = |all: &std::collections::BTreeSet<(String, u32)>| {
         let all: Vec<String> = all.iter().map(|(t, p)| format!("{t}/{p}")).collect();
         all.join(" ")

@@ -1,0 +1,101 @@
+//! The bucket of `tidemill up`: its flags, and checks that give the store's error before anything waits for it.
+
+use clap::Args;
+use tidemill_offload::{Location, Store, StoreError};
+use tidemill_types::ErrorCode;
+
+use super::{members::config, plan::Plan};
+use crate::{
+    commands::offload::{StoreArgs, store_failed},
+    error::CliError,
+    output,
+    roles::broker::Broker,
+};
+
+/// The flags of tiered storage.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Tiered storage")]
+pub(crate) struct BucketArgs {
+    /// Offload topics to s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a folder. Give it at every start.
+    /// [default: none]
+    #[arg(long, value_name = "URL", env = "TIDEMILL_OFFLOAD")]
+    offload: Option<Location>,
+    #[command(flatten)]
+    pub(super) store: StoreArgs,
+    /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
+    #[arg(long, value_name = "URL")]
+    restore_from: Option<Location>,
+    /// Rebuild this cluster's lost metadata quorum from an exported file, or from its bucket. [default: none]
+    #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
+    pub(super) restore_metadata: Option<String>,
+}
+
+impl BucketArgs {
+    /// The same as configuration keys of a broker.
+    pub(super) fn broker_keys(&self) -> impl Iterator<Item = (String, String)> {
+        let keys = [
+            ("offload", self.offload.as_ref().map(ToString::to_string)),
+            ("offload-endpoint", self.store.offload_endpoint.clone()),
+            ("offload-region", self.store.offload_region.clone()),
+            ("offload-credentials", self.store.offload_credentials.clone()),
+            ("restore-from", self.restore_from.as_ref().map(ToString::to_string)),
+        ];
+        keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)))
+    }
+}
+
+/// Fails if a new cluster could not use its bucket, or could not be restored. An existing cluster starts without its bucket,
+/// and its brokers report the error.
+pub(super) async fn check(plan: &Plan, is_new: bool) -> Result<(), CliError> {
+    let Some(broker) = plan.brokers.first() else { return Ok(()) };
+    let config = config::<Broker>(broker)?;
+    let usage = |e: tidemill_broker::ConfigError| CliError::usage("configuration", e.to_string());
+    let store_config = config.store_config();
+    if let Some(source) = config.restore_location().map_err(usage)?.filter(|_| is_new) {
+        let failed = |e| store_failed(&source, &e);
+        let store = Store::open_read_only(&store_config, &source).map_err(failed)?;
+        let Some(key) = store.latest_catalog().await.map_err(failed)? else {
+            return Err(CliError::new(
+                format!("restore from {source}"),
+                "there is no catalog",
+                ErrorCode::InvalidArgument,
+            )
+            .help("give the URL that the old cluster had as --offload"));
+        };
+        store.get_catalog(key).await.map_err(failed)?;
+    }
+    if let Some(own) = config.offload_location().map_err(usage)? {
+        let failed = |e| store_failed(&own, &e);
+        // Nothing is claimed until the cluster has its ID.
+        let store = Store::open(&store_config, tidemill_types::ClusterId(uuid::Uuid::nil()), Some(&own), &[])
+            .map_err(failed)?;
+        if is_new && let Some(owner) = store.owner().await.map_err(failed)? {
+            return Err(failed(StoreError::PrefixInUse {
+                location: own.to_string(),
+                owner: owner.to_string(),
+            }));
+        }
+    }
+    Ok(())
+}
+
+/// Says what a restore found, from the quorum's record.
+pub(super) async fn announce_restore(
+    args: &BucketArgs,
+    quorum: &tidemill_meta_client::MetaClient,
+) -> Result<(), CliError> {
+    if args.restore_from.is_none() {
+        return Ok(());
+    }
+    let record =
+        quorum.restore_record().await.map_err(|e| CliError::new("restore", e.to_string(), e.code()))?;
+    if let Some(source) = record.sources.last() {
+        output::note(&format!(
+            "restored from {} as of {}; {} committed offsets were moved back to the end of their partition",
+            source.location,
+            crate::progress::time(source.catalog_ms),
+            record.offsets_moved,
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,45 @@
+//! The first broker's listeners for other protocols.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use tidemill_types::units;
+
+use super::layout::Layout;
+use crate::error::CliError;
+
+/// The value of a flag such as `--sqs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Listen {
+    /// Do not serve the protocol.
+    Off,
+    /// Serve it on this address, or fail.
+    At(SocketAddr),
+}
+
+impl Listen {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        if text == "off" {
+            return Ok(Self::Off);
+        }
+        units::parse_listen_address(text).map(Self::At).map_err(|e| format!("{e}, or \"off\""))
+    }
+}
+
+/// The address of the listener `name`. Without a flag it is `default_port` on the loopback interface, if that is free.
+pub(super) fn address(
+    flag: Option<Listen>,
+    name: &str,
+    default_port: u16,
+    layout: &mut Layout,
+) -> Result<Option<SocketAddr>, CliError> {
+    Ok(match flag {
+        None => layout.claim_if_free(default_port).then_some((Ipv4Addr::LOCALHOST, default_port).into()),
+        Some(Listen::Off) => None,
+        Some(Listen::At(at)) if at.port() == 0 => Some((at.ip(), layout.port(name)?).into()),
+        Some(Listen::At(at)) => {
+            // The claim keeps another `up` from taking this port as its default. Without it, binding reports the conflict.
+            layout.claim_if_free(at.port());
+            Some(at)
+        }
+    })
+}
