@@ -1,2 +1,2 @@
-# No values: the definitions are as they are.
+# This chart has no values.
 {}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: tidemill-operator
-description: The operator of Tidemill. Install the chart tidemill-crds first; the operator waits for it.
+description: The Tidemill operator. It requires the tidemill-crds chart.
 type: application
 version: 0.1.0
 appVersion: "0.1.0"

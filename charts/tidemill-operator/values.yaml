@@ -1,15 +1,15 @@
 image:
-  # Image of Tidemill without its tag. It holds the operator and the roles.
+  # Repository of the Tidemill image, which contains the operator and the servers.
   repository: tidemill
-  # Tag; empty = the chart's appVersion.
+  # Image tag. Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Operators: one leads, the others wait.
+# Number of operator pods. One is elected leader, and the others stand by.
 replicas: 1
 
-# Watch this namespace only; empty = all. With a namespace the rights are a Role in it instead of a ClusterRole.
+# Watch only this namespace, with a Role instead of a ClusterRole. Empty watches all namespaces.
 watchNamespace: ""
 
 # DNS domain of the Kubernetes cluster.
@@ -17,6 +17,7 @@ clusterDomain: cluster.local
 
 log:
   filter: info,kube_runtime=warn,kube_client=warn
+  # json or text.
   format: json
 
 resources:
@@ -26,7 +27,10 @@ resources:
   limits:
     memory: 256Mi
 
-# Name of a PriorityClass that exists, such as system-cluster-critical.
+# Run as user and group 65532. Set this to false if the platform assigns them, as OpenShift does.
+fixedUser: true
+
+# Name of an existing PriorityClass, such as system-cluster-critical.
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
@@ -42,18 +46,28 @@ serviceAccount:
 rbac:
   create: true
 
+# Allow incoming traffic only to the operator's HTTP port (probes and metrics).
 networkPolicy:
   enabled: true
 
 metrics:
+  # Create ServiceMonitors for the operator and all Clusters. Requires the Prometheus Operator.
   serviceMonitor:
     enabled: false
     labels: {}
     interval: 30s
+  # Create a PodMonitor for the pods of each Cluster. Do not combine it with serviceMonitor, which scrapes them too.
+  podMonitor:
+    enabled: false
+    labels: {}
+    interval: 30s
+  # Create alerting rules for the operator and all Clusters. Requires the Prometheus Operator.
   prometheusRule:
     enabled: false
     labels: {}
-  # A ConfigMap with the dashboard, as Grafana's sidecar finds it.
+    # The address of the repository's files, ending in a slash. Runbook links start with it.
+    docsUrl: ""
+  # Create a ConfigMap with dashboards for Grafana's sidecar to load.
   dashboard:
     enabled: false
     labels:

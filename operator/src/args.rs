@@ -10,26 +10,26 @@ static VERSION: LazyLock<String> = LazyLock::new(|| match env!("TIDEMILL_COMMIT"
     commit => format!("{} (commit {commit})", env!("CARGO_PKG_VERSION")),
 });
 
-/// Runs Tidemill on Kubernetes: makes Clusters, Topics and ConsumerGroups what their specs say.
+/// Runs Tidemill on Kubernetes by reconciling Clusters, Topics and ConsumerGroups.
 ///
-/// It finds the API server by KUBECONFIG, or by its service account inside a pod. Several may run: one leads, the others
-/// wait. Without the custom resource definitions it waits for them and says so on /readyz.
+/// The operator connects to the API server with KUBECONFIG, or with its service account inside a pod. If several replicas
+/// run, they elect a leader. If the CRDs are not installed, it waits for them and reports that on /readyz.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "tidemill-operator", version = VERSION.as_str())]
 pub struct Args {
-    /// Watch this namespace only; all when absent.
+    /// Watch only this namespace. By default, all namespaces are watched.
     #[arg(long, env = "WATCH_NAMESPACE")]
     pub namespace: Option<String>,
-    /// Image of Tidemill without its tag.
+    /// Repository of the Tidemill image, without a tag.
     #[arg(long, env = "IMAGE_REPOSITORY", default_value = "tidemill")]
     pub image_repository: String,
-    /// Tag of the image of a Cluster that names neither version nor image.
+    /// Image tag for Clusters that set neither version nor image.
     #[arg(long, env = "DEFAULT_VERSION", default_value = env!("CARGO_PKG_VERSION"))]
     pub default_version: String,
     /// DNS domain of the Kubernetes cluster.
     #[arg(long, env = "CLUSTER_DOMAIN", default_value = "cluster.local")]
     pub cluster_domain: String,
-    /// Address of the HTTP port: /metrics, /livez, /readyz.
+    /// Listen address for /metrics, /livez and /readyz.
     #[arg(long, env = "HTTP_LISTEN", default_value = "0.0.0.0:7451")]
     pub http: SocketAddr,
     /// Namespace of the Lease for leader election.
@@ -38,21 +38,21 @@ pub struct Args {
     /// Name of the Lease.
     #[arg(long, env = "LEASE_NAME", default_value = "tidemill-operator")]
     pub lease_name: String,
-    /// Name of this process in the Lease; unique. The pod's name by default.
+    /// Unique name of this process in the Lease. Defaults to the pod's name.
     #[arg(long, env = "POD_NAME")]
     pub identity: Option<String>,
-    /// What is logged, such as info or info,tidemill_operator=debug.
+    /// Log filter, such as info or info,tidemill_operator=debug.
     #[arg(long, env = "LOG", default_value = "info,kube_runtime=warn,kube_client=warn")]
     pub log: String,
-    /// Form of log lines.
+    /// Log format.
     #[arg(long, env = "LOG_FORMAT", value_enum, default_value = "json")]
     pub log_format: LogForm,
 }
 
-/// Form of log lines.
+/// Log format.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum LogForm {
-    /// Text.
+    /// Plain text.
     Text,
     /// One JSON object per line.
     Json,

@@ -17,6 +17,9 @@ use crate::{
     names::Names,
 };
 
+/// The quorum size and the client port that a connection was created for.
+type MetasAndPort = (i32, i32);
+
 /// What the operator was told.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -50,7 +53,7 @@ pub struct Context {
     pub metrics: OperatorMetrics,
     supervisor: Supervisor,
     identity: String,
-    links: Mutex<HashMap<String, (i32, Connection)>>,
+    links: Mutex<HashMap<String, (MetasAndPort, Connection)>>,
 }
 
 /// The connection to one Cluster.
@@ -99,21 +102,22 @@ impl Context {
         Names::new(namespace, cluster, &self.settings.domain)
     }
 
-    /// The connection to a Cluster, kept by its uid; made anew when the quorum is to have another size.
+    /// The connection to a Cluster, kept by its uid; made anew when the quorum is to have another size or the client port changes.
     #[must_use]
     pub fn connection(&self, cluster: &Cluster) -> Connection {
         let metas = cluster.spec.meta.replicas;
+        let port = crate::render::client_port(&cluster.spec);
         let uid = cluster.uid().unwrap_or_default();
         let mut links = self.links.lock();
         match links.get(&uid) {
-            Some((of, connection)) if *of == metas => connection.clone(),
+            Some((of, connection)) if *of == (metas, port) => connection.clone(),
             _ => {
                 let names = self.names(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
-                let link = Arc::new(Link::new(&names, metas, &self.identity, &self.supervisor));
+                let link = Arc::new(Link::new(&names, metas, port, &self.identity, &self.supervisor));
                 let batches = Batches::start(link.clone(), &self.supervisor);
                 let groups = GroupCalls::new(link.clone());
                 let connection = Connection { link, batches, groups };
-                links.insert(uid, (metas, connection.clone()));
+                links.insert(uid, ((metas, port), connection.clone()));
                 connection
             }
         }

@@ -13,7 +13,7 @@ pub(crate) async fn warn_when_old(client: &Client) -> u64 {
     let wanted = match definitions() {
         Ok(wanted) => wanted,
         Err(e) => {
-            tracing::error!(error = %e, "the definitions cannot be made");
+            tracing::error!(error = %e, "cannot generate the CRDs");
             return 0;
         }
     };
@@ -32,7 +32,7 @@ pub(crate) async fn warn_when_old(client: &Client) -> u64 {
             Ok(Some(installed)) => installed.data,
             Ok(None) => continue,
             Err(e) => {
-                tracing::warn!(name, error = %e, "the installed definition cannot be compared");
+                tracing::warn!(name, error = %e, "cannot check the installed CRD");
                 continue;
             }
         };
@@ -42,7 +42,7 @@ pub(crate) async fn warn_when_old(client: &Client) -> u64 {
             tracing::warn!(
                 name,
                 missing = missing.join(", "),
-                "the installed definition is older than this operator: upgrade the chart tidemill-crds; the API server drops these fields"
+                "the installed CRD is older than this operator, so the API server drops these fields: upgrade the tidemill-crds chart"
             );
         }
     }

@@ -48,7 +48,7 @@ impl Election {
         loop {
             match self.attempt().await {
                 Ok(None) => return,
-                Ok(Some(holder)) => say(&format!("{holder} leads")),
+                Ok(Some(holder)) => say(&format!("{holder} is the leader")),
                 Err(e) => say(&describe(&e)),
             }
             tokio::time::sleep(PERIOD).await;
@@ -64,12 +64,12 @@ impl Election {
             let left = GIVE_UP.saturating_sub(renewed.elapsed());
             match tokio::time::timeout(left, self.attempt()).await {
                 Ok(Ok(None)) => renewed = started,
-                Ok(Ok(Some(holder))) => return format!("{holder} leads now"),
-                Ok(Err(e)) => tracing::warn!(error = %describe(&e), "the lease was not renewed"),
+                Ok(Ok(Some(holder))) => return format!("{holder} is now the leader"),
+                Ok(Err(e)) => tracing::warn!(error = %describe(&e), "cannot renew the Lease"),
                 Err(_) => {}
             }
             if renewed.elapsed() >= GIVE_UP {
-                return format!("the lease could not be renewed for {GIVE_UP:?}");
+                return format!("the Lease could not be renewed for {GIVE_UP:?}");
             }
         }
     }
@@ -84,7 +84,7 @@ impl Election {
         spec.holder_identity = None;
         spec.lease_duration_seconds = Some(1);
         if let Err(e) = self.api.replace(&self.name, &PostParams::default(), &lease).await {
-            tracing::debug!(error = %e, "the lease was not released");
+            tracing::debug!(error = %e, "cannot release the Lease");
         }
     }
 
@@ -142,7 +142,7 @@ impl Election {
 
 fn describe(e: &kube::Error) -> String {
     match e {
-        kube::Error::Api(s) if s.code == 403 => format!("no right to use the lease: {}", s.message),
+        kube::Error::Api(s) if s.code == 403 => format!("no permission to use the Lease: {}", s.message),
         kube::Error::Api(s) => s.message.clone(),
         other => other.to_string(),
     }

@@ -13,13 +13,13 @@ use tokio::sync::Mutex;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EpochError {
     /// The quorum is of a version that gives an epoch to brokers alone: one of them is to be asked, and [`Epoch::hold`] told.
-    #[error("the quorum is older than the operator")]
+    #[error("the metadata quorum runs an older version than the operator")]
     OlderQuorum,
     /// Another process leads.
-    #[error("another operator leads: {0}")]
+    #[error("another operator is the leader: {0}")]
     TakenOver(String),
     /// For a condition: the code alone, as the rest differs from try to try (rule 3).
-    #[error("the quorum does not answer ({0})")]
+    #[error("the metadata quorum is not responding ({0})")]
     NoAnswer(ErrorCode),
 }
 
@@ -60,7 +60,7 @@ impl Epoch {
             Err(MetaError::Refused { code: ErrorCode::InvalidArgument, .. }) => Err(EpochError::OlderQuorum),
             Err(e) => Err(no_answer(&e)),
             Ok(other) => {
-                tracing::warn!(?other, "the quorum gives no operator epoch");
+                tracing::warn!(?other, "cannot acquire an operator epoch from the metadata quorum");
                 Err(EpochError::NoAnswer(ErrorCode::Internal))
             }
         }
@@ -83,7 +83,7 @@ impl Epoch {
                 Err(EpochError::TakenOver(now.holder))
             }
             Ok((other, _)) => {
-                tracing::warn!(?other, "the quorum does not tell the operator epoch");
+                tracing::warn!(?other, "cannot read the operator epoch from the metadata quorum");
                 Err(EpochError::NoAnswer(ErrorCode::Internal))
             }
             Err(e) => Err(no_answer(&e)),

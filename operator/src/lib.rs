@@ -9,6 +9,7 @@
 //! election     one operator leads
 //! ```
 
+mod api_client;
 pub mod apply;
 pub mod args;
 pub mod context;

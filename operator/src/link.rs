@@ -11,8 +11,8 @@ use tidemill_runtime::Supervisor;
 
 use crate::{
     epoch::{Epoch, EpochError},
-    names::{Names, PORT_GRPC},
-    observe::{Observed, Peers},
+    names::Names,
+    observe::{Observed, OffloadView, Peers},
 };
 
 /// Deadline of one operation through a broker: a Cluster that does not answer must not slow others down.
@@ -34,12 +34,12 @@ pub struct Link {
 impl Link {
     /// Nothing is sent yet.
     #[must_use]
-    pub fn new(names: &Names, metas: i32, identity: &str, supervisor: &Supervisor) -> Self {
+    pub fn new(names: &Names, metas: i32, client_port: i32, identity: &str, supervisor: &Supervisor) -> Self {
         let peers = Peers::new(names.meta_addresses(metas), supervisor);
         Self {
             epoch: Epoch::new(peers.meta().clone(), identity),
             peers,
-            server: format!("{}:{PORT_GRPC}", names.client_host()),
+            server: format!("{}:{client_port}", names.client_host()),
             client: tokio::sync::Mutex::new(None),
             clean_since: Mutex::new(None),
             identity: identity.to_owned(),
@@ -96,8 +96,8 @@ impl Link {
             ..ClientConfig::new([self.server.clone()])
         };
         let client = Client::connect(config).await.map_err(|e| {
-            tracing::debug!(server = self.server, error = %e, "no broker answers");
-            "no broker answers".to_owned()
+            tracing::debug!(server = self.server, error = %e, "no broker is responding");
+            "no broker is responding".to_owned()
         })?;
         *held = Some(client.clone());
         Ok(client)
@@ -164,6 +164,22 @@ impl Link {
         }
     }
 
+    /// The bucket as one of the brokers sees it; `None` if none responds or it has no bucket.
+    pub async fn offload(&self) -> Option<OffloadView> {
+        let status = self.client().await.ok()?.admin().offload_status().await;
+        let status = status
+            .inspect_err(|e| tracing::debug!(error = %e, "cannot read the state of the bucket"))
+            .ok()??;
+        Some(OffloadView {
+            url: status.url,
+            healthy: status.healthy,
+            reason: status.reason,
+            error: status.error,
+            restored_from: status.restored_from,
+            offsets_moved: status.offsets_moved,
+        })
+    }
+
     /// Adds what needs memory or a broker: how long all copies have been there, and what still needs a bookie that goes.
     pub async fn complete(self: &Arc<Self>, observed: &mut Observed) {
         let clean = matches!(&observed.quorum, Some(Ok(q)) if q.under == Ok(0));
@@ -200,7 +216,7 @@ impl Link {
                         .collect();
                     // No number that counts down: status moves with what is needed, not with progress (rule 3).
                     let text = match first.as_slice() {
-                        [] => "nothing needs it any more".to_owned(),
+                        [] => "no ledger needs it any more".to_owned(),
                         some => format!(
                             "still needed by {}{}",
                             some.join(", "),
@@ -209,7 +225,7 @@ impl Link {
                     };
                     observed.needs.insert(uuid, text);
                 }
-                Err(e) => tracing::debug!(uuid, error = %e, "what needs the bookie is not known"),
+                Err(e) => tracing::debug!(uuid, error = %e, "cannot list the ledgers that need the bookie"),
             }
         }
     }
@@ -218,8 +234,8 @@ impl Link {
 /// For a condition: the code alone, as the rest differs from try to try (rule 3).
 pub(crate) fn no_answer(e: &ClientError) -> String {
     match e.code {
-        Some(code) => format!("the Cluster does not answer ({code})"),
-        None => "the Cluster does not answer".to_owned(),
+        Some(code) => format!("the Cluster is not responding ({code})"),
+        None => "the Cluster is not responding".to_owned(),
     }
 }
 

@@ -13,8 +13,8 @@ const STATUS: &str = "/proc/self/status";
 
 /// Name and help of a metric, and the line of [`STATUS`] that has it, in KiB.
 const FIELDS: [(&str, &str, &str); 2] = [
-    ("resident_bytes", "Memory that the process holds", "VmRSS:"),
-    ("peak_resident_bytes", "The most memory that the process held since it started", "VmHWM:"),
+    ("resident_bytes", "Resident memory of the process", "VmRSS:"),
+    ("peak_resident_bytes", "Peak resident memory since the process started", "VmHWM:"),
 ];
 
 /// Memory of this process. A system that does not tell it has none of these metrics.

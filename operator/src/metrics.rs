@@ -78,17 +78,25 @@ impl OperatorMetrics {
         };
         let m = this.clone();
         metrics.register("operator", &[], move |r| {
-            r.register("reconciles", "Passes over objects", m.reconciles);
-            r.register("reconcile_errors", "Passes that ended with an error", m.errors);
-            r.register("reconcile_seconds", "Duration of a pass", m.seconds);
-            r.register("writes", "Changes made, by action", m.writes);
-            r.register("status_writes", "Writes of a status", m.status_writes);
-            r.register("time_to_ready_seconds", "From creation to the first Ready", m.time_to_ready);
-            r.register("running_reconciles", "Passes under way", m.running);
+            r.register("reconciles", "Completed reconciles", m.reconciles);
+            r.register("reconcile_errors", "Reconciles that failed", m.errors);
+            r.register("reconcile_seconds", "Duration of a reconcile", m.seconds);
+            r.register("writes", "Changes applied, by action", m.writes);
+            r.register("status_writes", "Status updates", m.status_writes);
+            r.register(
+                "time_to_ready_seconds",
+                "Time from an object's creation until it first becomes Ready",
+                m.time_to_ready,
+            );
+            r.register("running_reconciles", "Reconciles in progress", m.running);
             r.register_collector(Box::new(m.queues));
-            r.register("leader", "1 while this process leads", m.leader);
-            r.register("old_definitions", "Installed definitions that lack fields", m.old_definitions);
-            r.register("forbidden", "Calls that were refused for want of rights", m.forbidden);
+            r.register("leader", "1 while this process is the leader", m.leader);
+            r.register(
+                "old_definitions",
+                "Installed CRDs that lack fields the operator needs",
+                m.old_definitions,
+            );
+            r.register("forbidden", "API requests denied for lack of permission", m.forbidden);
             r.register_collector(Box::new(crate::memory::Memory));
         });
         this

@@ -17,6 +17,8 @@ pub const LABEL_ROLE: &str = "app.kubernetes.io/component";
 pub const LABEL_POOL: &str = "tidemill.dev/pool";
 /// Annotation with the hash of what was applied last.
 pub const ANNOTATION_HASH: &str = "tidemill.dev/applied";
+/// Annotation with Argo CD's options for syncing and pruning an object.
+pub const ANNOTATION_ARGO_SYNC: &str = "argocd.argoproj.io/sync-options";
 /// Annotation of a volume claim with the uuid that its volume carries (rule 10).
 pub const ANNOTATION_UUID: &str = "tidemill.dev/uuid";
 /// Annotation of a volume claim whose bookie is drained by wish of the operator, so that it can be taken back.

@@ -41,7 +41,7 @@ impl Collector for Queues {
         if all.is_empty() {
             return Ok(());
         }
-        let help = "Objects whose spec no pass has answered yet";
+        let help = "Objects whose latest generation has not been reconciled";
         let mut metric = encoder.encode_descriptor("queue_depth", help, None, MetricType::Gauge)?;
         for (kind, waiting) in all.iter() {
             let depth = ConstGauge::new(u64::try_from(waiting()).unwrap_or(u64::MAX));

@@ -42,7 +42,10 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     health.waits_for("lead", "not elected yet");
     http::serve(&pages, args.http, "tidemill-operator", health.clone(), metrics).await?;
     watch_signals(&sup)?;
-    let client = Client::try_default().await.context("no API server: set KUBECONFIG or run inside a pod")?;
+    let config = kube::Config::infer()
+        .await
+        .context("cannot find the API server: set KUBECONFIG or run inside a pod")?;
+    let client = crate::api_client::new(config).context("cannot create the client of the API server")?;
     let identity =
         args.identity.clone().unwrap_or_else(|| format!("tidemill-operator-{}", uuid::Uuid::new_v4()));
     let mut election = Election::new(client.clone(), &args.lease_namespace, &args.lease_name, &identity);
@@ -59,7 +62,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
         let work = work(client, &args, counters.clone(), &sup, &identity);
         tokio::select! {
             why = election.hold() => {
-                tracing::warn!(why, "the lead was lost");
+                tracing::warn!(why, "lost leadership");
                 lost = Some(why);
             }
             () = work => {}
@@ -73,7 +76,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
     }
     end(&pages).await;
     match lost {
-        Some(why) => Err(anyhow::anyhow!("the lead was lost: {why}")),
+        Some(why) => Err(anyhow::anyhow!("lost leadership: {why}")),
         None => Ok(()),
     }
 }
@@ -82,7 +85,7 @@ pub async fn run(args: Args) -> anyhow::Result<()> {
 /// process that stays after it lost the lead keeps the next one away.
 async fn end(part: &Supervisor) {
     if tokio::time::timeout(STOP, part.stop()).await.is_err() {
-        tracing::warn!("not everything has ended in {STOP:?}: it ends with the process");
+        tracing::warn!("some tasks did not stop within {STOP:?}; exiting anyway");
     }
 }
 
@@ -138,9 +141,11 @@ where
     match api.list_metadata(&ListParams::default().limit(1)).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(s)) if s.code == 404 => {
-            Err(format!("{name} is not installed: install the chart tidemill-crds or apply crds/"))
+            Err(format!("{name} is not installed: install the tidemill-crds chart or apply crds/"))
         }
-        Err(kube::Error::Api(s)) if s.code == 403 => Err(format!("no right to list {name}: {}", s.message)),
+        Err(kube::Error::Api(s)) if s.code == 403 => {
+            Err(format!("no permission to list {name}: {}", s.message))
+        }
         Err(e) => Err(e.to_string()),
     }
 }

@@ -53,12 +53,12 @@ spec:
             description: A Tidemill cluster.
             properties:
               access:
-                description: Who may use the Cluster.
+                description: Which namespaces may use the Cluster.
                 properties:
                   topicNamespaces:
                     description: >-
-                      Namespaces besides the Cluster's own whose Topics and ConsumerGroups may name
-                      it; `*` = all.
+                      Other namespaces whose Topics and ConsumerGroups may refer to this Cluster. `*`
+                      allows all.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -67,32 +67,36 @@ spec:
                     type: array
                 type: object
               bookiePools:
-                description: Pools of bookies. A pool that is taken out is drained and then removed.
+                description: >-
+                  Pools of bookies, which store the records. A pool that is removed from the list
+                  is drained and then deleted.
                 items:
-                  description: Bookies with one kind of disk.
+                  description: A group of bookies with the same kind of volume.
                   properties:
                     name:
-                      description: Name; pods are CLUSTER-bookie-NAME-N.
+                      description: Name of the pool. Its pods are named CLUSTER-bookie-NAME-N.
                       maxLength: 20
                       minLength: 1
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     replicas:
                       default: 3
-                      description: "Bookies. Fewer than now: those with the highest numbers are drained first."
+                      description: >-
+                        Number of bookies. Scaling in drains and removes the pods with the highest
+                        ordinals.
                       format: int32
                       maximum: 1000
                       minimum: 1
                       type: integer
                     resources:
-                      description: Processor and memory.
+                      description: CPU and memory of each pod.
                       properties:
                         limits:
                           additionalProperties:
                             maxLength: 24
                             pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                             type: string
-                          description: What it may use at most.
+                          description: Resource limits, such as `cpu` and `memory`.
                           maxProperties: 64
                           type: object
                         requests:
@@ -100,20 +104,22 @@ spec:
                             maxLength: 24
                             pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                             type: string
-                          description: What is set aside for it.
+                          description: Resource requests, such as `cpu` and `memory`.
                           maxProperties: 64
                           type: object
                       type: object
                     storage:
-                      description: Volume of each bookie.
+                      description: Persistent volume of each bookie.
                       properties:
                         class:
-                          description: Storage class; absent = the default class.
+                          description: Name of the StorageClass. Defaults to the default class. Immutable.
                           maxLength: 253
                           minLength: 1
                           type: string
                         size:
-                          description: Size of each volume, such as 100Gi.
+                          description: >-
+                            Size of each volume, such as 100Gi. It can be increased, but not decreased
+                            below the size that the volumes have.
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
@@ -121,62 +127,65 @@ spec:
                       - size
                       type: object
                       x-kubernetes-validations:
-                      - message: "a volume can grow but not shrink: to get smaller volumes add a bookie pool and remove this one"
-                        rule: quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0
-                      - message: "class is immutable: to change it add a bookie pool with the other class and remove this one"
+                      - message: "class is immutable: only bookies can move to another class, by replacing their pool"
                         rule: >-
                           has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class ==
                           oldSelf.class)
                     template:
-                      description: Additions to the pods.
+                      description: Additional pod metadata and scheduling settings.
                       properties:
                         annotations:
                           additionalProperties:
                             maxLength: 1024
                             type: string
-                          description: More annotations.
+                          description: Additional pod annotations.
                           maxProperties: 64
                           type: object
+                        fixedUser:
+                          description: >-
+                            Whether the pods run as user and group 65532, which is the default. Set it to
+                            false if the platform assigns them, as OpenShift does.
+                          type: boolean
                         labels:
                           additionalProperties:
                             maxLength: 1024
                             type: string
-                          description: More labels.
+                          description: Additional pod labels. They cannot override the operator's labels.
                           maxProperties: 64
                           type: object
                         nodeSelector:
                           additionalProperties:
                             maxLength: 1024
                             type: string
-                          description: Labels that a node must have.
+                          description: Labels that a node must have to run the pods.
                           maxProperties: 64
                           type: object
                         priorityClassName:
-                          description: Priority class.
+                          description: Name of the pods' PriorityClass.
                           maxLength: 253
                           minLength: 1
                           type: string
                         tolerations:
-                          description: Taints that are tolerated.
+                          description: Tolerations of the pods.
                           items:
                             description: A tolerated taint.
                             properties:
                               effect:
-                                description: NoSchedule, PreferNoSchedule or NoExecute; absent = all.
+                                description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
                                 maxLength: 16
                                 pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
                                 type: string
                               key:
-                                description: Key of the taint; absent with operator Exists = all keys.
+                                description: Key of the taint. Omit it, with the operator Exists, to match all keys.
                                 maxLength: 316
                                 type: string
                               operator:
-                                description: Exists or Equal.
+                                description: "How the value is compared: Exists or Equal."
                                 maxLength: 6
                                 pattern: ^(Exists|Equal)$
                                 type: string
                               tolerationSeconds:
-                                description: "With NoExecute: how long it is tolerated."
+                                description: How long a NoExecute taint is tolerated, in seconds.
                                 format: int64
                                 maximum: 31536000
                                 minimum: 0
@@ -190,7 +199,7 @@ spec:
                           type: array
                       type: object
                     zones:
-                      description: Zones in which its pods may lie; none = all.
+                      description: Zones in which the pods may run. Defaults to all zones.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -209,24 +218,24 @@ spec:
                 x-kubernetes-list-type: map
               brokers:
                 default: {}
-                description: The brokers.
+                description: The brokers, which serve clients and store no data.
                 properties:
                   replicas:
                     default: 3
-                    description: Brokers. Leave it out when an autoscaler owns it.
+                    description: Number of brokers. Omit it if an autoscaler manages it.
                     format: int32
                     maximum: 1000
                     minimum: 0
                     type: integer
                   resources:
-                    description: Processor and memory.
+                    description: CPU and memory of each pod.
                     properties:
                       limits:
                         additionalProperties:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
-                        description: What it may use at most.
+                        description: Resource limits, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
                       requests:
@@ -234,60 +243,65 @@ spec:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
-                        description: What is set aside for it.
+                        description: Resource requests, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
                     type: object
                   template:
-                    description: Additions to the pods.
+                    description: Additional pod metadata and scheduling settings.
                     properties:
                       annotations:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: More annotations.
+                        description: Additional pod annotations.
                         maxProperties: 64
                         type: object
+                      fixedUser:
+                        description: >-
+                          Whether the pods run as user and group 65532, which is the default. Set it to
+                          false if the platform assigns them, as OpenShift does.
+                        type: boolean
                       labels:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: More labels.
+                        description: Additional pod labels. They cannot override the operator's labels.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: Labels that a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Priority class.
+                        description: Name of the pods' PriorityClass.
                         maxLength: 253
                         minLength: 1
                         type: string
                       tolerations:
-                        description: Taints that are tolerated.
+                        description: Tolerations of the pods.
                         items:
                           description: A tolerated taint.
                           properties:
                             effect:
-                              description: NoSchedule, PreferNoSchedule or NoExecute; absent = all.
+                              description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
                               maxLength: 16
                               pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
                               type: string
                             key:
-                              description: Key of the taint; absent with operator Exists = all keys.
+                              description: Key of the taint. Omit it, with the operator Exists, to match all keys.
                               maxLength: 316
                               type: string
                             operator:
-                              description: Exists or Equal.
+                              description: "How the value is compared: Exists or Equal."
                               maxLength: 6
                               pattern: ^(Exists|Equal)$
                               type: string
                             tolerationSeconds:
-                              description: "With NoExecute: how long it is tolerated."
+                              description: How long a NoExecute taint is tolerated, in seconds.
                               format: int64
                               maximum: 31536000
                               minimum: 0
@@ -306,32 +320,32 @@ spec:
                   maxLength: 1024
                   type: string
                 description: >-
-                  Configuration keys of the roles, such as `broker.roll-bytes` or
-                  `bookie.gc-pass-ms`.
+                  Server configuration as ROLE.KEY, such as `broker.roll-bytes` or
+                  `bookie.gc-pass-ms`. A change restarts that role's pods.
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
                 - message: >-
-                    keys are ROLE.KEY with the role meta, bookie or broker, such as
+                    keys must be ROLE.KEY, where ROLE is meta, bookie or broker, such as
                     broker.roll-bytes
                   rule: self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))
               image:
-                description: Whole name of the image instead of `version`.
+                description: Full image reference. Mutually exclusive with `version`.
                 maxLength: 512
                 minLength: 1
                 type: string
               imagePullPolicy:
-                description: Always, IfNotPresent or Never.
+                description: "Image pull policy: Always, IfNotPresent or Never."
                 maxLength: 12
                 pattern: ^(Always|IfNotPresent|Never)$
                 type: string
               imagePullSecrets:
-                description: Secrets for the registry.
+                description: Secrets with credentials for the image registry.
                 items:
                   description: An object in the same namespace.
                   properties:
                     name:
-                      description: Its name.
+                      description: Name of the object.
                       maxLength: 253
                       minLength: 1
                       type: string
@@ -341,10 +355,71 @@ spec:
                 maxItems: 8
                 type: array
               listeners:
-                description: Ports of the client Service; none = one port 7450 named grpc.
+                description: >-
+                  Ports of the client Service. If none has the protocol GRPC, port 7450 is added
+                  with the name grpc.
                 items:
                   description: A port of the client Service.
                   properties:
+                    autoCreateTopics:
+                      description: >-
+                        Whether Kafka clients create a topic by using it. Defaults to false. Only for
+                        the protocol Kafka.
+                      type: boolean
+                    external:
+                      description: >-
+                        Exposes the listener outside the Kubernetes cluster. Clients are not
+                        authenticated.
+                      properties:
+                        advertisedHost:
+                          description: |-
+                            Host name that each broker gives to Kafka clients, where `{id}` is the broker's ordinal, such as `kafka-{id}.example.com`. Required
+                            with LoadBalancer. With NodePort it defaults to the IPv4 address of the broker's node.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^([a-zA-Z0-9.-]|[{]id[}])+$
+                          type: string
+                        annotations:
+                          additionalProperties:
+                            maxLength: 1024
+                            type: string
+                          description: >-
+                            Annotations of the Services. In values, `{id}` becomes the broker's ordinal, or
+                            `bootstrap` on the Service for any broker.
+                          maxProperties: 64
+                          type: object
+                        nodePort:
+                          description: >-
+                            Node port of the Service for any broker. Broker N gets this port + 1 + N.
+                            Required for Kafka with NodePort.
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        perBroker:
+                          description: >-
+                            Whether each broker gets its own Service. Always true for Kafka, and false by
+                            default for other protocols.
+                          type: boolean
+                        sourceRanges:
+                          description: >-
+                            Address ranges that may connect to a LoadBalancer, such as 10.0.0.0/8. Defaults
+                            to all addresses.
+                          items:
+                            maxLength: 43
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                        type:
+                          description: Type of the Services.
+                          enum:
+                          - LoadBalancer
+                          - NodePort
+                          type: string
+                      required:
+                      - type
+                      type: object
                     name:
                       description: Name of the port.
                       maxLength: 15
@@ -352,19 +427,26 @@ spec:
                       pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     port:
-                      description: Number of the port.
+                      description: Port number.
                       format: int32
                       maximum: 65535
                       minimum: 1
                       type: integer
+                    protocol:
+                      description: The protocol of a listener.
+                      enum:
+                      - GRPC
+                      - SQS
+                      - Kafka
+                      type: string
                     tls:
-                      description: Encryption.
+                      description: TLS certificate of the port. Not supported in this version.
                       properties:
                         issuerRef:
-                          description: An issuer of cert-manager.
+                          description: A cert-manager issuer.
                           properties:
                             name:
-                              description: Its name.
+                              description: Name of the object.
                               maxLength: 253
                               minLength: 1
                               type: string
@@ -372,7 +454,7 @@ spec:
                           - name
                           type: object
                         secretName:
-                          description: Secret of type kubernetes.io/tls.
+                          description: Name of a Secret of type kubernetes.io/tls.
                           maxLength: 253
                           minLength: 1
                           type: string
@@ -394,27 +476,27 @@ spec:
                   replicas: 3
                   storage:
                     size: 10Gi
-                description: The metadata quorum.
+                description: The metadata quorum, which records topics, ledgers and partition owners.
                 properties:
                   replicas:
                     default: 3
-                    description: "Members: 1, 3 or 5."
+                    description: "Number of quorum members: 1, 3 or 5. It can only be increased."
                     format: int32
                     maximum: 5
                     minimum: 1
                     type: integer
                     x-kubernetes-validations:
-                    - message: the quorum has 1, 3 or 5 members
+                    - message: the quorum must have 1, 3 or 5 members
                       rule: self in [1, 3, 5]
                   resources:
-                    description: Processor and memory.
+                    description: CPU and memory of each pod.
                     properties:
                       limits:
                         additionalProperties:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
-                        description: What it may use at most.
+                        description: Resource limits, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
                       requests:
@@ -422,22 +504,24 @@ spec:
                           maxLength: 24
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                           type: string
-                        description: What is set aside for it.
+                        description: Resource requests, such as `cpu` and `memory`.
                         maxProperties: 64
                         type: object
                     type: object
                   storage:
                     default:
                       size: 10Gi
-                    description: Volume of each member.
+                    description: Persistent volume of each member.
                     properties:
                       class:
-                        description: Storage class; absent = the default class.
+                        description: Name of the StorageClass. Defaults to the default class. Immutable.
                         maxLength: 253
                         minLength: 1
                         type: string
                       size:
-                        description: Size of each volume, such as 100Gi.
+                        description: >-
+                          Size of each volume, such as 100Gi. It can be increased, but not decreased
+                          below the size that the volumes have.
                         maxLength: 24
                         pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                         type: string
@@ -445,62 +529,65 @@ spec:
                     - size
                     type: object
                     x-kubernetes-validations:
-                    - message: "a volume can grow but not shrink: to get smaller volumes add a bookie pool and remove this one"
-                      rule: quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0
-                    - message: "class is immutable: to change it add a bookie pool with the other class and remove this one"
+                    - message: "class is immutable: only bookies can move to another class, by replacing their pool"
                       rule: >-
                         has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class ==
                         oldSelf.class)
                   template:
-                    description: Additions to the pods.
+                    description: Additional pod metadata and scheduling settings.
                     properties:
                       annotations:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: More annotations.
+                        description: Additional pod annotations.
                         maxProperties: 64
                         type: object
+                      fixedUser:
+                        description: >-
+                          Whether the pods run as user and group 65532, which is the default. Set it to
+                          false if the platform assigns them, as OpenShift does.
+                        type: boolean
                       labels:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: More labels.
+                        description: Additional pod labels. They cannot override the operator's labels.
                         maxProperties: 64
                         type: object
                       nodeSelector:
                         additionalProperties:
                           maxLength: 1024
                           type: string
-                        description: Labels that a node must have.
+                        description: Labels that a node must have to run the pods.
                         maxProperties: 64
                         type: object
                       priorityClassName:
-                        description: Priority class.
+                        description: Name of the pods' PriorityClass.
                         maxLength: 253
                         minLength: 1
                         type: string
                       tolerations:
-                        description: Taints that are tolerated.
+                        description: Tolerations of the pods.
                         items:
                           description: A tolerated taint.
                           properties:
                             effect:
-                              description: NoSchedule, PreferNoSchedule or NoExecute; absent = all.
+                              description: "Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects."
                               maxLength: 16
                               pattern: ^(NoSchedule|PreferNoSchedule|NoExecute)$
                               type: string
                             key:
-                              description: Key of the taint; absent with operator Exists = all keys.
+                              description: Key of the taint. Omit it, with the operator Exists, to match all keys.
                               maxLength: 316
                               type: string
                             operator:
-                              description: Exists or Equal.
+                              description: "How the value is compared: Exists or Equal."
                               maxLength: 6
                               pattern: ^(Exists|Equal)$
                               type: string
                             tolerationSeconds:
-                              description: "With NoExecute: how long it is tolerated."
+                              description: How long a NoExecute taint is tolerated, in seconds.
                               format: int64
                               maximum: 31536000
                               minimum: 0
@@ -515,145 +602,210 @@ spec:
                     type: object
                 type: object
                 x-kubernetes-validations:
-                - message: "the quorum can grow but not shrink: 1 to 3 to 5"
+                - message: "the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5"
                   rule: self.replicas >= oldSelf.replicas
               offload:
-                description: Object storage for closed ledgers.
+                description: >-
+                  Object storage for closed ledgers. With it, topics are offloaded unless they
+                  opt out. It cannot be removed once it is in use.
                 properties:
                   bucket:
-                    description: Bucket.
+                    description: Name of the bucket, or of the Azure container. Immutable.
                     maxLength: 63
                     minLength: 3
                     type: string
                   credentials:
-                    description: Keys; absent = the pod's own identity.
+                    description: "Where the brokers get their credentials. There is no default: set exactly one source."
                     properties:
+                      instanceMetadata:
+                        description: If true, brokers get credentials from the node's instance metadata service.
+                        type: boolean
                       secretRef:
-                        description: Secret with `accesskey` and `secretkey`.
+                        description: |-
+                          Secret with the credentials. For S3 its keys are `accesskey` and `secretkey`, or `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; for
+                          GCS `key.json`; for Azure `AZURE_STORAGE_ACCOUNT_KEY`.
                         properties:
                           name:
-                            description: Its name.
+                            description: Name of the object.
                             maxLength: 253
                             minLength: 1
                             type: string
                         required:
                         - name
                         type: object
-                    required:
-                    - secretRef
+                      workloadIdentity:
+                        description: Uses the identity of the ServiceAccount CLUSTER-broker.
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              maxLength: 1024
+                              type: string
+                            description: Annotations of the ServiceAccount, such as `eks.amazonaws.com/role-arn`.
+                            maxProperties: 64
+                            type: object
+                        type: object
+                    type: object
+                  egress:
+                    description: |-
+                      Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
+                      Cluster, DNS and what is listed here.
+                    properties:
+                      cidrs:
+                        description: Address ranges, such as 10.0.0.0/8. Defaults to all addresses.
+                        items:
+                          maxLength: 43
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      ports:
+                        description: TCP ports. Defaults to 443 and the port of `endpoint`.
+                        items:
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        maxItems: 16
+                        type: array
                     type: object
                   endpoint:
-                    description: Address of an S3-compatible service.
+                    description: URL of an S3-compatible service.
                     maxLength: 512
                     pattern: ^https?://
                     type: string
                   prefix:
-                    description: Prefix of all objects.
+                    description: Prefix of all object keys. No other cluster may write to it. Immutable.
                     maxLength: 256
                     minLength: 1
                     type: string
+                  provider:
+                    description: Kind of object store.
+                    enum:
+                    - S3
+                    - GCS
+                    - Azure
+                    type: string
                   region:
-                    description: Region.
+                    description: Region of the bucket.
                     maxLength: 64
                     minLength: 1
+                    type: string
+                  storageAccount:
+                    description: Name of the storage account. Required for Azure.
+                    maxLength: 24
+                    minLength: 3
+                    pattern: ^[a-z0-9]+$
                     type: string
                 required:
                 - bucket
                 type: object
                 x-kubernetes-validations:
-                - message: "bucket and prefix are immutable: what was offloaded lies there"
+                - message: bucket and prefix are immutable, because offloaded data is stored there
                   rule: >-
                     self.bucket == oldSelf.bucket && has(self.prefix) == has(oldSelf.prefix) &&
                     (!has(self.prefix) || self.prefix == oldSelf.prefix)
               paused:
-                description: Changes nothing while true; pods go on.
+                description: If true, the operator stops reconciling this Cluster. Its pods keep running.
                 type: boolean
               placement:
                 default: {}
-                description: Where pods may lie.
+                description: Pod placement.
                 properties:
                   topologyKey:
                     default: topology.kubernetes.io/zone
-                    description: Label of nodes that tells their failure zone.
+                    description: >-
+                      Node label that identifies the failure zone. Pods and replicas are spread
+                      across its values.
                     maxLength: 316
                     minLength: 1
                     type: string
                 type: object
+              restoreFrom:
+                description: |-
+                  URL of another cluster's bucket and prefix, such as `s3://bucket/old`, from which this Cluster is restored when it is created. It is
+                  read with the endpoint and credentials of `offload`, and is never changed. Immutable.
+                maxLength: 512
+                pattern: ^(s3|gs|az)://[^/]
+                type: string
               storagePolicy:
                 default: {}
-                description: Fate of the volumes.
+                description: What happens to the volumes when the Cluster is deleted.
                 properties:
                   whenDeleted:
                     default: Retain
                     description: >-
-                      Retain keeps all volumes when the Cluster is deleted, so that a prune loses
-                      nothing. Delete deletes them with it.
+                      Retain keeps the volumes, so that an accidental prune loses no data. Delete
+                      deletes them with the Cluster.
                     enum:
                     - Retain
                     - Delete
                     type: string
                 type: object
               topicDefaults:
-                description: For Topics that do not say otherwise.
+                description: Default settings for the Topics of this Cluster.
                 properties:
                   ackQuorum:
-                    description: Copies that must be on disk before a record is acknowledged.
+                    description: Number of replicas that must be on disk before a record is acknowledged.
                     format: int32
                     maximum: 7
                     minimum: 1
                     type: integer
                   copies:
-                    description: Copies of each record.
+                    description: "Replication factor: the number of bookies that store each record."
                     format: int32
                     maximum: 7
                     minimum: 1
                     type: integer
                   retentionBytes:
-                    description: Retention by size of a partition.
+                    description: Maximum size of each partition, such as 10Gi.
                     maxLength: 24
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                     type: string
                   retentionTime:
-                    description: Retention by time.
+                    description: How long records are kept, such as 7d.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
                 type: object
                 x-kubernetes-validations:
-                - message: ackQuorum is at most copies
+                - message: ackQuorum must not exceed copies
                   rule: "!has(self.copies) || !has(self.ackQuorum) || self.copies >= self.ackQuorum"
               updates:
                 default: {}
-                description: Rolling updates.
+                description: When and how rolling updates run.
                 properties:
                   approvedPlan:
-                    description: Hash of the plan in `status.plan` that may be carried out.
+                    description: Hash of the plan that is approved, from `status.plan.hash`.
                     maxLength: 64
                     minLength: 1
                     type: string
                   maxConcurrent:
                     default: 1
                     description: >-
-                      Brokers that are replaced at once. Bookies and members of the quorum always go
-                      one by one.
+                      Number of brokers that are replaced at the same time. Bookies and quorum
+                      members are always replaced one at a time.
                     format: int32
                     maximum: 100
                     minimum: 1
                     type: integer
                   strategy:
                     default: Auto
-                    description: "Auto: pods are replaced as soon as it is safe. Approve: only after `approvedPlan` names the plan in status."
+                    description: >-
+                      Auto replaces pods as soon as it is safe. Approve waits until `approvedPlan`
+                      matches `status.plan.hash`.
                     enum:
                     - Auto
                     - Approve
                     type: string
                   windows:
-                    description: Times (UTC) in which pods may be replaced; none = always.
+                    description: >-
+                      Maintenance windows, in UTC, during which pods may be replaced. Defaults to any
+                      time.
                     items:
-                      description: A weekly time span.
+                      description: A weekly maintenance window.
                       properties:
                         days:
-                          description: Days on which it begins; none = every day.
+                          description: Days on which the window starts. Defaults to every day.
                           items:
                             description: A day of the week.
                             enum:
@@ -668,12 +820,12 @@ spec:
                           maxItems: 7
                           type: array
                         duration:
-                          description: How long it lasts, at most 24h.
+                          description: Length of the window, at most 24h.
                           maxLength: 32
                           pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                           type: string
                         start:
-                          description: When it begins, HH:MM in UTC.
+                          description: Start time as HH:MM in UTC.
                           maxLength: 5
                           pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
                           type: string
@@ -686,8 +838,8 @@ spec:
                 type: object
               version:
                 description: >-
-                  Version of Tidemill, such as 0.1.0; absent = the operator's own when the
-                  Cluster is made, pinned from then on.
+                  Tidemill version, such as 0.1.0. Defaults to the operator's version when the
+                  Cluster is created, and then stays pinned.
                 maxLength: 128
                 minLength: 1
                 pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]*$
@@ -696,21 +848,25 @@ spec:
             - bookiePools
             type: object
             x-kubernetes-validations:
-            - message: "give either version or image: image names a whole image, version only the tag of the default one"
+            - message: "version and image are mutually exclusive: image is a full reference, and version sets only the tag of the default image"
               rule: "!(has(self.image) && has(self.version))"
+            - message: "restoreFrom is immutable and cannot be added or removed: create a new Cluster instead"
+              rule: >-
+                has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) ||
+                self.restoreFrom == oldSelf.restoreFrom)
           status:
             default:
               conditions:
               - lastTransitionTime: "1970-01-01T00:00:00Z"
-                message: no operator has looked at this object yet
+                message: the operator has not reconciled this object yet
                 reason: NotReconciled
                 status: Unknown
                 type: Ready
               observedGeneration: -1
-            description: State of a Cluster.
+            description: Observed state of a Cluster.
             properties:
               clusterId:
-                description: Identity of the quorum, made once in the Cluster's life.
+                description: Unique ID of the cluster, assigned once when the quorum is initialized.
                 type: string
               conditions:
                 description: Conditions, one per type.
@@ -722,15 +878,15 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: Human-readable message.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this was judged by.
+                      description: The generation that this condition describes.
                       format: int64
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: Machine-readable reason.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -741,7 +897,7 @@ spec:
                       pattern: ^(True|False|Unknown)$
                       type: string
                     type:
-                      description: Name of the aspect; each stands here once.
+                      description: Type of the condition, such as Ready.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -757,12 +913,12 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endpoints:
-                description: Where clients connect.
+                description: Addresses for clients.
                 items:
                   description: An address for clients.
                   properties:
                     address:
-                      description: host:port.
+                      description: Address as host:port.
                       type: string
                     name:
                       description: Name of the listener.
@@ -776,24 +932,24 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               image:
-                description: Image that all pods shall run.
+                description: Image that the pods should run.
                 type: string
               members:
-                description: Members of the quorum and bookies, as the quorum knows them.
+                description: Quorum members and bookies, as recorded by the metadata quorum.
                 items:
                   description: A member.
                   properties:
                     name:
-                      description: Pod that carries it.
+                      description: Name of the member's pod.
                       type: string
                     role:
-                      description: meta, bookie or broker.
+                      description: "Role of the member: meta, bookie or broker."
                       type: string
                     state:
-                      description: "Bookies: rw, ro, limbo, draining, lost or retired."
+                      description: "State of a bookie: rw, ro, limbo, draining, lost or retired."
                       type: string
                     uuid:
-                      description: Identity of its volume.
+                      description: UUID stored on the member's volume.
                       type: string
                   required:
                   - name
@@ -804,30 +960,42 @@ spec:
                 x-kubernetes-list-map-keys:
                 - uuid
                 x-kubernetes-list-type: map
+              metaVolumeSize:
+                description: >-
+                  Size with which the quorum's volumes are provisioned. `spec.meta.storage.size`
+                  cannot be decreased below it.
+                maxLength: 24
+                pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
+                type: string
               observedGeneration:
-                description: The generation of the spec that this status judges; -1 = nobody has looked yet.
+                description: The generation that this status describes, or -1 before the first reconcile.
                 format: int64
                 minimum: -1
                 type: integer
+              offloadUrl:
+                description: URL of the bucket and prefix, once brokers have used them.
+                type: string
               plan:
-                description: What is about to happen and what it waits for.
+                description: Pending steps of an update or a scale-in, and what they are waiting for.
                 properties:
                   hash:
-                    description: Names this plan in `updates.approvedPlan`.
+                    description: >-
+                      Identifies the plan. Set `spec.updates.approvedPlan` to this value to approve
+                      it.
                     type: string
                   steps:
-                    description: Steps in order.
+                    description: The steps, in order.
                     items:
                       description: A step of a plan.
                       properties:
                         action:
-                          description: What is done, such as ReplacePod.
+                          description: The action, such as ReplacePod.
                           type: string
                         target:
-                          description: To what, such as a pod's name.
+                          description: The object that the action applies to, such as a pod.
                           type: string
                         waitsFor:
-                          description: What it waits for.
+                          description: What the step is waiting for.
                           type: string
                       required:
                       - action
@@ -839,7 +1007,7 @@ spec:
                 - steps
                 type: object
               pools:
-                description: Pools of bookies.
+                description: State of each bookie pool.
                 items:
                   description: A pool of bookies.
                   properties:
@@ -849,42 +1017,51 @@ spec:
                         type: string
                       type: array
                     name:
-                      description: Name.
+                      description: Name of the pool.
+                      maxLength: 63
                       type: string
                     ready:
-                      description: Pods that are ready.
+                      description: Number of ready pods.
                       format: int32
                       maximum: 1000000
                       minimum: 0
                       type: integer
                     replicas:
-                      description: Pods.
+                      description: Number of pods.
                       format: int32
                       maximum: 1000000
                       minimum: 0
                       type: integer
+                    volumeSize:
+                      description: >-
+                        Size with which the pool's volumes are provisioned. Its `storage.size` cannot
+                        be decreased below it.
+                      maxLength: 24
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
+                      type: string
                   required:
                   - name
                   - ready
                   - replicas
                   type: object
+                maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
               replicas:
-                description: Broker pods, for `/scale`.
+                description: Number of broker pods, for the scale subresource.
                 format: int32
                 maximum: 1000000
                 minimum: 0
                 type: integer
               selector:
-                description: Selector of broker pods, for `/scale`.
+                description: Label selector of the broker pods, for the scale subresource.
                 type: string
               templateRevision:
                 description: >-
-                  Not used. Earlier operators write it, and could write no status if it were not
-                  declared.
+                  Unused. It is declared so that older operators, which set it, can still write
+                  the status.
                 format: int32
                 maximum: 10000
                 minimum: 1
@@ -898,10 +1075,24 @@ spec:
         title: Cluster
         type: object
         x-kubernetes-validations:
-        - message: "the name of a Cluster has at most 24 characters: lower-case letters, digits and '-', a letter first: pods and volumes are named after it"
+        - message: >-
+            a Cluster name must have at most 24 lower-case letters, digits and '-', and
+            start with a letter, because pods and volumes are named after it
           rule: >-
             self.metadata.name.size() <= 24 &&
             self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - fieldPath: .spec.meta.storage
+          message: "a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool"
+          rule: >-
+            quantity(self.spec.meta.storage.size).compareTo(quantity(oldSelf.spec.meta.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.metaVolumeSize) && quantity(self.spec.meta.storage.size).compareTo(quantity(oldSelf.status.metaVolumeSize)) >= 0)
+        - fieldPath: .spec.bookiePools
+          message: "a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool"
+          rule: >-
+            self.spec.bookiePools.all(p, oldSelf.spec.bookiePools.all(o, o.name != p.name
+            || quantity(p.storage.size).compareTo(quantity(o.storage.size)) >= 0) ||
+            (has(oldSelf.status) && has(oldSelf.status.pools) && oldSelf.status.pools.exists(s, s.name
+            == p.name && has(s.volumeSize) &&
+            quantity(p.storage.size).compareTo(quantity(s.volumeSize)) >= 0)))
     served: true
     storage: true
     subresources:

@@ -55,7 +55,7 @@ spec:
             description: A consumer group.
             properties:
               assignment:
-                description: Who reads which partition.
+                description: How partitions are assigned to members. Set either `strategy` or `static`.
                 properties:
                   static:
                     additionalProperties:
@@ -68,8 +68,8 @@ spec:
                       minItems: 1
                       type: array
                     description: >-
-                      Partitions of members by their instance id, as TOPIC/PARTITION; the others are
-                      read by nobody.
+                      Fixed assignment from instance ID to partitions, each as TOPIC/PARTITION.
+                      Partitions that are not listed are not consumed.
                     type: object
                   strategy:
                     description: How partitions are spread over members.
@@ -80,7 +80,7 @@ spec:
                     type: string
                 type: object
               clusterRef:
-                description: The Cluster that holds it.
+                description: The Cluster that the group belongs to. Immutable.
                 properties:
                   name:
                     description: Name of the Cluster.
@@ -89,8 +89,8 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      Namespace of the Cluster; absent = the object's own. Another one must be allowed by the Cluster's
-                      `access.topicNamespaces`.
+                      Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
+                      `spec.access.topicNamespaces`.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -98,57 +98,126 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef is immutable: make another ConsumerGroup instead"
+                - message: "clusterRef is immutable: create a new ConsumerGroup instead"
                   rule: self == oldSelf
               deletionPolicy:
                 default: Retain
-                description: What becomes of the group when this object is deleted.
+                description: |-
+                  What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the
+                  group has no members.
                 enum:
                 - Retain
                 - Delete
                 type: string
               delivery:
-                description: "Queues: leases and dead letters."
+                description: Lease and dead-letter settings, for the modes Queue and FifoQueue only.
                 properties:
                   backoff:
-                    description: Wait before a released message is delivered again.
+                    description: Delay before a released message is delivered again.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
+                  deadLetterExpired:
+                    description: >-
+                      If true, expired messages move to the dead-letter topic instead of being
+                      dropped.
+                    type: boolean
                   deadLetterTopic:
-                    description: Topic for messages that nobody could handle.
+                    description: Topic for messages that exceed `maxDeliveries`.
                     maxLength: 249
                     minLength: 1
                     pattern: ^[a-zA-Z0-9._-]+$
                     type: string
+                  dedupByContent:
+                    description: If true, a message without a deduplication ID is deduplicated by its body.
+                    type: boolean
+                  dedupScope:
+                    description: Where a deduplication ID must be unique.
+                    enum:
+                    - Queue
+                    - MessageGroup
+                    type: string
                   dedupWindow:
-                    description: Within this time a dedup id counts once.
+                    description: >-
+                      Period during which messages with the same deduplication ID are accepted only
+                      once.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
+                  delay:
+                    description: Delay before the first delivery of a message that has no delay of its own.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
                   leaseDuration:
-                    description: How long a member has for a message.
+                    description: How long a member may process a message before it is delivered again.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
+                  maxBackoff:
+                    description: If set, `backoff` doubles with each delivery up to this duration.
                     maxLength: 32
                     pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                     type: string
                   maxDeliveries:
-                    description: Deliveries before a message goes to the dead-letter topic.
+                    description: Number of deliveries before a message moves to the dead-letter topic.
                     format: int32
                     maximum: 1000
                     minimum: 1
                     type: integer
+                  maxInFlight:
+                    description: Maximum number of leased messages in each partition.
+                    format: int32
+                    maximum: 1000000
+                    minimum: 1
+                    type: integer
+                  ttl:
+                    description: Age at which a message expires.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
+                type: object
+              filter:
+                description: >-
+                  Selects the records that become messages, for the modes Queue and FifoQueue
+                  only.
+                properties:
+                  headers:
+                    additionalProperties:
+                      maxLength: 1024
+                      type: string
+                    description: Values that headers must have, by header name.
+                    maxProperties: 64
+                    type: object
+                  keys:
+                    description: >-
+                      Key patterns, of which one must match, such as `orders.*.eu`. Words are
+                      separated by dots; `*` matches one word and `#` any number.
+                    items:
+                      maxLength: 255
+                      minLength: 1
+                      pattern: ^[^,]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  match:
+                    description: How many header conditions must hold.
+                    enum:
+                    - All
+                    - Any
+                    type: string
                 type: object
               groupName:
-                description: Name of the group; absent = the object's name.
+                description: Name of the group. Defaults to the name of this object. Immutable.
                 maxLength: 249
                 minLength: 1
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
               limits:
-                description: When the group counts as behind.
+                description: Thresholds for the LagWithinLimit condition.
                 properties:
                   maxLag:
-                    description: Records.
+                    description: Maximum acceptable lag, in records.
                     format: int64
                     maximum: 9007199254740991.0
                     minimum: 0
@@ -156,34 +225,38 @@ spec:
                 type: object
               mode:
                 default: Stream
-                description: How records are handed out.
+                description: |-
+                  How records are delivered. Stream assigns each partition to one member. Queue leases each message to any worker. FifoQueue does
+                  the same, in order for each key. Immutable.
                 enum:
                 - Stream
                 - Queue
                 - FifoQueue
                 type: string
                 x-kubernetes-validations:
-                - message: "mode is immutable: offsets and deliveries do not turn into each other"
+                - message: "mode is immutable: create a new ConsumerGroup instead"
                   rule: self == oldSelf
               paused:
-                description: Changes nothing while true.
+                description: If true, the operator stops reconciling this ConsumerGroup.
                 type: boolean
               reset:
-                description: Moves the committed offsets, once for each new id.
+                description: Resets the committed offsets, once for each new `id`.
                 properties:
                   id:
-                    description: A new id is a new reset; the same again does nothing.
+                    description: >-
+                      Identifies the reset. Change it to reset again; applying the same ID again has
+                      no effect.
                     maxLength: 64
                     minLength: 1
                     type: string
                   requireEmpty:
                     default: true
                     description: >-
-                      Waits until the group has no members. When false, members are removed first;
-                      they join again by themselves.
+                      If true, the reset waits until the group has no members. If false, the members
+                      are removed first and rejoin automatically.
                     type: boolean
                   to:
-                    description: earliest, latest, or a time.
+                    description: "New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z."
                     maxLength: 40
                     pattern: ^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$
                     type: string
@@ -192,12 +265,14 @@ spec:
                 - to
                 type: object
               startAt:
-                description: "Where a group without offsets begins: earliest, latest, or a time such as 2026-01-31T00:00:00Z."
+                description: "Where to start if there is no committed offset: earliest, latest, or a time such as 2026-01-31T00:00:00Z."
                 maxLength: 40
                 pattern: ^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$
                 type: string
               topics:
-                description: Topics that it reads, by their names in the Cluster.
+                description: |-
+                  Topics that the group reads, by their names in the Cluster. A queue without topics reads the topic with the group's name, and
+                  messages that are sent to a queue go to its first topic.
                 items:
                   maxLength: 249
                   minLength: 1
@@ -208,30 +283,32 @@ spec:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: "groupName is immutable, set and unset included: make another ConsumerGroup instead"
+            - message: "groupName is immutable and cannot be added or removed: create a new ConsumerGroup instead"
               rule: >-
                 has(self.groupName) == has(oldSelf.groupName) && (!has(self.groupName) ||
                 self.groupName == oldSelf.groupName)
-            - message: "delivery belongs to the modes Queue and FifoQueue: a stream has offsets, not deliveries"
+            - message: delivery requires mode Queue or FifoQueue
               rule: self.mode != 'Stream' || !has(self.delivery)
+            - message: filter requires mode Queue or FifoQueue
+              rule: self.mode != 'Stream' || !has(self.filter)
           status:
             default:
               conditions:
               - lastTransitionTime: "1970-01-01T00:00:00Z"
-                message: no operator has looked at this object yet
+                message: the operator has not reconciled this object yet
                 reason: NotReconciled
                 status: Unknown
                 type: Ready
               observedGeneration: -1
-            description: State of a ConsumerGroup.
+            description: Observed state of a ConsumerGroup.
             properties:
               assignments:
-                description: "Who reads what: at most 100 members and 1000 partitions."
+                description: Partitions of each member, limited to 100 members and 1000 partitions.
                 items:
                   description: Partitions of a member.
                   properties:
                     member:
-                      description: The member.
+                      description: Name of the member.
                       type: string
                     partitions:
                       description: Partitions, as TOPIC/PARTITION.
@@ -256,15 +333,15 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: Human-readable message.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this was judged by.
+                      description: The generation that this condition describes.
                       format: int64
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: Machine-readable reason.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -275,7 +352,7 @@ spec:
                       pattern: ^(True|False|Unknown)$
                       type: string
                     type:
-                      description: Name of the aspect; each stands here once.
+                      description: Type of the condition, such as Ready.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -294,36 +371,36 @@ spec:
                 description: Name of the group.
                 type: string
               lagBucket:
-                description: >-
-                  0, <1k, <100k or >=100k records behind, steadily for a minute; the numbers are
-                  metrics and `tidemill group describe`.
+                description: |-
+                  Approximate lag in records: `0`, `<1k`, `<100k` or `>=100k`. It changes after the lag has stayed in another range for a minute.
+                  The metrics and `tidemill group describe` have exact values.
                 type: string
               lastReset:
-                description: The last reset that was carried out.
+                description: The most recent completed reset.
                 properties:
                   id:
-                    description: Its id.
+                    description: ID of the reset.
                     type: string
                   to:
-                    description: Where the offsets went.
+                    description: Position that the offsets were reset to.
                     type: string
                 required:
                 - id
                 - to
                 type: object
               members:
-                description: Members.
+                description: Number of members.
                 format: int32
                 maximum: 1000000
                 minimum: 0
                 type: integer
               observedGeneration:
-                description: The generation of the spec that this status judges; -1 = nobody has looked yet.
+                description: The generation that this status describes, or -1 before the first reconcile.
                 format: int64
                 minimum: -1
                 type: integer
               state:
-                description: Empty, Rebalancing, Stable.
+                description: "State of the group: Empty, Rebalancing or Stable."
                 type: string
             type: object
         required:

@@ -53,7 +53,9 @@ spec:
             properties:
               adoption:
                 default: Fail
-                description: What happens when the topic is there already and nobody claims it.
+                description: |-
+                  What to do if the topic already exists and no object manages it. Fail reports a conflict, IfMatches adopts the topic if it matches
+                  this spec, and Take adopts and updates it.
                 enum:
                 - Fail
                 - IfMatches
@@ -61,14 +63,16 @@ spec:
                 type: string
               cleanupPolicy:
                 default: Delete
-                description: What becomes of old records.
+                description: |-
+                  How old records are removed. Delete applies the retention limits, Compact keeps the latest record of each key, and
+                  CompactAndDelete does both.
                 enum:
                 - Delete
                 - Compact
                 - CompactAndDelete
                 type: string
               clusterRef:
-                description: The Cluster that holds it.
+                description: The Cluster that stores the topic. Immutable.
                 properties:
                   name:
                     description: Name of the Cluster.
@@ -77,8 +81,8 @@ spec:
                     type: string
                   namespace:
                     description: |-
-                      Namespace of the Cluster; absent = the object's own. Another one must be allowed by the Cluster's
-                      `access.topicNamespaces`.
+                      Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
+                      `spec.access.topicNamespaces`.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -86,107 +90,179 @@ spec:
                 - name
                 type: object
                 x-kubernetes-validations:
-                - message: "clusterRef is immutable: make another Topic instead"
+                - message: "clusterRef is immutable: create a new Topic instead"
                   rule: self == oldSelf
               config:
                 additionalProperties:
                   maxLength: 1024
                   type: string
-                description: Further configuration keys, such as `roll.bytes`.
+                description: Additional topic configuration, such as `roll.bytes`.
                 maxProperties: 64
                 type: object
+              dedupWindow:
+                description: >-
+                  Period during which records with the same idempotency key or deduplication ID
+                  are stored only once, such as 5m.
+                maxLength: 32
+                pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                type: string
+              deleteOnAck:
+                description: >-
+                  If true, records are deleted once every queue that reads the topic has settled
+                  them.
+                type: boolean
               deletionPolicy:
                 default: Delete
-                description: What becomes of the topic when this object is deleted.
+                description: |-
+                  What happens to the topic when this object is deleted. Delete deletes it, Retain keeps it, and DeleteIfEmpty waits until it has no
+                  records.
                 enum:
                 - Delete
                 - Retain
                 - DeleteIfEmpty
                 type: string
               maxMessageBytes:
-                description: Largest record batch, such as 1Mi.
+                description: Maximum size of a record batch, such as 1Mi.
                 maxLength: 24
                 pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
                 type: string
               offload:
-                description: Whether closed ledgers go to the Cluster's bucket; absent = as the Cluster says.
+                description: Offload of closed ledgers to the Cluster's bucket.
                 properties:
                   enabled:
-                    description: Whether they go there.
+                    description: >-
+                      Whether closed ledgers are offloaded. Defaults to true if the Cluster has a
+                      bucket.
                     type: boolean
-                required:
-                - enabled
+                  localRetention:
+                    description: How long offloaded records also stay on the bookies.
+                    properties:
+                      bytes:
+                        description: Maximum size of each partition, such as 10Gi, or Unlimited.
+                        maxLength: 32
+                        pattern: ^(Unlimited|[0-9]{1,18}(\.[0-9]{1,9})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?)$
+                        type: string
+                      time:
+                        description: Maximum age of a record, such as 7d, or Unlimited.
+                        maxLength: 32
+                        pattern: ^(Unlimited|([0-9]{1,12}(ms|s|m|h|d|w))+)$
+                        type: string
+                    type: object
+                  maxWait:
+                    description: Longest time that a record waits for its upload to start, such as 10m.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
                 type: object
               partitions:
                 default: 1
-                description: Partitions; they only grow.
+                description: Number of partitions. It can only be increased.
                 format: int32
                 maximum: 100000
                 minimum: 1
                 type: integer
                 x-kubernetes-validations:
-                - message: "partitions only grow: records stay where they are"
+                - message: partitions cannot be decreased, because records never move between partitions
                   rule: self >= oldSelf
               paused:
-                description: Changes nothing while true.
+                description: If true, the operator stops reconciling this Topic.
                 type: boolean
+              placement:
+                description: >-
+                  Preferred bookie pools and partition owners. The condition PlacementMet reports
+                  whether they are in use.
+                properties:
+                  bookiePools:
+                    description: >-
+                      Names of the Cluster's bookie pools that should store new records. Existing
+                      ledgers do not move.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-zA-Z0-9._-]+$
+                      type: string
+                    maxItems: 16
+                    type: array
+                  brokers:
+                    description: >-
+                      Brokers that should own the partitions, by pod name, in addition to those in
+                      `zones`.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-zA-Z0-9._-]+$
+                      type: string
+                    maxItems: 32
+                    type: array
+                  zones:
+                    description: Zones whose brokers should own the partitions.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-zA-Z0-9._-]+$
+                      type: string
+                    maxItems: 16
+                    type: array
+                type: object
               purgeAfter:
                 default: 72h
                 description: >-
-                  How long a deleted topic's records stay, so that applying it again brings them
-                  back.
+                  How long the records of a deleted topic are kept. Applying the Topic again
+                  within this time restores them.
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
               replication:
-                description: Copies of each record.
+                description: Replication factor and ack quorum. Defaults to the Cluster's `topicDefaults`.
                 properties:
                   ackQuorum:
                     default: 2
-                    description: Bookies that must have it on disk before it is acknowledged.
+                    description: Number of replicas that must be on disk before a record is acknowledged.
                     format: int32
                     maximum: 7
                     minimum: 1
                     type: integer
                   copies:
                     default: 3
-                    description: Bookies that get each record.
+                    description: "Replication factor: the number of bookies that store each record."
                     format: int32
                     maximum: 7
                     minimum: 1
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "ackQuorum is at most copies: no more copies can be waited for than there are"
+                - message: ackQuorum must not exceed copies (the replication factor)
                   rule: self.copies >= self.ackQuorum
               retention:
-                description: How long records stay; absent = the Cluster's default.
+                description: How long records are kept. Defaults to the Cluster's `topicDefaults`.
                 properties:
                   bytes:
-                    description: Bytes of a partition, such as 10Gi, or Unlimited.
+                    description: Maximum size of each partition, such as 10Gi, or Unlimited.
                     maxLength: 32
                     pattern: ^(Unlimited|[0-9]{1,18}(\.[0-9]{1,9})?(Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?)$
                     type: string
                   time:
-                    description: Such as 7d, or Unlimited.
+                    description: Maximum age of a record, such as 7d, or Unlimited.
                     maxLength: 32
                     pattern: ^(Unlimited|([0-9]{1,12}(ms|s|m|h|d|w))+)$
                     type: string
                 type: object
               topicName:
-                description: Name of the topic; absent = the object's name.
+                description: Name of the topic. Defaults to the name of this object. Immutable.
                 maxLength: 249
                 minLength: 1
                 pattern: ^[a-zA-Z0-9._-]+$
                 type: string
                 x-kubernetes-validations:
-                - message: "a topic's name is not '.' or '..' and does not begin with two underscores: those belong to the system"
+                - message: >-
+                    a topic name must not be '.' or '..', and names that start with two underscores
+                    are reserved
                   rule: self != '.' && self != '..' && !self.startsWith('__')
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: "topicName is immutable, set and unset included: make another Topic instead"
+            - message: "topicName is immutable and cannot be added or removed: create a new Topic instead"
               rule: >-
                 has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) ||
                 self.topicName == oldSelf.topicName)
@@ -194,15 +270,38 @@ spec:
             default:
               conditions:
               - lastTransitionTime: "1970-01-01T00:00:00Z"
-                message: no operator has looked at this object yet
+                message: the operator has not reconciled this object yet
                 reason: NotReconciled
                 status: Unknown
                 type: Ready
               observedGeneration: -1
-            description: State of a Topic.
+            description: Observed state of a Topic.
             properties:
+              assignments:
+                description: >-
+                  The partitions of each broker. It is updated once ownership has settled, and
+                  not while brokers are missing or being replaced.
+                items:
+                  description: The partitions that one broker owns.
+                  properties:
+                    broker:
+                      description: Name of the broker's pod.
+                      type: string
+                    partitions:
+                      description: >-
+                        Partitions as a comma-separated list. `4-7` is a range, and `0-9/3` is every
+                        third partition from 0 to 9.
+                      type: string
+                  required:
+                  - broker
+                  - partitions
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - broker
+                x-kubernetes-list-type: map
               clusterId:
-                description: Id of the Cluster.
+                description: ID of the Cluster.
                 type: string
               conditions:
                 description: Conditions, one per type.
@@ -214,15 +313,15 @@ spec:
                       format: date-time
                       type: string
                     message:
-                      description: A sentence for people.
+                      description: Human-readable message.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this was judged by.
+                      description: The generation that this condition describes.
                       format: int64
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: Machine-readable reason.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
@@ -233,7 +332,7 @@ spec:
                       pattern: ^(True|False|Unknown)$
                       type: string
                     type:
-                      description: Name of the aspect; each stands here once.
+                      description: Type of the condition, such as Ready.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -252,38 +351,38 @@ spec:
                 additionalProperties:
                   maxLength: 1024
                   type: string
-                description: Configuration in effect.
+                description: The effective configuration, including defaults.
                 maxProperties: 64
                 type: object
               observedGeneration:
-                description: The generation of the spec that this status judges; -1 = nobody has looked yet.
+                description: The generation that this status describes, or -1 before the first reconcile.
                 format: int64
                 minimum: -1
                 type: integer
               partitions:
-                description: Partitions that it has.
+                description: Current number of partitions.
                 format: int32
                 maximum: 100000
                 minimum: 0
                 type: integer
               pendingPurgeAt:
-                description: "Deleted: when its records go."
+                description: When the records of the deleted topic will be purged.
                 type: string
               placement:
-                description: |-
-                  How its partitions were spread when this status last changed. They move without a change of it: `tidemill topic describe` has the
-                  owners of the moment.
+                description: >-
+                  Placement of the partitions when this status last changed. `tidemill topic
+                  describe` shows the current owners.
                 properties:
                   brokers:
                     default: 0
-                    description: Brokers that owned at least one of them.
+                    description: Number of brokers that owned at least one partition.
                     format: int32
                     maximum: 100000
                     minimum: 0
                     type: integer
                 type: object
               topicId:
-                description: Id of the topic in its Cluster.
+                description: ID of the topic in its Cluster.
                 type: string
               topicName:
                 description: Name of the topic.
@@ -294,7 +393,7 @@ spec:
         title: Topic
         type: object
         x-kubernetes-validations:
-        - message: "the name of a topic has at most 249 characters: give a shorter one in spec.topicName"
+        - message: "a topic name must have at most 249 characters: set a shorter one in spec.topicName"
           rule: has(self.spec.topicName) || self.metadata.name.size() <= 249
     served: true
     storage: true

@@ -34,8 +34,10 @@ spec:
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if ne (toString .Values.fixedUser) "false" }}
         runAsUser: 65532
         runAsGroup: 65532
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       topologySpreadConstraints:

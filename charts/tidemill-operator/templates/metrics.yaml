@@ -66,6 +66,35 @@ spec:
       path: /metrics
       interval: {{ .Values.metrics.serviceMonitor.interval }}
 {{- end }}
+{{- if (.Values.metrics.podMonitor).enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ $name }}-clusters
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "tidemill-operator.labels" . | nindent 4 }}
+    {{- with .Values.metrics.podMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  namespaceSelector:
+    {{- if .Values.watchNamespace }}
+    matchNames: [{{ .Values.watchNamespace | quote }}]
+    {{- else }}
+    any: true
+    {{- end }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: tidemill
+      app.kubernetes.io/managed-by: tidemill-operator
+  podTargetLabels: ["tidemill.dev/cluster", "app.kubernetes.io/component"]
+  podMetricsEndpoints:
+    - port: http
+      path: /metrics
+      interval: {{ .Values.metrics.podMonitor.interval | default "30s" }}
+{{- end }}
 {{- if .Values.metrics.prometheusRule.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -88,27 +117,29 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: No operator of Tidemill leads. Clusters serve on, but nothing is repaired, rolled or scaled.
+            summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: Passes over objects of a kind fail again and again. The Ready condition of the objects says why.
+            summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
-            summary: The API server denies the operator a verb. Compare its roles with those of the chart.
+            summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: The installed custom resource definitions lack fields that the operator knows. Upgrade the chart tidemill-crds.
+            summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
+    {{- $rules := .Files.Get "alerts/cluster.yaml" | replace "runbook_url: " (printf "runbook_url: %s" (.Values.metrics.prometheusRule.docsUrl | default "")) }}
+    {{- toYaml (fromYaml $rules).groups | nindent 4 }}
 {{- end }}
 {{- if .Values.metrics.dashboard.enabled }}
 ---
@@ -125,4 +156,6 @@ metadata:
 data:
   tidemill-operator.json: |-
 {{ .Files.Get "dashboards/operator.json" | indent 4 }}
+  tidemill-cluster.json: |-
+{{ .Files.Get "dashboards/cluster.json" | indent 4 }}
 {{- end }}

@@ -1,4 +1,4 @@
-//! Writes `crds/*.yaml` and the templates of the chart `tidemill-crds` from the types. Run it after changing them:
+//! Writes `crds/*.yaml`, `docs/reference/crds.md` and the templates of the chart `tidemill-crds` from the types. Run it after changing them:
 //! `cargo run -p tidemill-crd --example generate`. A test fails while the files differ.
 
 use std::path::Path;
@@ -15,5 +15,5 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-#[path = "../tests/files/mod.rs"]
+#[path = "../tests/crd/files/mod.rs"]
 mod files;

@@ -49,7 +49,7 @@ fn problem(field: &str, message: impl Into<String>, out: &mut Vec<Problem>) {
 }
 
 fn unknown(field: &str, out: &mut Vec<Problem>) {
-    problem(field, "is not known", out);
+    problem(field, "is not a known field", out);
 }
 
 fn type_of(v: &Value) -> &'static str {
@@ -71,14 +71,14 @@ fn value(schema: &Value, v: &Value, at: &str, out: &mut Vec<Problem>) {
     if let Some(wanted) = schema.get("type").and_then(Value::as_str) {
         let found = type_of(v);
         if found != wanted && !(wanted == "number" && found == "integer") {
-            return problem(at, format!("is {found}, {wanted} is needed"), out);
+            return problem(at, format!("must be of type {wanted}, not {found}"), out);
         }
     }
     if let Some(allowed) = schema.get("enum").and_then(Value::as_array)
         && !allowed.contains(v)
     {
         let allowed: Vec<String> = allowed.iter().map(plain).collect();
-        return problem(at, format!("is {}, allowed: {}", plain(v), allowed.join(", ")), out);
+        return problem(at, format!("is {}; the allowed values are {}", plain(v), allowed.join(", ")), out);
     }
     match v {
         Value::Object(map) => object(schema, map, at, out),
@@ -122,7 +122,7 @@ fn bounds(schema: &Value, names: [&str; 2], n: f64, what: &str, at: &str, out: &
     if min.is_some_and(|m| n < m) || max.is_some_and(|m| n > m) {
         let text = |b: Option<f64>, none: &str| b.map_or_else(|| none.to_owned(), |b| b.to_string());
         let unit = if what.is_empty() { String::new() } else { format!(" {what}") };
-        let why = format!("has {n}{unit}, allowed: {} to {}", text(min, "any"), text(max, "any"));
+        let why = format!("has {n}{unit}; the allowed range is {} to {}", text(min, "any"), text(max, "any"));
         problem(at, why, out);
     }
 }
@@ -161,17 +161,17 @@ mod tests {
         assert_eq!(
             found,
             [
-                "spec.cleanupPolicy is Burn, allowed: Delete, Compact, CompactAndDelete",
-                "spec.clusterRef.colour is not known",
-                "spec.config.a is integer, string is needed",
-                "spec.copies is not known",
-                "spec.partitions is string, integer is needed",
-                "spec.retention.time is integer, string is needed",
+                "spec.cleanupPolicy is Burn; the allowed values are Delete, Compact, CompactAndDelete",
+                "spec.clusterRef.colour is not a known field",
+                "spec.config.a must be of type string, not integer",
+                "spec.copies is not a known field",
+                "spec.partitions must be of type integer, not string",
+                "spec.retention.time must be of type string, not integer",
             ]
         );
         assert_eq!(
             problems(&json!({"clusterRef": {"name": ""}, "partitions": 1}))[0],
-            "spec.clusterRef.name has 0 characters, allowed: 1 to 24"
+            "spec.clusterRef.name has 0 characters; the allowed range is 1 to 24"
         );
         assert_eq!(check(&schema_of("Topic").unwrap().unwrap(), &json!({"spce": {}})).len(), 2);
         assert!(schema_of("Pod").unwrap().is_none());

@@ -33,7 +33,10 @@ impl Site<'_> {
         }
         let what = format!("{kind} {name}");
         let Some(known) = Kind::of(&kind) else {
-            return Err(ApplyError::Invalid { what, why: "the operator does not know this kind".to_owned() });
+            return Err(ApplyError::Invalid {
+                what,
+                why: "the operator does not manage this kind".to_owned(),
+            });
         };
         let api = self.dynamic(known);
         // What carries this Cluster's label was seen. Anything else of that name is somebody's: taking its fields over would break it.
@@ -42,13 +45,15 @@ impl Site<'_> {
             && there.labels().get(LABEL_CLUSTER) != Some(&self.names.cluster)
             && there.owner_references().iter().all(|o| o.uid != owner)
         {
-            let why =
-                "an object of this name is there already and is not of this Cluster: rename one of them";
+            let why = "an object with this name already exists and does not belong to this Cluster: rename one of them";
             return Err(ApplyError::Invalid { what, why: why.to_owned() });
         }
-        api.patch(&name, &PatchParams::apply(MANAGER_CHILDREN).force(), &Patch::Apply(&child))
+        let applied = api
+            .patch(&name, &PatchParams::apply(MANAGER_CHILDREN).force(), &Patch::Apply(&child))
             .await
             .map_err(|e| ApplyError::kube(what.clone(), &e))?;
-        Ok(Some(what))
+        // An admission policy may rewrite what is applied, so that the object differs for ever although applying changes nothing.
+        let before = live.and_then(|live| live["metadata"]["resourceVersion"].as_str());
+        Ok((applied.resource_version().as_deref() != before).then_some(what))
     }
 }

@@ -2,6 +2,7 @@
 
 mod child;
 mod difference;
+mod expansion;
 
 use std::sync::Arc;
 
@@ -19,12 +20,13 @@ use tidemill_types::{
 
 use crate::{
     link::Link,
-    names::{ANNOTATION_DRAINING, ANNOTATION_UUID, Names},
+    names::{ANNOTATION_DRAINING, Names},
     observe::{Kind, Observed},
     plan::Action,
 };
 
 pub use difference::would_change;
+pub use expansion::refused_expansions;
 
 /// Field manager of children.
 pub const MANAGER_CHILDREN: &str = "tidemill-operator";
@@ -39,7 +41,7 @@ const MANAGER_DRAIN: &str = "tidemill-operator-drain";
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     /// The API server denied a verb: only a change of the operator's rights helps.
-    #[error("{what}: the operator has no right to do this: {why}")]
+    #[error("{what}: the operator does not have permission: {why}")]
     Forbidden {
         /// What was tried.
         what: String,
@@ -47,7 +49,7 @@ pub enum ApplyError {
         why: String,
     },
     /// The API server judged the object invalid: trying again gives the same answer.
-    #[error("{what}: refused by the API server: {why}")]
+    #[error("{what}: rejected by the API server: {why}")]
     Invalid {
         /// What was tried.
         what: String,
@@ -55,7 +57,7 @@ pub enum ApplyError {
         why: String,
     },
     /// The namespace goes, and the API server takes nothing new there: no failure, and nobody can take the deletion back.
-    #[error("the namespace is being deleted, nothing is made in it any more")]
+    #[error("the namespace is being deleted, so no objects can be created in it")]
     NamespaceEnds,
     /// The data plane refuses it as long as it would put records at risk: no failure, the spec is ahead of what can be done.
     #[error("{what}: {why}")]
@@ -142,7 +144,7 @@ impl Site<'_> {
                     break;
                 }
                 Err(e @ ApplyError::NotSafe { .. }) => {
-                    tracing::info!(cluster = self.names.cluster, namespace = self.names.namespace, why = %e, "{name} waits");
+                    tracing::info!(cluster = self.names.cluster, namespace = self.names.namespace, why = %e, "{name} is waiting");
                     out.errors.push(e);
                 }
                 Err(e) => {
@@ -208,7 +210,7 @@ impl Site<'_> {
                 gone(self.claims().delete(&name, &precondition(uid, version, None)).await, what)
             }
             Action::NoteUuid { claim, uuid } => {
-                let metadata = json!({"annotations": {ANNOTATION_UUID: uuid}});
+                let metadata = json!({"annotations": crate::render::claim_annotations(&uuid)});
                 self.patch_claim(
                     &claim,
                     MANAGER_NOTES,
@@ -318,7 +320,8 @@ impl Site<'_> {
 
     async fn initialize(&self, cluster: &str, voters: &[String]) -> Result<Option<String>, ApplyError> {
         let what = format!("quorum of {}", self.names.cluster);
-        let id: ClusterId = cluster.parse().map_err(|_| transient(&what, &"the drawn id is no uuid"))?;
+        let id: ClusterId =
+            cluster.parse().map_err(|_| transient(&what, &"the generated cluster ID is not a valid UUID"))?;
         // Safe with two operators at once: the members refuse unless all of them are empty.
         self.link.peers().meta().initialize(id, voters).await.map_err(|e| transient(&what, &e))?;
         Ok(Some(format!("{what}: {cluster}")))

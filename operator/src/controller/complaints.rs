@@ -35,13 +35,13 @@ impl Complaints {
     pub(super) fn hear<T>(&mut self, result: Result<T, controller::Error<PassError, watcher::Error>>) {
         let Err(error) = result else { return };
         let controller::Error::QueueError(watch) = &error else {
-            return tracing::debug!(objects = self.of, error = %error, "no pass");
+            return tracing::debug!(objects = self.of, error = %error, "reconcile skipped");
         };
         let why = chain(watch);
         if !outdated(watch) && self.news(&why, Instant::now()) {
-            tracing::warn!(objects = self.of, error = why, "a watch failed and is begun again");
+            tracing::warn!(objects = self.of, error = why, "watch failed; restarting it");
         } else {
-            tracing::debug!(objects = self.of, error = why, "a watch is begun again");
+            tracing::debug!(objects = self.of, error = why, "restarting a watch");
         }
     }
 

@@ -35,7 +35,7 @@ impl PassError {
     #[must_use]
     pub fn denied(&self) -> Option<Verdict> {
         let Self::Kube { what, source: kube::Error::Api(s) } = self else { return None };
-        let why = format!("{what}: the operator has no right to do this: {}", s.message);
+        let why = format!("{what}: the operator does not have permission: {}", s.message);
         (s.code == 403).then(|| Verdict::new(Outcome::Rejected, "Forbidden", why))
     }
 }
@@ -50,7 +50,7 @@ mod tests {
             message: "pods is forbidden: User \"x\" cannot list resource \"pods\"".to_owned(),
             ..kube::core::Status::default()
         };
-        PassError::kube("reading children")(kube::Error::Api(Box::new(status)))
+        PassError::kube("reading the Cluster's child objects")(kube::Error::Api(Box::new(status)))
     }
 
     #[test]

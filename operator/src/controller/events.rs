@@ -29,6 +29,6 @@ pub(crate) async fn publish(
         secondary: None,
     };
     if let Err(e) = context.recorder.publish(&event, about).await {
-        tracing::debug!(error = %e, "an Event was not written");
+        tracing::debug!(error = %e, "cannot write an Event");
     }
 }

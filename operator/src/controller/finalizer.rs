@@ -52,12 +52,12 @@ where
             // What was done for one that goes stays done: others wait for its end.
             Err(kube::Error::Api(s)) if s.code == 409 && tries < TRIES => {
                 let now = api.get_opt(&object.name_any()).await;
-                match now.map_err(PassError::kube("reading an object that goes"))? {
+                match now.map_err(PassError::kube("reading an object that is being deleted"))? {
                     Some(now) if now.uid() == object.uid() => newest = now,
                     _ => return Ok(()),
                 }
             }
-            Err(e) => return Err(PassError::kube("changing the finalizer")(e)),
+            Err(e) => return Err(PassError::kube("updating the finalizer")(e)),
         }
         tries += 1;
     }

@@ -96,7 +96,7 @@ pub(super) fn gate(reference: &ClusterRef, namespace: &str, cluster: Option<&Clu
         return ClusterGate::NotReady { why: format!("Cluster {name} is being deleted") };
     }
     if cluster.status.as_ref().and_then(|s| s.cluster_id.as_ref()).is_none() {
-        return ClusterGate::NotReady { why: format!("Cluster {name} does not serve yet") };
+        return ClusterGate::NotReady { why: format!("Cluster {name} is not ready yet") };
     }
     ClusterGate::Open
 }

@@ -8,6 +8,6 @@ mod views;
 pub use kubernetes::{KINDS, Kind, observe_kubernetes};
 pub use quorum::{Peers, observe_quorum};
 pub use views::{
-    BookieView, ChildKey, ClaimView, Known, MemberView, MetaView, Observed, PodView, QuorumView, SetView,
-    VoterView,
+    BookieView, ChildKey, ClaimView, Known, MemberView, MetaView, Observed, OffloadView, PodView, QuorumView,
+    SetView, VoterView,
 };

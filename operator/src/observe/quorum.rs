@@ -8,13 +8,13 @@ use std::{
 
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_proto::bookie::{GetInfoRequest, bookie_control_client::BookieControlClient};
-use tidemill_runtime::Supervisor;
+use tidemill_runtime::{Supervisor, net};
 use tidemill_types::{
     BookieState, LedgerId, MemberRole,
     meta::{Answer, Query},
 };
 use tokio::sync::Mutex;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 
 use super::views::{BookieView, Known, MemberView, MetaView, Observed, QuorumView, VoterView};
 use crate::names::{Names, Role};
@@ -59,11 +59,8 @@ impl Peers {
             match channels.get(address) {
                 Some(c) => c.clone(),
                 None => {
-                    let channel = Endpoint::from_shared(format!("http://{address}"))
-                        .map_err(|e| e.to_string())?
-                        .connect_timeout(TIMEOUT)
-                        .timeout(TIMEOUT)
-                        .connect_lazy();
+                    let endpoint = net::endpoint(address).map_err(|e| e.to_string())?;
+                    let channel = net::lazy(&endpoint.timeout(TIMEOUT).keep_alive_while_idle(false));
                     channels.insert(address.to_owned(), channel.clone());
                     channel
                 }
@@ -73,26 +70,26 @@ impl Peers {
             async { BookieControlClient::new(channel).get_info(GetInfoRequest { identity: None }).await };
         let info = match tokio::time::timeout(TIMEOUT, ask).await {
             Ok(Ok(answer)) => answer.into_inner(),
-            Ok(Err(status)) => return Err(self.gone(address, "it does not answer", status.message()).await),
-            Err(_) => return Err(self.gone(address, "it does not answer", "no answer in time").await),
+            Ok(Err(status)) => return Err(self.gone(address, "not responding", status.message()).await),
+            Err(_) => return Err(self.gone(address, "not responding", "the request timed out").await),
         };
         let id = |b: &[u8]| uuid::Uuid::from_slice(b).ok().map(|u| u.to_string());
         let identity = info.identity.unwrap_or_default();
-        let uuid = id(&identity.bookie).ok_or_else(|| "it is reading its disks".to_owned())?;
+        let uuid = id(&identity.bookie).ok_or_else(|| "still reading its disks".to_owned())?;
         Ok(BookieView { uuid, cluster: id(&identity.cluster), state: info.state })
     }
 
     /// A fresh connection for the next question. The reason is logged, not shown: it differs from try to try.
     async fn gone(&self, address: &str, shown: &str, why: &str) -> String {
-        tracing::debug!(address, why, "no answer");
+        tracing::debug!(address, why, "no response");
         self.channels.lock().await.remove(address);
         shown.to_owned()
     }
 
     async fn member(&self, address: &str) -> Known<MetaView> {
         let s = self.meta.status_of(address).await.map_err(|e| {
-            tracing::debug!(address, error = %e, "no answer");
-            "it does not answer".to_owned()
+            tracing::debug!(address, error = %e, "no response");
+            "not responding".to_owned()
         })?;
         Ok(MetaView {
             node: s.node,
@@ -115,16 +112,16 @@ impl Peers {
 
     async fn quorum(&self) -> Known<QuorumView> {
         let shown = |e: tidemill_meta_client::MetaError| {
-            tracing::debug!(error = %e, "the quorum does not answer");
-            "the metadata quorum does not answer".to_owned()
+            tracing::debug!(error = %e, "cannot read from the metadata quorum");
+            "the metadata quorum is not responding".to_owned()
         };
         let cluster = match self.meta.read(&Query::Cluster).await.map_err(shown)? {
             (Answer::Cluster(info), _) => info.cluster.map(|c| c.to_string()),
-            (other, _) => return Err(format!("an answer of another kind: {other:?}")),
+            (other, _) => return Err(format!("unexpected response: {other:?}")),
         };
         let members = match self.meta.read(&Query::Members).await.map_err(shown)? {
             (Answer::Members(members), _) => members,
-            (other, _) => return Err(format!("an answer of another kind: {other:?}")),
+            (other, _) => return Err(format!("unexpected response: {other:?}")),
         };
         let members = members
             .into_iter()
@@ -147,8 +144,8 @@ impl Peers {
             let query = Query::Ledgers { after, limit: PAGE };
             let page = match self.meta.read(&query).await {
                 Ok((Answer::Ledgers(page), _)) => page,
-                Ok((other, _)) => return Err(format!("an answer of another kind: {other:?}")),
-                Err(_) => return Err("the metadata quorum does not answer".to_owned()),
+                Ok((other, _)) => return Err(format!("unexpected response: {other:?}")),
+                Err(_) => return Err("the metadata quorum is not responding".to_owned()),
             };
             count += page
                 .iter()

@@ -35,6 +35,27 @@ pub struct Observed {
     pub consents: BTreeMap<String, Known<Vec<String>>>,
     /// For how long every fragment has had its copies, s; 0 while one has not, or while nobody knows.
     pub clean_for_s: u64,
+    /// Why the API server would refuse to expand a claim, by claim.
+    pub refused_expansions: BTreeMap<String, String>,
+    /// The bucket as a broker sees it; `None` if no broker responded or it has no bucket.
+    pub offload: Option<OffloadView>,
+}
+
+/// The state of the bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OffloadView {
+    /// The bucket and prefix.
+    pub url: String,
+    /// Whether the last probe succeeded.
+    pub healthy: bool,
+    /// Machine-readable state, such as AccessDenied.
+    pub reason: String,
+    /// The store's error.
+    pub error: String,
+    /// The source of a restore, or empty.
+    pub restored_from: String,
+    /// Committed offsets that the restore moved back.
+    pub offsets_moved: u64,
 }
 
 /// A StatefulSet.
@@ -87,6 +108,8 @@ pub struct PodView {
     pub deleting: bool,
     /// Revision of its set that it was made from.
     pub revision: Option<String>,
+    /// Its labels, including those that Kubernetes copied from its node.
+    pub labels: BTreeMap<String, String>,
     /// On a node.
     pub scheduled: bool,
     /// What its containers wait for, such as ImagePullBackOff.
@@ -120,6 +143,8 @@ pub struct ClaimView {
     pub uuid: Option<String>,
     /// This operator wished that its bookie be drained.
     pub draining: bool,
+    /// It lacks the annotation that keeps Argo CD from pruning it.
+    pub prunable: bool,
     /// Bound to a volume.
     pub bound: bool,
     /// Its volume is gone.

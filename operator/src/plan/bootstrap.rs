@@ -68,13 +68,13 @@ pub(super) fn decide(input: &Input<'_>) -> Quorum {
     if let Some(recorded) = recorded.as_deref().filter(|r| *r != id) {
         return stalled(
             "ForeignVolume",
-            format!("the quorum's volumes belong to cluster {id}, this Cluster is {recorded}"),
+            format!("the quorum's volumes belong to cluster {id}, but this Cluster's ID is {recorded}"),
         );
     }
     if let Some((pod, other)) = cookies.iter().find(|(_, c)| *c != id) {
         return stalled(
             "ForeignVolume",
-            format!("the volume of {pod} belongs to cluster {other}, this Cluster is {id}"),
+            format!("the volume of {pod} belongs to cluster {other}, but this Cluster's ID is {id}"),
         );
     }
     // One that the quorum refuses ends before anybody can ask it.
@@ -82,7 +82,7 @@ pub(super) fn decide(input: &Input<'_>) -> Quorum {
         return stalled(
             "ForeignVolume",
             format!(
-                "the volume of {} belongs to another cluster than this one, {id}: put the right volume back, see docs/ops/kubernetes/replace-a-disk.md",
+                "the volume of {} does not belong to this cluster ({id}): restore the correct volume, see docs/ops/kubernetes/replace-a-disk.md",
                 pod.name
             ),
         );
@@ -109,14 +109,14 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
         match observed.metas.get(&pod) {
             Some(Ok(_)) => {}
             Some(Err(why)) => return waiting("WaitingForMeta", format!("{pod}: {why}")),
-            None => return waiting("WaitingForMeta", format!("{pod} is not there yet")),
+            None => return waiting("WaitingForMeta", format!("{pod} does not exist yet")),
         }
     }
     if let Some(recorded) = recorded {
         return stalled(
             "QuorumLost",
             format!(
-                "all members of the quorum have empty volumes, but this Cluster is {recorded}: restore a snapshot of the quorum, see docs/ops/kubernetes/lost-quorum.md"
+                "all quorum members have empty volumes, but this Cluster was already initialized as {recorded}: restore a backup of the quorum, see docs/ops/kubernetes/lost-quorum.md"
             ),
         );
     }
@@ -124,7 +124,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
         return stalled(
             "QuorumLost",
             format!(
-                "all members of the quorum have empty volumes, but the volume of {pod} belongs to cluster {cluster}: making a new quorum would lose its data"
+                "all quorum members have empty volumes, but the volume of {pod} belongs to cluster {cluster}: initializing a new quorum would lose its data"
             ),
         );
     }
@@ -132,7 +132,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
         return stalled(
             "QuorumLost",
             format!(
-                "all members of the quorum have empty volumes, but volume claim {} carries data of an earlier cluster",
+                "all quorum members have empty volumes, but PersistentVolumeClaim {} contains data of an earlier cluster",
                 claim.name
             ),
         );
@@ -145,7 +145,7 @@ fn not_made(input: &Input<'_>, recorded: Option<&str>, cookies: &BTreeSet<(&str,
             match observed.bookies.get(&pod) {
                 Some(Ok(_)) => {}
                 Some(Err(why)) => return waiting("WaitingForBookies", format!("{pod}: {why}")),
-                None => return waiting("WaitingForBookies", format!("{pod} is not there yet")),
+                None => return waiting("WaitingForBookies", format!("{pod} does not exist yet")),
             }
         }
     }
@@ -164,7 +164,7 @@ impl Quorum {
             Self::Make => {
                 let voters = input.names.meta_addresses(input.cluster.spec.meta.replicas);
                 draft.step("InitializeQuorum", &input.names.set(Role::Meta, None), None);
-                draft.say("QuorumReady", false, "Initializing", "the quorum is being made");
+                draft.say("QuorumReady", false, "Initializing", "initializing the metadata quorum");
                 draft.actions.push(Action::Initialize { cluster: input.fresh_id.to_owned(), voters });
             }
             Self::Running { voters, .. } => {
@@ -204,7 +204,9 @@ fn change(input: &Input<'_>, voters: &[VoterView]) -> Change {
         let address = input.names.address(Role::Meta, &pod);
         let Some(Ok(member)) = input.observed.metas.get(&pod) else {
             if voters.iter().all(|v| v.address != address) {
-                return Change::Wait(format!("{pod} does not answer yet and cannot join"));
+                return Change::Wait(format!(
+                    "{pod} cannot join the quorum because it is not responding yet"
+                ));
             }
             continue;
         };
@@ -216,16 +218,16 @@ fn change(input: &Input<'_>, voters: &[VoterView]) -> Change {
             // Without the one that is gone the rest must still be a majority, before and after.
             if alive * 2 <= voters.len() {
                 return Change::Wait(format!(
-                    "the volume of {pod} is empty, and too few of the others answer to replace it"
+                    "the volume of {pod} is empty, and too few other members are responding to replace it"
                 ));
             }
             let action = Action::RemoveVoter { node: old.node, address };
             return Change::Do(
                 action,
-                format!("the volume of {pod} was emptied: its old identity leaves the quorum"),
+                format!("the volume of {pod} is empty: removing its old identity from the quorum"),
             );
         }
-        return Change::Do(Action::AddVoter { address }, format!("{pod} joins the quorum"));
+        return Change::Do(Action::AddVoter { address }, format!("adding {pod} to the quorum"));
     }
     Change::None
 }

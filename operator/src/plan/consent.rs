@@ -33,7 +33,7 @@ impl Consent {
         let waits_for = if updates.strategy == UpdateStrategy::Approve && !approved {
             Some(format!("approval: set spec.updates.approvedPlan to {hash}"))
         } else if !updates.windows.is_empty() && !updates.windows.iter().any(|w| open(w, input.minute)) {
-            Some("a window of spec.updates.windows".to_owned())
+            Some("a maintenance window (spec.updates.windows)".to_owned())
         } else {
             None
         };

@@ -11,6 +11,8 @@ mod bootstrap;
 mod consent;
 mod delete;
 mod kept;
+mod listeners;
+mod offload;
 mod permission;
 mod pools;
 mod refuse;
@@ -19,6 +21,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod volumes;
+mod zones;
 
 use serde_json::Value;
 use tidemill_crd::{
@@ -96,6 +99,10 @@ struct Draft {
     conditions: Vec<ConditionChange>,
     /// Reasons why the Cluster is not as its spec says, most important first.
     open: Vec<(String, String)>,
+    /// Why volumes cannot be expanded. It stalls the Cluster once nothing else is left to do.
+    not_expandable: Option<String>,
+    /// StatefulSets that are applied with the volume size that they have, and that size.
+    kept_sizes: Vec<(String, String)>,
 }
 
 impl Draft {
@@ -125,12 +132,13 @@ pub fn plan(input: &Input<'_>) -> Plan {
         return Plan::only(Verdict::new(
             Outcome::Paused,
             "Paused",
-            "spec.paused is true: nothing is changed",
+            "reconciliation is paused by spec.paused",
         ));
     }
     if let Err((reason, why)) = refuse::check(spec)
         .and_then(|()| refuse::name_of_a_part(input))
         .and_then(|()| refuse::smaller_quorum(input))
+        .and_then(|()| offload::check_unchanged(input).map_err(|why| ("ImmutableField", why)))
     {
         return Plan::only(Verdict::new(Outcome::Rejected, reason, why));
     }
@@ -149,10 +157,13 @@ pub fn plan(input: &Input<'_>) -> Plan {
         Ok(children) => children,
         Err(e) => return Plan::only(Verdict::new(Outcome::Rejected, "InvalidSpec", e.to_string())),
     };
+    volumes::keep_sizes(&draft, &mut children);
     let kept = kept::forms(input, &mut children);
     apply(input, children, &mut draft);
     quorum.add(input, &mut draft);
     ready(input, &wishes, &mut draft);
+    draft.conditions.push(zones::condition(input));
+    offload::report(input, &mut draft);
     rolling::plan(input, &consent, &quorum, &kept, &mut draft);
     finish(input, &wishes, &consent, &quorum, draft)
 }
@@ -186,7 +197,10 @@ fn apply(input: &Input<'_>, children: Vec<Value>, draft: &mut Draft) {
         if goes {
             // Applying it would change what goes; a set with another claim template would even be refused (rule 9).
             let (kind, name) = &key;
-            draft.open("WaitingForDeletion", format!("{kind} {name} is being deleted, then it is made anew"));
+            draft.open(
+                "WaitingForDeletion",
+                format!("{kind} {name} is being deleted and will then be recreated"),
+            );
         } else if !held {
             actions.push(Action::Apply(Box::new(child)));
         }
@@ -266,7 +280,10 @@ fn finish(
         (!draft.steps.is_empty()).then(|| PlanStatus { hash: consent.hash.clone(), steps: draft.steps });
     let verdict = match (quorum, draft.open.first()) {
         (Quorum::Stalled { reason, why }, _) => Verdict::new(Outcome::Rejected, reason, why.clone()),
-        (_, None) => Verdict::new(Outcome::Done, "Ready", "everything is as the spec says"),
+        (_, None) => match draft.not_expandable {
+            Some(why) => Verdict::new(Outcome::Rejected, "VolumeNotExpandable", why),
+            None => Verdict::new(Outcome::Done, "Ready", "the Cluster matches its spec"),
+        },
         (_, Some((reason, message))) => Verdict::new(Outcome::Working, reason, message.clone()),
     };
     Plan {
@@ -274,6 +291,9 @@ fn finish(
             Outcome::Working | Outcome::Retrying => Some(3),
             // Mended by a person on the data plane's side.
             Outcome::Rejected => Some(30),
+            Outcome::Done if input.cluster.spec.offload.is_some() && offload::url_in_use(input).is_none() => {
+                Some(10)
+            }
             Outcome::Done if !wishes.bookies_evictable => Some(15),
             Outcome::Done | Outcome::Paused => None,
         },

@@ -59,11 +59,11 @@ pub(super) fn ask(input: &Input<'_>, role: Role, pod: &PodView, draft: &mut Draf
     if role == Role::Broker && !pod.ready && broker(input, &pod.name).is_some_and(|m| !m.live) {
         return given;
     }
-    let waits = |why: String| Permission::Waits(format!("the quorum's consent: {why}"));
+    let waits = |why: String| Permission::Waits(format!("the metadata quorum to allow the restart: {why}"));
     match input.observed.consents.get(&uuid) {
         None => {
             draft.asks.push(uuid);
-            waits("it is asked".to_owned())
+            waits("check in progress".to_owned())
         }
         Some(Err(why)) => waits(why.clone()),
         Some(Ok(reasons)) if reasons.is_empty() => {
@@ -74,7 +74,7 @@ pub(super) fn ask(input: &Input<'_>, role: Role, pod: &PodView, draft: &mut Draf
             if broker(input, &pod.name).is_some_and(|m| m.state == "rw") {
                 draft.actions.push(Action::DrainBroker { uuid, name: pod.name.clone(), undo: false });
             }
-            Permission::Waits("others to take over its partitions".to_owned())
+            Permission::Waits("other brokers to take over its partitions".to_owned())
         }
         Some(Ok(reasons)) => waits(reasons.join(", ")),
     }

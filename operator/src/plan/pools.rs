@@ -221,7 +221,7 @@ fn leave(
         return if never {
             Ok(())
         } else {
-            Err(Blocked("the identity of its volume is not known yet".to_owned()))
+            Err(Blocked("the UUID of its volume is not known yet".to_owned()))
         };
     };
     let state = volumes::state(input, &uuid);
@@ -229,14 +229,14 @@ fn leave(
         return Ok(());
     }
     if let Some(waits) = &consent.waits_for {
-        return Err(Blocked(format!("waits for {waits}")));
+        return Err(Blocked(format!("waiting for {waits}")));
     }
     match state {
-        None => Err(Blocked(format!("no answer from the quorum about {uuid}"))),
+        None => Err(Blocked(format!("the metadata quorum has not reported the state of {uuid}"))),
         // Were the wish taken back, a retired bookie would be left between others, where no smaller set removes it.
-        Some(state @ ("draining" | "lost")) if !highest => {
-            Err(Blocked(format!("{uuid} is {state} and is retired after those with higher numbers")))
-        }
+        Some(state @ ("draining" | "lost")) if !highest => Err(Blocked(format!(
+            "{uuid} is {state} and will be retired after the bookies with higher ordinals"
+        ))),
         Some("draining") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });
             Err(Blocked(needed(input, &uuid, "draining: its data is being copied to other bookies")))
@@ -248,7 +248,7 @@ fn leave(
         Some(state) => {
             let claim = claim_of(pod);
             draft.actions.push(Action::Drain { uuid: uuid.clone(), pod: pod.to_owned(), claim });
-            Err(Blocked(format!("{uuid} is {state} and is to be drained")))
+            Err(Blocked(format!("{uuid} is {state} and will be drained")))
         }
     }
 }

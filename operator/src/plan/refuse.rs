@@ -11,35 +11,37 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), Refusal> {
     let invalid = |why: String| Err(("InvalidSpec", why));
     let unsupported = |why: &str| Err(("Unsupported", why.to_owned()));
     if ![1, 3, 5].contains(&spec.meta.replicas) {
-        return invalid(format!("spec.meta.replicas: 1, 3 or 5, not {}", spec.meta.replicas));
+        return invalid(format!("spec.meta.replicas: must be 1, 3 or 5, not {}", spec.meta.replicas));
     }
     if spec.bookie_pools.is_empty() {
-        return invalid("spec.bookiePools: at least one".to_owned());
+        return invalid("spec.bookiePools: at least one pool is required".to_owned());
     }
     if spec.image.is_some() && spec.version.is_some() {
-        return invalid("give either spec.version or spec.image".to_owned());
+        return invalid("spec.version and spec.image are mutually exclusive".to_owned());
     }
     let sizes =
         spec.bookie_pools.iter().map(|p| (format!("spec.bookiePools[{}].storage.size", p.name), &p.storage));
     for (field, storage) in sizes.chain([("spec.meta.storage.size".to_owned(), &spec.meta.storage)]) {
         match storage.size.bytes() {
             Ok(bytes) if bytes >= MIN_VOLUME => {}
-            Ok(_) => return invalid(format!("{field}: {} is too small, at least 64Mi", storage.size)),
+            Ok(_) => return invalid(format!("{field}: {} is too small: the minimum is 64Mi", storage.size)),
             Err(e) => return invalid(format!("{field}: {e}")),
         }
     }
     for (i, w) in spec.updates.windows.iter().enumerate() {
         match w.duration.millis() {
             Ok(1..=86_400_000) => {}
-            Ok(_) => return invalid(format!("spec.updates.windows[{i}].duration: above 0 and at most 24h")),
+            Ok(_) => {
+                return invalid(format!(
+                    "spec.updates.windows[{i}].duration: must be above 0 and at most 24h"
+                ));
+            }
             Err(e) => return invalid(format!("spec.updates.windows[{i}].duration: {e}")),
         }
     }
-    if spec.offload.is_some() {
-        return unsupported("spec.offload: this version does not offload to object storage yet");
-    }
+    super::offload::check(spec).and_then(|()| super::listeners::check(spec)).or_else(invalid)?;
     if spec.listeners.iter().any(|l| l.tls.is_some()) {
-        return unsupported("spec.listeners[].tls: this version does not serve TLS yet");
+        return unsupported("spec.listeners[].tls: this version does not support TLS");
     }
     Ok(())
 }
@@ -53,7 +55,7 @@ pub(super) fn name_of_a_part(input: &Input<'_>) -> Result<(), Refusal> {
         return Ok(());
     }
     let why = format!(
-        "metadata.name: {name} is what a part of another Cluster may be called: neither -meta nor -broker at the end, nor -bookie in it"
+        "metadata.name: {name} could collide with the objects of another Cluster: it must not end in -meta, -broker or -bookie, or contain -bookie-"
     );
     Err(("InvalidSpec", why))
 }
@@ -66,7 +68,7 @@ pub(super) fn smaller_quorum(input: &Input<'_>) -> Result<(), Refusal> {
     match members.map(|c| c.ordinal + 1).max() {
         Some(had) if had > wished => {
             let why = format!(
-                "spec.meta.replicas: the volumes of this Cluster carry a quorum of {had}, which can grow but not shrink: set it to {had}"
+                "spec.meta.replicas: the existing volumes hold a quorum of {had} members, which can grow but not shrink: set it to {had}"
             );
             Err(("InvalidSpec", why))
         }

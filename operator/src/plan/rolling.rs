@@ -35,12 +35,16 @@ pub(super) fn plan(
         let before = busy;
         busy |= !held.is_empty();
         for pod in held {
-            draft.step("ReplacePod", &pod.name, Some("a person: its claim was deleted".to_owned()));
+            draft.step(
+                "ReplacePod",
+                &pod.name,
+                Some("manual intervention: its PersistentVolumeClaim was deleted".to_owned()),
+            );
         }
         let (never, rest): (Vec<&PodView>, Vec<&PodView>) = old.into_iter().partition(|p| !p.was_ready);
         for pod in never {
             draft.step("ReplacePod", &pod.name, None);
-            replace(pod, "it never was ready, and a newer revision is there", None, draft);
+            replace(pod, "it never became ready, and a newer revision is available", None, draft);
         }
         if rest.is_empty() {
             continue;
@@ -48,7 +52,7 @@ pub(super) fn plan(
         let wait = consent
             .waits_for
             .clone()
-            .or_else(|| before.then(|| "the pods of the tier before".to_owned()))
+            .or_else(|| before.then(|| "the pods of the previous role".to_owned()))
             .or_else(|| safe(input, quorum, role, &rest));
         let order = order(quorum, role, rest);
         let at_once = match role {
@@ -60,11 +64,11 @@ pub(super) fn plan(
                 None if i < at_once => match permission::ask(input, role, pod, draft) {
                     Permission::Given { announce } => {
                         draft.step("ReplacePod", &pod.name, None);
-                        replace(pod, "it has an older revision", announce, draft);
+                        replace(pod, "it runs an older revision", announce, draft);
                     }
                     Permission::Waits(why) => draft.step("ReplacePod", &pod.name, Some(why)),
                 },
-                None => draft.step("ReplacePod", &pod.name, Some("the one before".to_owned())),
+                None => draft.step("ReplacePod", &pod.name, Some("the previous pod".to_owned())),
                 Some(why) => draft.step("ReplacePod", &pod.name, Some(why.clone())),
             }
         }
@@ -73,23 +77,22 @@ pub(super) fn plan(
     permission::tidy(input, &all, draft);
     if let Some(set) = input.observed.sets.values().find(|s| !s.settled && !s.deleting) {
         // Its pods cannot be compared yet: "nothing is outdated" would be no answer.
-        let message =
-            format!("StatefulSet {} was changed and its controller has not looked at it yet", set.name);
+        let message = format!("waiting for the StatefulSet controller to observe the change to {}", set.name);
         draft.say("Updated", false, "RollingUpdate", message);
     } else if open == 0 {
-        let mut message = "all pods have the latest revision".to_owned();
+        let mut message = "all pods run the latest revision".to_owned();
         if !kept.is_empty() {
             let sets = kept.join(", ");
             message.push_str(&format!(
-                "; {sets}: in the form of another version of the operator until a change restarts them"
+                "; the pods of {sets} keep the template of another operator version until a spec change restarts them"
             ));
         }
         draft.say("Updated", true, "PodsUpdated", message);
     } else {
         let reason = if consent.waits_for.is_some() { "WaitingForConsent" } else { "RollingUpdate" };
         let message = match &consent.waits_for {
-            Some(why) => format!("{open} pods have an older revision; waits for {why}"),
-            None => format!("{open} pods have an older revision and are replaced one by one"),
+            Some(why) => format!("{open} pods run an older revision; waiting for {why}"),
+            None => format!("{open} pods run an older revision and are being replaced one by one"),
         };
         draft.say("Updated", false, reason, message);
     }
@@ -169,10 +172,10 @@ fn safe(input: &Input<'_>, quorum: &Quorum, role: Role, old: &[&PodView]) -> Opt
             match &observed.quorum {
                 Some(Ok(q)) => match &q.under {
                     Ok(0) => None,
-                    Ok(n) => Some(format!("{n} ledgers to have all their copies checked")),
-                    Err(why) => Some(format!("an answer about missing copies: {why}")),
+                    Ok(n) => Some(format!("{n} ledgers to be fully replicated and verified")),
+                    Err(why) => Some(format!("the number of under-replicated ledgers: {why}")),
                 },
-                Some(Err(why)) => Some(format!("the quorum: {why}")),
+                Some(Err(why)) => Some(format!("the metadata quorum: {why}")),
                 None => None,
             }
         }
@@ -189,7 +192,7 @@ fn meta_safe(input: &Input<'_>, quorum: &Quorum) -> Option<String> {
     let answers: Vec<_> = input.observed.metas.values().flatten().collect();
     let silent = voters.iter().filter(|v| !answers.iter().any(|a| a.node == v.node)).count();
     if silent > 1 {
-        return Some(format!("{silent} voters to answer"));
+        return Some(format!("{silent} voters to respond"));
     }
     let newest = answers.iter().map(|a| a.applied).max().unwrap_or(0);
     let behind = answers.iter().any(|a| a.applied.saturating_add(CAUGHT_UP) < newest);

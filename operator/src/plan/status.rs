@@ -1,14 +1,14 @@
 //! The rest of the status: what people and `/scale` read.
 
 use tidemill_crd::{
-    ClusterStatus,
+    ClusterStatus, Quantity,
     cluster::{Endpoint, MemberStatus, PlanStatus, PoolStatus},
 };
 
 use super::{Input, Quorum};
 use crate::{
-    names::{PORT_GRPC, Role},
-    render::Wishes,
+    names::Role,
+    render::{self, Wishes},
 };
 
 /// Fields of the status without conditions.
@@ -24,6 +24,10 @@ pub struct StatusFields {
     pub members: Option<Vec<MemberStatus>>,
     /// Pools.
     pub pools: Vec<PoolStatus>,
+    /// Size of the quorum's volumes.
+    pub meta_volume_size: Option<Quantity>,
+    /// The bucket, if a broker reaches it now.
+    pub offload_url: Option<String>,
     /// Addresses.
     pub endpoints: Vec<Endpoint>,
     /// What is about to happen.
@@ -64,13 +68,22 @@ pub(super) fn fields(input: &Input<'_>, wishes: &Wishes, quorum: &Quorum) -> Sta
                     pods(Role::Bookie).filter(|p| p.ready && p.pool.as_ref() == Some(&pool.name)).count(),
                 ),
                 draining: draining(input, &pool.name),
+                volume_size: volume_size(input, Role::Bookie, Some(&pool.name)),
             })
             .collect(),
+        meta_volume_size: volume_size(input, Role::Meta, None),
+        offload_url: super::offload::url_in_use(input),
         endpoints: endpoints(input),
         plan: None,
         replicas: count(pods(Role::Broker).filter(|p| !p.deleting).count()),
         selector: selector.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(","),
     }
+}
+
+/// The size that the spec may go back to: that of the set's claim template, which changes after all claims have grown.
+fn volume_size(input: &Input<'_>, role: Role, pool: Option<&str>) -> Option<Quantity> {
+    let template = input.observed.sets.get(&input.names.set(role, pool))?.storage.as_deref()?;
+    Some(Quantity::new(template))
 }
 
 fn members(input: &Input<'_>, quorum: &Quorum) -> Option<Vec<MemberStatus>> {
@@ -127,11 +140,7 @@ fn draining(input: &Input<'_>, pool: &str) -> Vec<String> {
 
 fn endpoints(input: &Input<'_>) -> Vec<Endpoint> {
     let host = input.names.client_host();
-    let listeners = &input.cluster.spec.listeners;
-    if listeners.is_empty() {
-        return vec![Endpoint { name: "grpc".to_owned(), address: format!("{host}:{PORT_GRPC}") }];
-    }
-    listeners
+    render::listeners(&input.cluster.spec)
         .iter()
         .map(|l| Endpoint { name: l.name.clone(), address: format!("{host}:{}", l.port) })
         .collect()
@@ -151,6 +160,10 @@ pub fn fill(status: &mut ClusterStatus, fields: StatusFields) {
         status.members = members;
     }
     status.pools = fields.pools;
+    status.meta_volume_size = fields.meta_volume_size;
+    if fields.offload_url.is_some() {
+        status.offload_url = fields.offload_url;
+    }
     status.endpoints = fields.endpoints;
     status.plan = fields.plan;
     status.replicas = Some(fields.replicas);

@@ -1,6 +1,7 @@
 //! Volumes: the uuid that each carries is noted, and they grow (rules 9, 10).
 
-use tidemill_crd::{Quantity, cluster::Storage};
+use serde_json::Value;
+use tidemill_crd::{ConditionChange, Quantity, cluster::Storage};
 
 use super::{Action, Draft, Input};
 use crate::{names::Role, observe::ClaimView, render::claim_name};
@@ -17,11 +18,11 @@ pub(super) fn plan(input: &Input<'_>, draft: &mut Draft) {
     }
     for claim in input.observed.claims.values().filter(|c| c.lost) {
         let next = replace(input, claim, draft);
-        trouble.push(("VolumeLost", format!("the volume of {} is gone: {next}", claim.name)));
+        trouble.push(("VolumeLost", format!("the volume of {} is lost: {next}", claim.name)));
     }
     for claim in input.observed.claims.values().filter(|c| goes_with_its_pod(input, c)) {
         let why = format!(
-            "{} was deleted, and its volume goes when {} ends: see docs/ops/kubernetes/replace-a-disk.md",
+            "{} was deleted, and its volume will be removed when {} stops: see docs/ops/kubernetes/replace-a-disk.md",
             claim.name,
             claim.pod()
         );
@@ -29,10 +30,24 @@ pub(super) fn plan(input: &Input<'_>, draft: &mut Draft) {
     }
     if let Some((reason, why)) = trouble.first() {
         draft.say("StorageReady", false, reason, why.clone());
+    } else if let Some(why) = draft.not_expandable.clone().filter(|_| growing.is_empty()) {
+        draft.conditions.push(ConditionChange::new("StorageReady", false, "VolumeNotExpandable", why));
     } else if let Some(why) = growing.first() {
         draft.say("StorageReady", false, "Growing", why.clone());
     } else {
-        draft.say("StorageReady", true, "VolumesReady", "all volumes are as the spec says");
+        draft.say("StorageReady", true, "VolumesReady", "all volumes match the spec");
+    }
+}
+
+/// Gives the sets whose volumes cannot be expanded their old claim template, so that all their other changes can be applied.
+pub(super) fn keep_sizes(draft: &Draft, children: &mut [Value]) {
+    for (name, size) in &draft.kept_sizes {
+        let set = children.iter_mut().find(|c| c["kind"] == "StatefulSet" && c["metadata"]["name"] == *name);
+        if let Some(storage) = set
+            .and_then(|set| set.pointer_mut("/spec/volumeClaimTemplates/0/spec/resources/requests/storage"))
+        {
+            *storage = size.as_str().into();
+        }
     }
 }
 
@@ -53,11 +68,11 @@ fn note(input: &Input<'_>, draft: &mut Draft, trouble: &mut Vec<(&'static str, S
             continue;
         };
         match &claim.uuid {
-            Some(noted) if *noted == bookie.uuid => {}
-            Some(noted) if !retired(input, noted) => trouble.push((
+            Some(noted) if *noted == bookie.uuid && !claim.prunable => {}
+            Some(noted) if *noted != bookie.uuid && !retired(input, noted) => trouble.push((
                 "VolumeChanged",
                 format!(
-                    "{}: its volume was {noted} and is {} now: bring the right volume back, or declare {noted} lost, see docs/ops/kubernetes/replace-a-disk.md",
+                    "{}: the volume's UUID changed from {noted} to {}: restore the original volume, or declare {noted} lost, see docs/ops/kubernetes/replace-a-disk.md",
                     claim.name, bookie.uuid
                 ),
             )),
@@ -68,7 +83,7 @@ fn note(input: &Input<'_>, draft: &mut Draft, trouble: &mut Vec<(&'static str, S
     for (pod, meta) in input.observed.metas.iter().filter_map(|(pod, m)| Some((pod, m.as_ref().ok()?))) {
         let Some(ordinal) = crate::names::ordinal(pod) else { continue };
         let Some(claim) = input.observed.claims.get(&claim_name(&set, ordinal)) else { continue };
-        if meta.cluster.is_some() && claim.uuid.as_deref() != Some(meta.member.as_str()) {
+        if meta.cluster.is_some() && (claim.prunable || claim.uuid.as_deref() != Some(meta.member.as_str())) {
             draft.actions.push(Action::NoteUuid { claim: claim.name.clone(), uuid: meta.member.clone() });
         }
     }
@@ -88,14 +103,14 @@ fn replaced(input: &Input<'_>, trouble: &mut Vec<(&'static str, String)>) {
             continue;
         };
         let next = if member.state == "lost" {
-            "its data is being copied from the others; then retire it"
+            "its data is being copied from other bookies; retire the old UUID afterwards"
         } else {
-            "bring the right volume back, or declare it lost"
+            "restore the original volume, or declare it lost"
         };
         trouble.push((
             "VolumeReplaced",
             format!(
-                "{}: its volume was {} and is {} now: {next}, see docs/ops/kubernetes/replace-a-disk.md",
+                "{}: the volume's UUID changed from {} to {}: {next}, see docs/ops/kubernetes/replace-a-disk.md",
                 member.name, member.uuid, new.uuid
             ),
         ));
@@ -126,19 +141,19 @@ fn replace(input: &Input<'_>, claim: &ClaimView, draft: &mut Draft) -> String {
                     name: pod.name.clone(),
                     uid: pod.uid.clone(),
                     version: pod.version.clone(),
-                    why: "its volume is gone".to_owned(),
+                    why: "its volume is lost".to_owned(),
                     announce: None,
                 });
             }
-            "it is made anew".to_owned()
+            "recreating the claim".to_owned()
         }
         Some("lost") => {
             draft.actions.push(Action::Retire { uuid: uuid.clone(), pod: pod.to_owned() });
-            format!("the copies of {uuid} are made again elsewhere, then the claim is made anew")
+            format!(
+                "the data of {uuid} is being replicated to other bookies; the claim will then be recreated"
+            )
         }
-        _ => format!(
-            "{uuid} counts as lost after an hour, or when a person says so (tidemill admin bookie lost)"
-        ),
+        _ => format!("{uuid} is declared lost after an hour, or immediately by `tidemill admin bookie lost`"),
     }
 }
 
@@ -175,19 +190,32 @@ fn grow(
             // What a pod that never started has left behind cannot grow before another pod uses it.
             .filter(|c| c.uuid.is_some() || input.observed.pods.contains_key(c.pod()))
     };
+    let mut refusal = None;
     for claim in claims() {
-        if bytes(&claim.requested).is_some_and(|have| have < wished) {
+        if let Some(why) = input.observed.refused_expansions.get(&claim.name) {
+            refusal.get_or_insert((claim, why));
+        } else if bytes(&claim.requested).is_some_and(|have| have < wished) {
             draft.step("GrowVolume", &claim.name, None);
             draft.actions.push(Action::GrowClaim { claim: claim.name.clone(), size: storage.size.0.clone() });
-            growing.push(format!("{} grows to {}", claim.name, storage.size));
+            growing.push(format!("expanding {} to {}", claim.name, storage.size));
         } else if claim.bound
             && bytes(&claim.capacity).is_some_and(|have| have < bytes(&claim.requested).unwrap_or(0))
         {
-            growing.push(format!("{}: waiting for the storage system to grow it", claim.name));
+            growing.push(format!("{}: waiting for the storage system to expand the volume", claim.name));
         }
     }
     let name = input.names.set(role, pool);
-    let Some(set) = input.observed.sets.get(&name).filter(|s| !s.deleting) else { return };
+    let set = input.observed.sets.get(&name).filter(|s| !s.deleting);
+    if let Some((claim, why)) = refusal {
+        let field = pool.map_or_else(|| "spec.meta".to_owned(), |pool| format!("spec.bookiePools[{pool}]"));
+        let class = claim.class.as_deref().unwrap_or("(none)");
+        let old = claim.requested.as_deref().unwrap_or_default();
+        draft.not_expandable.get_or_insert(format!(
+            "{field}.storage.size: cannot expand volumes of storage class {class} to {}: {why}; allow the expansion, or set the size back to {old}",
+            storage.size
+        ));
+    }
+    let Some(set) = set else { return };
     let Some(have) = bytes(&set.storage) else { return };
     let (size, class) = (set.storage.clone().unwrap_or_default(), &set.storage_class);
     // A pool that came back for its volumes does not know their class: they have what is wished for.
@@ -197,7 +225,7 @@ fn grow(
     let changed = if have > wished {
         Some(format!("{name}: spec.storage.size was {size} and cannot shrink"))
     } else if unnamed && !have_it {
-        let named = |class: &Option<String>| class.clone().unwrap_or_else(|| "the default one".to_owned());
+        let named = |class: &Option<String>| class.clone().unwrap_or_else(|| "the default class".to_owned());
         Some(format!("{name}: spec.storage.class was {} and cannot change", named(class)))
     } else {
         None
@@ -210,8 +238,10 @@ fn grow(
     {
         // The claim template is immutable: the set is made anew, its pods stay (rule 9).
         draft.step("RecreateSet", &name, None);
-        growing.push(format!("{name} is made anew with the volumes that the spec names; its pods stay"));
+        growing.push(format!("recreating {name} with the new volume settings; its pods keep running"));
         draft.actions.push(Action::OrphanSet { name, uid: set.uid.clone(), version: set.version.clone() });
+    } else if refusal.is_some() && !unnamed {
+        draft.kept_sizes.push((name, size));
     } else if have < wished || unnamed {
         // Applying it now would be refused for ever.
         draft.actions.push(Action::HoldSet { name });

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::cluster::Storage;
 
-use crate::names::{Names, Role};
+use crate::names::{ANNOTATION_ARGO_SYNC, ANNOTATION_UUID, Names, Role};
 
 /// Name of the volume in a pod.
 pub const CLAIM: &str = "data";
@@ -18,6 +18,17 @@ pub fn claim_name(set: &str, ordinal: i32) -> String {
 #[must_use]
 pub fn claim_of(pod: &str) -> String {
     format!("{CLAIM}-{pod}")
+}
+
+/// The annotations of a claim whose volume has data. Claims have the label `app.kubernetes.io/instance` and no owner, so Argo CD
+/// with label tracking would otherwise prune them. They are not in the claim template, which is immutable.
+#[must_use]
+pub fn claim_annotations(uuid: &str) -> Value {
+    json!({
+        ANNOTATION_UUID: uuid,
+        ANNOTATION_ARGO_SYNC: "Prune=false,Delete=false",
+        "argocd.argoproj.io/compare-options": "IgnoreExtraneous",
+    })
 }
 
 /// The claim template of a set.

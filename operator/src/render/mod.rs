@@ -5,6 +5,8 @@
 
 mod budget;
 mod claims;
+mod listeners;
+mod offload;
 mod origin;
 mod pod;
 mod policy;
@@ -12,11 +14,15 @@ mod service;
 mod set;
 
 use serde_json::{Value, json};
-use tidemill_crd::{Cluster, cluster::BookiePool};
+use tidemill_crd::{
+    Cluster, ClusterSpec,
+    cluster::{BookiePool, Protocol},
+};
 
 use crate::names::{Names, Role};
 
-pub use claims::{CLAIM, claim_name, claim_of};
+pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
+pub use listeners::listeners;
 
 /// What decides the children besides the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,11 +55,12 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
     let spec = &cluster.spec;
     let mut out = Vec::new();
     for role in Role::ALL {
-        out.push(account(names, role));
+        out.push(account(spec, names, role));
         out.push(service::headless(names, role));
-        out.push(policy::network(names, role));
+        out.push(policy::network(spec, names, role));
     }
     out.push(service::client(spec, names));
+    out.extend(listeners::external_services(spec, names));
     out.push(client_config(spec, names));
     out.push(set::meta(spec, names, wishes)?);
     for (pool, replicas) in &wishes.pools {
@@ -84,22 +91,39 @@ fn owner(cluster: &Cluster) -> Value {
 }
 
 /// Pods talk to nobody's API: an account of their own, without a token.
-fn account(names: &Names, role: Role) -> Value {
-    json!({
+fn account(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
+    let mut account = json!({
         "apiVersion": "v1",
         "kind": "ServiceAccount",
         "metadata": {"name": names.headless(role), "labels": names.labels(Some(role), None)},
         "automountServiceAccountToken": false,
-    })
+    });
+    if let Some(annotations) = offload::identity(spec).filter(|_| role == Role::Broker) {
+        account["metadata"]["annotations"] = json!(annotations);
+    }
+    account
+}
+
+/// The first gRPC port of the client Service.
+#[must_use]
+pub fn client_port(spec: &ClusterSpec) -> i32 {
+    listeners::first(spec, Protocol::Grpc).map_or(crate::names::PORT_GRPC, |listener| listener.port)
 }
 
 /// What a client needs, for `envFrom`.
-fn client_config(spec: &tidemill_crd::ClusterSpec, names: &Names) -> Value {
-    let port = spec.listeners.first().map_or(crate::names::PORT_GRPC, |l| l.port);
+fn client_config(spec: &ClusterSpec, names: &Names) -> Value {
+    let host = names.client_host();
+    let mut data = json!({"TIDEMILL_SERVER": format!("http://{host}:{}", client_port(spec))});
+    if let Some(sqs) = listeners::first(spec, Protocol::Sqs) {
+        data["AWS_ENDPOINT_URL_SQS"] = json!(format!("http://{host}:{}", sqs.port));
+    }
+    if let Some(kafka) = listeners::first(spec, Protocol::Kafka) {
+        data["KAFKA_BOOTSTRAP_SERVERS"] = json!(format!("{host}:{}", kafka.port));
+    }
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": {"name": format!("{}-client", names.cluster), "labels": names.labels(None, None)},
-        "data": {"TIDEMILL_SERVER": format!("http://{}:{port}", names.client_host())},
+        "data": data,
     })
 }

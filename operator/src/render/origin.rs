@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
-use super::{Wishes, pod::Part};
+use super::{Wishes, listeners, offload, pod::Part};
 use crate::{
     digest,
     names::{ANNOTATION_FORM, ANNOTATION_INPUTS, Names, Role},
@@ -36,7 +36,15 @@ fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -
         .map(|(key, value)| (key.clone(), json!(value)))
         .collect();
     let quorum = if part.role == Role::Meta { Vec::new() } else { names.meta_addresses(wishes.metas) };
+    let broker = (part.role == Role::Broker).then(|| {
+        json!({
+            "listeners": listeners::args(spec, names),
+            "offload": offload::flags(spec),
+            "credentials": spec.offload.as_ref().map(|offload| (&offload.credentials, &offload.storage_account)),
+        })
+    });
     slim(json!({
+        "broker": broker,
         "image": wishes.image,
         "pullPolicy": spec.image_pull_policy,
         "pullSecrets": spec.image_pull_secrets,

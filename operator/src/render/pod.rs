@@ -3,15 +3,34 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use tidemill_crd::{ClusterSpec, PodTemplate, Resources};
+use tidemill_crd::{ClusterSpec, PodTemplate, Quantity, Resources};
 
-use super::{CLAIM, RenderError, Wishes};
+use super::{CLAIM, RenderError, Wishes, listeners, offload};
 use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 8] = ["listen", "advertise", "name", "zone", "meta", "data-dir", "data-dirs", "http"];
+const RESERVED: [&str; 18] = [
+    "listen",
+    "advertise",
+    "name",
+    "zone",
+    "meta",
+    "data-dir",
+    "data-dirs",
+    "http",
+    "offload",
+    "offload-credentials",
+    "offload-endpoint",
+    "offload-region",
+    "restore-from",
+    "sqs-listen",
+    "kafka-listen",
+    "kafka-advertise",
+    "kafka-external-listen",
+    "kafka-external-advertise",
+];
 
 /// What differs between roles and pools.
 pub(super) struct Part<'a> {
@@ -50,11 +69,24 @@ pub(super) fn template(
         "topologySpreadConstraints": spread(spec, names, part),
         "containers": [container(spec, names, wishes, part)?],
     });
+    if more.fixed_user == Some(false)
+        && let Some(security) = pod["securityContext"].as_object_mut()
+    {
+        security.retain(|key, _| !["runAsUser", "runAsGroup", "fsGroup"].contains(&key.as_str()));
+    }
     if let Some(pod) = pod.as_object_mut() {
         additions(pod, spec, part, more);
     }
+    if part.role == Role::Broker {
+        offload::add_credentials(spec, &mut pod);
+    }
+    let mut annotations = more.annotations.clone();
+    if let Some(identity) = offload::identity(spec).filter(|_| part.role == Role::Broker) {
+        // The platform injects an identity only into new pods, so a change of it has to replace them.
+        annotations.insert("tidemill.dev/identity".to_owned(), crate::digest::short(&json!(identity)));
+    }
     Ok(json!({
-        "metadata": {"labels": labels, "annotations": more.annotations},
+        "metadata": {"labels": labels, "annotations": annotations},
         "spec": pod,
     }))
 }
@@ -170,6 +202,9 @@ fn container(
             c.insert("volumeMounts".to_owned(), json!([{"name": CLAIM, "mountPath": "/data"}]));
         }
     }
+    if part.role == Role::Broker {
+        listeners::add_to(spec, &mut container);
+    }
     Ok(container)
 }
 
@@ -193,6 +228,15 @@ fn resources(part: &Part<'_>) -> Value {
         BTreeMap::from([("cpu".to_owned(), cpu.to_owned()), ("memory".to_owned(), memory.to_owned())]);
     let mut limits = BTreeMap::new();
     if let Some(r) = part.resources {
+        // The API server rejects a request above its limit.
+        for (resource, limit) in &r.limits {
+            if let Some(request) = requests.get_mut(resource)
+                && let (Ok(default), Ok(most)) = (Quantity::new(request).milli(), limit.milli())
+                && most < default
+            {
+                request.clone_from(&limit.0);
+            }
+        }
         requests.extend(r.requests.iter().map(|(k, v)| (k.clone(), v.0.clone())));
         limits.extend(r.limits.iter().map(|(k, v)| (k.clone(), v.0.clone())));
     }
@@ -220,7 +264,10 @@ fn args(
     match part.role {
         Role::Meta => args.push("--data-dir=/data/meta".to_owned()),
         Role::Bookie => args.push("--data-dirs=/data/bookie".to_owned()),
-        Role::Broker => {}
+        Role::Broker => {
+            args.extend(listeners::args(spec, names));
+            args.extend(offload::flags(spec).iter().map(|(name, value)| flag(name, value)));
+        }
     }
     if part.role != Role::Meta {
         args.push("--zone=$(ZONE)".to_owned());
@@ -232,16 +279,23 @@ fn args(
         let Some((role, name)) = key.split_once('.') else {
             return Err(RenderError {
                 field: field(),
-                why: "keys are ROLE.KEY, such as broker.roll-bytes".to_owned(),
+                why: "keys must be ROLE.KEY, such as broker.roll-bytes".to_owned(),
             });
         };
         if RESERVED.contains(&name) {
-            return Err(RenderError { field: field(), why: "the operator sets this key itself".to_owned() });
+            return Err(RenderError {
+                field: field(),
+                why: "this key is managed by the operator and cannot be set".to_owned(),
+            });
         }
         if role == part.role.name() {
-            // `$(` would be taken for a variable.
-            args.push(format!("--{name}={}", value.replace("$(", "$$(")));
+            args.push(flag(name, value));
         }
     }
     Ok(args)
+}
+
+/// A flag with a user's value, in which `$(` would be taken for a variable.
+fn flag(name: &str, value: &str) -> String {
+    format!("--{name}={}", value.replace("$(", "$$("))
 }

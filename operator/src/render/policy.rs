@@ -1,13 +1,18 @@
 //! Who may talk to whom.
 
 use serde_json::{Value, json};
+use tidemill_crd::ClusterSpec;
 
+use super::{listeners, offload};
 use crate::names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role};
 
+/// Istio's ambient mode tunnels all traffic to a pod through this port, so it is open to exactly those who may use gRPC.
+const PORT_HBONE: i32 = 15_008;
+
 /// Quorum and bookies: the cluster's own pods and the operator. Brokers: everybody. The HTTP port is open to scrapers.
-pub(super) fn network(names: &Names, role: Role) -> Value {
+pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
     let mut ingress = vec![json!({"ports": [{"port": PORT_HTTP, "protocol": "TCP"}]})];
-    let grpc = json!([{"port": PORT_GRPC, "protocol": "TCP"}]);
+    let grpc = json!([{"port": PORT_GRPC, "protocol": "TCP"}, {"port": PORT_HBONE, "protocol": "TCP"}]);
     ingress.push(match role {
         Role::Broker => json!({"ports": grpc}),
         Role::Meta | Role::Bookie => json!({
@@ -21,7 +26,11 @@ pub(super) fn network(names: &Names, role: Role) -> Value {
             ],
         }),
     });
-    json!({
+    if role == Role::Broker {
+        let open = |(_, port): (&str, i32)| json!({"ports": [{"port": port, "protocol": "TCP"}]});
+        ingress.extend(listeners::ports(spec).into_iter().map(open));
+    }
+    let mut policy = json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": {"name": names.headless(role), "labels": names.labels(Some(role), None)},
@@ -30,5 +39,10 @@ pub(super) fn network(names: &Names, role: Role) -> Value {
             "policyTypes": ["Ingress"],
             "ingress": ingress,
         },
-    })
+    });
+    if let Some(egress) = offload::egress(spec, names).filter(|_| role == Role::Broker) {
+        policy["spec"]["policyTypes"] = json!(["Ingress", "Egress"]);
+        policy["spec"]["egress"] = egress;
+    }
+    policy
 }

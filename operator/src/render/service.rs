@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
+use super::listeners;
 use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// Names of pods in DNS, also of those that are not ready (rule 20).
@@ -25,13 +26,10 @@ pub(super) fn headless(names: &Names, role: Role) -> Value {
 
 /// Where clients connect first.
 pub(super) fn client(spec: &ClusterSpec, names: &Names) -> Value {
-    let port =
-        |name: &str, port: i32| json!({"name": name, "port": port, "targetPort": "grpc", "protocol": "TCP"});
-    let ports: Vec<Value> = if spec.listeners.is_empty() {
-        vec![port("grpc", PORT_GRPC)]
-    } else {
-        spec.listeners.iter().map(|l| port(&l.name, l.port)).collect()
-    };
+    let ports: Vec<Value> = listeners::listeners(spec)
+        .iter()
+        .map(|l| json!({"name": l.name, "port": l.port, "targetPort": listeners::target(l).0, "protocol": "TCP"}))
+        .collect();
     json!({
         "apiVersion": "v1",
         "kind": "Service",

@@ -87,6 +87,8 @@ spec:
     ports:
     - port: 7450
       protocol: TCP
+    - port: 15008
+      protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/component: meta
@@ -182,6 +184,8 @@ spec:
     ports:
     - port: 7450
       protocol: TCP
+    - port: 15008
+      protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/component: bookie
@@ -268,6 +272,8 @@ spec:
       protocol: TCP
   - ports:
     - port: 7450
+      protocol: TCP
+    - port: 15008
       protocol: TCP
   podSelector:
     matchLabels:

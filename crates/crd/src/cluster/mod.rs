@@ -3,16 +3,17 @@
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
 mod defaults;
+mod listener;
+mod offload;
 mod spec;
 mod status;
 mod storage;
 mod updates;
 
 pub use defaults::{default_brokers, default_meta};
-pub use spec::{
-    Access, BookiePool, Brokers, Cluster, ClusterSpec, Listener, ListenerTls, Meta, Offload,
-    OffloadCredentials, Placement, TopicDefaults,
-};
+pub use listener::{External, ExternalType, Listener, ListenerTls, Protocol};
+pub use offload::{Offload, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity};
+pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{Storage, StoragePolicy, WhenDeleted};
 pub use updates::{UpdateStrategy, Updates, Weekday, Window};

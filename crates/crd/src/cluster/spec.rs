@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, Storage, StoragePolicy, Updates, defaults};
+use super::{ClusterStatus, Listener, Offload, Storage, StoragePolicy, Updates, defaults};
 use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
 
 /// A Tidemill cluster.
@@ -39,65 +39,77 @@ use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
         priority = 1
     ),
     validation = Rule::new("self.metadata.name.size() <= 24 && self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
-        .message("the name of a Cluster has at most 24 characters: lower-case letters, digits and '-', a letter first: pods and volumes are named after it")
+        .message("a Cluster name must have at most 24 lower-case letters, digits and '-', and start with a letter, because pods and volumes are named after it"),
+    // These rules stand here because they read the status: a size that was never applied can be taken back.
+    validation = Rule::new("quantity(self.spec.meta.storage.size).compareTo(quantity(oldSelf.spec.meta.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.metaVolumeSize) && quantity(self.spec.meta.storage.size).compareTo(quantity(oldSelf.status.metaVolumeSize)) >= 0)")
+        .message("a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool").field_path(".spec.meta.storage"),
+    validation = Rule::new("self.spec.bookiePools.all(p, oldSelf.spec.bookiePools.all(o, o.name != p.name || quantity(p.storage.size).compareTo(quantity(o.storage.size)) >= 0) || (has(oldSelf.status) && has(oldSelf.status.pools) && oldSelf.status.pools.exists(s, s.name == p.name && has(s.volumeSize) && quantity(p.storage.size).compareTo(quantity(s.volumeSize)) >= 0)))")
+        .message("a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool").field_path(".spec.bookiePools")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!(has(self.image) && has(self.version))")
-    .message("give either version or image: image names a whole image, version only the tag of the default one"))]
+    .message("version and image are mutually exclusive: image is a full reference, and version sets only the tag of the default image"))]
+#[x_kube(validation = Rule::new("has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) || self.restoreFrom == oldSelf.restoreFrom)")
+    .message("restoreFrom is immutable and cannot be added or removed: create a new Cluster instead"))]
 pub struct ClusterSpec {
-    /// Version of Tidemill, such as 0.1.0; absent = the operator's own when the Cluster is made, pinned from then on.
+    /// Tidemill version, such as 0.1.0. Defaults to the operator's version when the Cluster is created, and then stays pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9._-]*$"), length(min = 1, max = 128))]
     pub version: Option<String>,
-    /// Whole name of the image instead of `version`.
+    /// Full image reference. Mutually exclusive with `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
-    /// Always, IfNotPresent or Never.
+    /// Image pull policy: Always, IfNotPresent or Never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^(Always|IfNotPresent|Never)$"), length(max = 12))]
     pub image_pull_policy: Option<String>,
-    /// Secrets for the registry.
+    /// Secrets with credentials for the image registry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub image_pull_secrets: Vec<LocalRef>,
-    /// The metadata quorum.
+    /// The metadata quorum, which records topics, ledgers and partition owners.
     #[serde(default)]
     pub meta: Meta,
-    /// Pools of bookies. A pool that is taken out is drained and then removed.
+    /// Pools of bookies, which store the records. A pool that is removed from the list is drained and then deleted.
     #[schemars(length(min = 1, max = 16))]
     pub bookie_pools: Vec<BookiePool>,
-    /// The brokers.
+    /// The brokers, which serve clients and store no data.
     #[serde(default)]
     pub brokers: Brokers,
-    /// Object storage for closed ledgers.
+    /// Object storage for closed ledgers. With it, topics are offloaded unless they opt out. It cannot be removed once it is in use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offload: Option<Offload>,
-    /// Where pods may lie.
+    /// URL of another cluster's bucket and prefix, such as `s3://bucket/old`, from which this Cluster is restored when it is created. It is
+    /// read with the endpoint and credentials of `offload`, and is never changed. Immutable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^(s3|gs|az)://[^/]"), length(max = 512))]
+    pub restore_from: Option<String>,
+    /// Pod placement.
     #[serde(default)]
     pub placement: Placement,
-    /// Ports of the client Service; none = one port 7450 named grpc.
+    /// Ports of the client Service. If none has the protocol GRPC, port 7450 is added with the name grpc.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub listeners: Vec<Listener>,
-    /// Rolling updates.
+    /// When and how rolling updates run.
     #[serde(default)]
     pub updates: Updates,
-    /// Fate of the volumes.
+    /// What happens to the volumes when the Cluster is deleted.
     #[serde(default)]
     pub storage_policy: StoragePolicy,
-    /// Who may use the Cluster.
+    /// Which namespaces may use the Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
-    /// For Topics that do not say otherwise.
+    /// Default settings for the Topics of this Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic_defaults: Option<TopicDefaults>,
-    /// Configuration keys of the roles, such as `broker.roll-bytes` or `bookie.gc-pass-ms`.
+    /// Server configuration as ROLE.KEY, such as `broker.roll-bytes` or `bookie.gc-pass-ms`. A change restarts that role's pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[x_kube(validation = Rule::new("self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))")
-        .message("keys are ROLE.KEY with the role meta, bookie or broker, such as broker.roll-bytes"))]
+        .message("keys must be ROLE.KEY, where ROLE is meta, bookie or broker, such as broker.roll-bytes"))]
     pub config: BTreeMap<String, String>,
-    /// Changes nothing while true; pods go on.
+    /// If true, the operator stops reconciling this Cluster. Its pods keep running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -106,20 +118,20 @@ pub struct ClusterSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.replicas >= oldSelf.replicas")
-    .message("the quorum can grow but not shrink: 1 to 3 to 5"))]
+    .message("the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5"))]
 pub struct Meta {
-    /// Members: 1, 3 or 5.
+    /// Number of quorum members: 1, 3 or 5. It can only be increased.
     #[serde(default = "defaults::default_meta")]
     #[schemars(range(min = 1, max = 5))]
-    #[x_kube(validation = Rule::new("self in [1, 3, 5]").message("the quorum has 1, 3 or 5 members"))]
+    #[x_kube(validation = Rule::new("self in [1, 3, 5]").message("the quorum must have 1, 3 or 5 members"))]
     pub replicas: i32,
-    /// Volume of each member.
+    /// Persistent volume of each member.
     #[serde(default = "meta_storage")]
     pub storage: Storage,
-    /// Processor and memory.
+    /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Additions to the pods.
+    /// Additional pod metadata and scheduling settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 }
@@ -134,27 +146,27 @@ impl Default for Meta {
     }
 }
 
-/// Bookies with one kind of disk.
+/// A group of bookies with the same kind of volume.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BookiePool {
-    /// Name; pods are CLUSTER-bookie-NAME-N.
+    /// Name of the pool. Its pods are named CLUSTER-bookie-NAME-N.
     #[schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 20))]
     pub name: String,
-    /// Bookies. Fewer than now: those with the highest numbers are drained first.
+    /// Number of bookies. Scaling in drains and removes the pods with the highest ordinals.
     #[serde(default = "defaults::bookies")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: i32,
-    /// Volume of each bookie.
+    /// Persistent volume of each bookie.
     pub storage: Storage,
-    /// Zones in which its pods may lie; none = all.
+    /// Zones in which the pods may run. Defaults to all zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(min = 1, max = 63)))]
     pub zones: Vec<String>,
-    /// Processor and memory.
+    /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Additions to the pods.
+    /// Additional pod metadata and scheduling settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 }
@@ -163,14 +175,14 @@ pub struct BookiePool {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Brokers {
-    /// Brokers. Leave it out when an autoscaler owns it.
+    /// Number of brokers. Omit it if an autoscaler manages it.
     #[serde(default = "defaults::default_brokers")]
     #[schemars(range(min = 0, max = 1000))]
     pub replicas: i32,
-    /// Processor and memory.
+    /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Additions to the pods.
+    /// Additional pod metadata and scheduling settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<PodTemplate>,
 }
@@ -181,45 +193,11 @@ impl Default for Brokers {
     }
 }
 
-/// A bucket for closed ledgers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.bucket == oldSelf.bucket && has(self.prefix) == has(oldSelf.prefix) && (!has(self.prefix) || self.prefix == oldSelf.prefix)")
-    .message("bucket and prefix are immutable: what was offloaded lies there"))]
-pub struct Offload {
-    /// Bucket.
-    #[schemars(length(min = 3, max = 63))]
-    pub bucket: String,
-    /// Prefix of all objects.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 256))]
-    pub prefix: Option<String>,
-    /// Region.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 64))]
-    pub region: Option<String>,
-    /// Address of an S3-compatible service.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^https?://"), length(max = 512))]
-    pub endpoint: Option<String>,
-    /// Keys; absent = the pod's own identity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub credentials: Option<OffloadCredentials>,
-}
-
-/// Keys for the bucket.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct OffloadCredentials {
-    /// Secret with `accesskey` and `secretkey`.
-    pub secret_ref: LocalRef,
-}
-
-/// Where pods may lie.
+/// Pod placement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
-    /// Label of nodes that tells their failure zone.
+    /// Node label that identifies the failure zone. Pods and replicas are spread across its values.
     #[serde(default = "defaults::topology_key")]
     #[schemars(length(min = 1, max = 316))]
     pub topology_key: String,
@@ -231,41 +209,11 @@ impl Default for Placement {
     }
 }
 
-/// A port of the client Service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Listener {
-    /// Name of the port.
-    #[schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 15))]
-    pub name: String,
-    /// Number of the port.
-    #[schemars(range(min = 1, max = 65_535))]
-    pub port: i32,
-    /// Encryption.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls: Option<ListenerTls>,
-}
-
-/// Where the certificate comes from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
-#[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
-    .message("tls needs exactly one of secretName and issuerRef"))]
-pub struct ListenerTls {
-    /// Secret of type kubernetes.io/tls.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
-    pub secret_name: Option<String>,
-    /// An issuer of cert-manager.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub issuer_ref: Option<LocalRef>,
-}
-
 /// Who may use the Cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Access {
-    /// Namespaces besides the Cluster's own whose Topics and ConsumerGroups may name it; `*` = all.
+    /// Other namespaces whose Topics and ConsumerGroups may refer to this Cluster. `*` allows all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(length(min = 1, max = 63)))]
     pub topic_namespaces: Vec<String>,
@@ -275,20 +223,20 @@ pub struct Access {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.copies) || !has(self.ackQuorum) || self.copies >= self.ackQuorum")
-    .message("ackQuorum is at most copies"))]
+    .message("ackQuorum must not exceed copies"))]
 pub struct TopicDefaults {
-    /// Copies of each record.
+    /// Replication factor: the number of bookies that store each record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 7))]
     pub copies: Option<i32>,
-    /// Copies that must be on disk before a record is acknowledged.
+    /// Number of replicas that must be on disk before a record is acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 7))]
     pub ack_quorum: Option<i32>,
-    /// Retention by time.
+    /// How long records are kept, such as 7d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_time: Option<Duration>,
-    /// Retention by size of a partition.
+    /// Maximum size of each partition, such as 10Gi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_bytes: Option<Quantity>,
 }

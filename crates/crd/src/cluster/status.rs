@@ -3,49 +3,56 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Condition;
+use crate::{Condition, Quantity};
 
-/// State of a Cluster.
+/// Observed state of a Cluster.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterStatus {
-    /// The generation of the spec that this status judges; -1 = nobody has looked yet.
+    /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// Identity of the quorum, made once in the Cluster's life.
+    /// Unique ID of the cluster, assigned once when the quorum is initialized.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// Version that all pods run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Image that all pods shall run.
+    /// Image that the pods should run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Not used. Earlier operators write it, and could write no status if it were not declared.
+    /// Unused. It is declared so that older operators, which set it, can still write the status.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 10_000))]
     pub template_revision: Option<i32>,
-    /// Members of the quorum and bookies, as the quorum knows them.
+    /// Quorum members and bookies, as recorded by the metadata quorum.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
-    /// Pools of bookies.
+    /// State of each bookie pool.
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
     pub pools: Vec<PoolStatus>,
-    /// Where clients connect.
+    /// Size with which the quorum's volumes are provisioned. `spec.meta.storage.size` cannot be decreased below it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub meta_volume_size: Option<Quantity>,
+    /// URL of the bucket and prefix, once brokers have used them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub offload_url: Option<String>,
+    /// Addresses for clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<Endpoint>,
-    /// What is about to happen and what it waits for.
+    /// Pending steps of an update or a scale-in, and what they are waiting for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
-    /// Broker pods, for `/scale`.
+    /// Number of broker pods, for the scale subresource.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000))]
     pub replicas: Option<i32>,
-    /// Selector of broker pods, for `/scale`.
+    /// Label selector of the broker pods, for the scale subresource.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
 }
@@ -54,13 +61,13 @@ pub struct ClusterStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
-    /// Identity of its volume.
+    /// UUID stored on the member's volume.
     pub uuid: String,
-    /// Pod that carries it.
+    /// Name of the member's pod.
     pub name: String,
-    /// meta, bookie or broker.
+    /// Role of the member: meta, bookie or broker.
     pub role: String,
-    /// Bookies: rw, ro, limbo, draining, lost or retired.
+    /// State of a bookie: rw, ro, limbo, draining, lost or retired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
 }
@@ -69,17 +76,21 @@ pub struct MemberStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolStatus {
-    /// Name.
+    /// Name of the pool.
+    #[schemars(length(max = 63))]
     pub name: String,
-    /// Pods.
+    /// Number of pods.
     #[schemars(range(min = 0, max = 1_000_000))]
     pub replicas: i32,
-    /// Pods that are ready.
+    /// Number of ready pods.
     #[schemars(range(min = 0, max = 1_000_000))]
     pub ready: i32,
     /// Bookies that are being drained.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub draining: Vec<String>,
+    /// Size with which the pool's volumes are provisioned. Its `storage.size` cannot be decreased below it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume_size: Option<Quantity>,
 }
 
 /// An address for clients.
@@ -88,7 +99,7 @@ pub struct PoolStatus {
 pub struct Endpoint {
     /// Name of the listener.
     pub name: String,
-    /// host:port.
+    /// Address as host:port.
     pub address: String,
 }
 
@@ -96,9 +107,9 @@ pub struct Endpoint {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanStatus {
-    /// Names this plan in `updates.approvedPlan`.
+    /// Identifies the plan. Set `spec.updates.approvedPlan` to this value to approve it.
     pub hash: String,
-    /// Steps in order.
+    /// The steps, in order.
     pub steps: Vec<PlanStep>,
 }
 
@@ -106,11 +117,11 @@ pub struct PlanStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PlanStep {
-    /// What is done, such as ReplacePod.
+    /// The action, such as ReplacePod.
     pub action: String,
-    /// To what, such as a pod's name.
+    /// The object that the action applies to, such as a pod.
     pub target: String,
-    /// What it waits for.
+    /// What the step is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
 }

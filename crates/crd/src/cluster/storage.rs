@@ -9,14 +9,12 @@ use crate::Quantity;
 /// A volume per pod. It may grow; its class never changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0")
-    .message("a volume can grow but not shrink: to get smaller volumes add a bookie pool and remove this one"))]
 #[x_kube(validation = Rule::new("has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)")
-    .message("class is immutable: to change it add a bookie pool with the other class and remove this one"))]
+    .message("class is immutable: only bookies can move to another class, by replacing their pool"))]
 pub struct Storage {
-    /// Size of each volume, such as 100Gi.
+    /// Size of each volume, such as 100Gi. It can be increased, but not decreased below the size that the volumes have.
     pub size: Quantity,
-    /// Storage class; absent = the default class.
+    /// Name of the StorageClass. Defaults to the default class. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class: Option<String>,
@@ -26,7 +24,7 @@ pub struct Storage {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StoragePolicy {
-    /// Retain keeps all volumes when the Cluster is deleted, so that a prune loses nothing. Delete deletes them with it.
+    /// Retain keeps the volumes, so that an accidental prune loses no data. Delete deletes them with the Cluster.
     pub when_deleted: WhenDeleted,
 }
 

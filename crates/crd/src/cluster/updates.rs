@@ -11,18 +11,18 @@ use crate::Duration;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Updates {
-    /// Auto: pods are replaced as soon as it is safe. Approve: only after `approvedPlan` names the plan in status.
+    /// Auto replaces pods as soon as it is safe. Approve waits until `approvedPlan` matches `status.plan.hash`.
     #[serde(default)]
     pub strategy: UpdateStrategy,
-    /// Hash of the plan in `status.plan` that may be carried out.
+    /// Hash of the plan that is approved, from `status.plan.hash`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub approved_plan: Option<String>,
-    /// Brokers that are replaced at once. Bookies and members of the quorum always go one by one.
+    /// Number of brokers that are replaced at the same time. Bookies and quorum members are always replaced one at a time.
     #[serde(default = "defaults::max_concurrent")]
     #[schemars(range(min = 1, max = 100))]
     pub max_concurrent: i32,
-    /// Times (UTC) in which pods may be replaced; none = always.
+    /// Maintenance windows, in UTC, during which pods may be replaced. Defaults to any time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub windows: Vec<Window>,
@@ -49,18 +49,18 @@ pub enum UpdateStrategy {
     Approve,
 }
 
-/// A weekly time span.
+/// A weekly maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Window {
-    /// Days on which it begins; none = every day.
+    /// Days on which the window starts. Defaults to every day.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 7))]
     pub days: Vec<Weekday>,
-    /// When it begins, HH:MM in UTC.
+    /// Start time as HH:MM in UTC.
     #[schemars(regex(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$"), length(max = 5))]
     pub start: String,
-    /// How long it lasts, at most 24h.
+    /// Length of the window, at most 24h.
     pub duration: Duration,
 }
 

@@ -56,7 +56,7 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
         // An absent object would keep the defaults inside of it from being seen.
         empty_defaults: &["spec.brokers", "spec.placement", "spec.updates", "spec.storagePolicy"],
     };
-    let topic = Extra { list_maps: &[], empty_defaults: &[] };
+    let topic = Extra { list_maps: &[("status.assignments", "broker")], empty_defaults: &[] };
     let group = Extra { list_maps: &[("status.assignments", "member")], empty_defaults: &[] };
     Ok(vec![
         definition("clusters.yaml", &Cluster::crd(), &cluster)?,

@@ -50,7 +50,7 @@ fn first_second() -> Value {
             "type": "Ready",
             "status": "Unknown",
             "reason": "NotReconciled",
-            "message": "no operator has looked at this object yet",
+            "message": "the operator has not reconciled this object yet",
             "lastTransitionTime": "1970-01-01T00:00:00Z",
         }],
     })

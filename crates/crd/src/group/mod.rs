@@ -2,11 +2,14 @@
 #![allow(unreachable_pub, reason = "the derive of the schema makes copies of the types")]
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
+mod queue;
 mod report;
 mod spec;
 mod status;
 mod validate;
 
+pub(crate) use queue::settings as queue_settings;
+pub use queue::{DedupScope, Filter, HeaderMatch};
 pub use report::{GroupMemory, LagBucket, REPORT_MS, STEADY_MS, Steady};
 pub use spec::{
     Assignment, ConsumerGroup, ConsumerGroupSpec, Delivery, GroupDeletionPolicy, GroupLimits, GroupMode,

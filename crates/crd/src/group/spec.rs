@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ConsumerGroupStatus;
+use super::{ConsumerGroupStatus, DedupScope, Filter};
 use crate::{ClusterRef, Duration};
 
 /// A consumer group.
@@ -45,48 +45,56 @@ use crate::{ClusterRef, Duration};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.groupName) == has(oldSelf.groupName) && (!has(self.groupName) || self.groupName == oldSelf.groupName)")
-    .message("groupName is immutable, set and unset included: make another ConsumerGroup instead"))]
+    .message("groupName is immutable and cannot be added or removed: create a new ConsumerGroup instead"))]
 #[x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.delivery)")
-    .message("delivery belongs to the modes Queue and FifoQueue: a stream has offsets, not deliveries"))]
+    .message("delivery requires mode Queue or FifoQueue"))]
+#[x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.filter)")
+    .message("filter requires mode Queue or FifoQueue"))]
 pub struct ConsumerGroupSpec {
-    /// The Cluster that holds it.
-    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: make another ConsumerGroup instead"))]
+    /// The Cluster that the group belongs to. Immutable.
+    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new ConsumerGroup instead"))]
     pub cluster_ref: ClusterRef,
-    /// Name of the group; absent = the object's name.
+    /// Name of the group. Defaults to the name of this object. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
     pub group_name: Option<String>,
-    /// Topics that it reads, by their names in the Cluster.
+    /// Topics that the group reads, by their names in the Cluster. A queue without topics reads the topic with the group's name, and
+    /// messages that are sent to a queue go to its first topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(length(min = 1, max = 249)))]
     pub topics: Vec<String>,
-    /// How records are handed out.
+    /// How records are delivered. Stream assigns each partition to one member. Queue leases each message to any worker. FifoQueue does
+    /// the same, in order for each key. Immutable.
     #[serde(default)]
-    #[x_kube(validation = Rule::new("self == oldSelf").message("mode is immutable: offsets and deliveries do not turn into each other"))]
+    #[x_kube(validation = Rule::new("self == oldSelf").message("mode is immutable: create a new ConsumerGroup instead"))]
     pub mode: GroupMode,
-    /// Who reads which partition.
+    /// How partitions are assigned to members. Set either `strategy` or `static`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
-    /// Where a group without offsets begins: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
+    /// Where to start if there is no committed offset: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         regex(pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"),
         length(max = 40)
     )]
     pub start_at: Option<String>,
-    /// Queues: leases and dead letters.
+    /// Lease and dead-letter settings, for the modes Queue and FifoQueue only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery: Option<Delivery>,
-    /// When the group counts as behind.
+    /// Selects the records that become messages, for the modes Queue and FifoQueue only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter: Option<Filter>,
+    /// Thresholds for the LagWithinLimit condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<GroupLimits>,
-    /// Moves the committed offsets, once for each new id.
+    /// Resets the committed offsets, once for each new `id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<Reset>,
-    /// What becomes of the group when this object is deleted.
+    /// What happens to the group when this object is deleted. Retain keeps its offsets and configuration. Delete deletes them once the
+    /// group has no members.
     #[serde(default)]
     pub deletion_policy: GroupDeletionPolicy,
-    /// Changes nothing while true.
+    /// If true, the operator stops reconciling this ConsumerGroup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -107,10 +115,11 @@ pub enum GroupMode {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Assignment {
-    /// How partitions are spread over members.
+    /// Assignment strategy. cooperative-sticky balances with as few moves as possible, range assigns adjacent partitions together, and
+    /// uniform spreads them evenly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strategy: Option<Strategy>,
-    /// Partitions of members by their instance id, as TOPIC/PARTITION; the others are read by nobody.
+    /// Fixed assignment from instance ID to partitions, each as TOPIC/PARTITION. Partitions that are not listed are not consumed.
     #[serde(rename = "static", skip_serializing_if = "BTreeMap::is_empty")]
     pub fixed: BTreeMap<String, MemberPartitions>,
 }
@@ -138,30 +147,52 @@ pub enum Strategy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Delivery {
-    /// How long a member has for a message.
+    /// How long a member may process a message before it is delivered again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_duration: Option<Duration>,
-    /// Deliveries before a message goes to the dead-letter topic.
+    /// Number of deliveries before a message moves to the dead-letter topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub max_deliveries: Option<i32>,
-    /// Wait before a released message is delivered again.
+    /// Delay before a released message is delivered again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff: Option<Duration>,
-    /// Topic for messages that nobody could handle.
+    /// Topic for messages that exceed `maxDeliveries`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
     pub dead_letter_topic: Option<String>,
-    /// Within this time a dedup id counts once.
+    /// Period during which messages with the same deduplication ID are accepted only once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dedup_window: Option<Duration>,
+    /// If true, a message without a deduplication ID is deduplicated by its body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dedup_by_content: Option<bool>,
+    /// Whether deduplication IDs are compared in the whole Queue, which is the default, or in each MessageGroup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dedup_scope: Option<DedupScope>,
+    /// If set, `backoff` doubles with each delivery up to this duration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_backoff: Option<Duration>,
+    /// Delay before the first delivery of a message that has no delay of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay: Option<Duration>,
+    /// Age at which a message expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<Duration>,
+    /// If true, expired messages move to the dead-letter topic instead of being dropped.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dead_letter_expired: Option<bool>,
+    /// Maximum number of leased messages in each partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000))]
+    pub max_in_flight: Option<i32>,
 }
 
 /// When the group counts as behind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupLimits {
-    /// Records.
+    /// Maximum acceptable lag, in records.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 9_007_199_254_740_991i64))]
     pub max_lag: Option<i64>,
@@ -171,16 +202,16 @@ pub struct GroupLimits {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Reset {
-    /// A new id is a new reset; the same again does nothing.
+    /// Identifies the reset. Change it to reset again; applying the same ID again has no effect.
     #[schemars(length(min = 1, max = 64))]
     pub id: String,
-    /// earliest, latest, or a time.
+    /// New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
     #[schemars(
         regex(pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"),
         length(max = 40)
     )]
     pub to: String,
-    /// Waits until the group has no members. When false, members are removed first; they join again by themselves.
+    /// If true, the reset waits until the group has no members. If false, the members are removed first and rejoin automatically.
     #[serde(default = "yes")]
     pub require_empty: bool,
 }

@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::Condition;
 
-/// State of a ConsumerGroup.
+/// Observed state of a ConsumerGroup.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerGroupStatus {
-    /// The generation of the spec that this status judges; -1 = nobody has looked yet.
+    /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1))]
     pub observed_generation: Option<i64>,
@@ -19,20 +19,21 @@ pub struct ConsumerGroupStatus {
     /// Name of the group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group_name: Option<String>,
-    /// Empty, Rebalancing, Stable.
+    /// State of the group: Empty, Rebalancing or Stable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
-    /// Members.
+    /// Number of members.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1_000_000))]
     pub members: Option<i32>,
-    /// Who reads what: at most 100 members and 1000 partitions.
+    /// Partitions of each member, limited to 100 members and 1000 partitions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assignments: Vec<AssignmentStatus>,
-    /// 0, <1k, <100k or >=100k records behind, steadily for a minute; the numbers are metrics and `tidemill group describe`.
+    /// Approximate lag in records: `0`, `<1k`, `<100k` or `>=100k`. It changes after the lag has stayed in another range for a minute.
+    /// The metrics and `tidemill group describe` have exact values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_bucket: Option<String>,
-    /// The last reset that was carried out.
+    /// The most recent completed reset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_reset: Option<LastReset>,
 }
@@ -41,18 +42,18 @@ pub struct ConsumerGroupStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AssignmentStatus {
-    /// The member.
+    /// Name of the member.
     pub member: String,
     /// Partitions, as TOPIC/PARTITION.
     pub partitions: Vec<String>,
 }
 
-/// A reset that was carried out.
+/// A completed reset.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LastReset {
-    /// Its id.
+    /// ID of the reset.
     pub id: String,
-    /// Where the offsets went.
+    /// Position that the offsets were reset to.
     pub to: String,
 }

@@ -38,39 +38,53 @@ pub fn validate(group: &ConsumerGroup, old: Option<&ConsumerGroup>) -> Vec<Viola
         }
     };
     let name = GroupName::new(group.group_name()).is_ok();
-    check(name, "spec.groupName", "a group's name has 1 to 249 printable characters without a space");
+    check(name, "spec.groupName", "a group name must have 1 to 249 printable characters and no spaces");
     let topics = s.topics.iter().all(|t| TopicName::new(t).is_ok());
-    let rule =
-        "a topic's name has 1 to 249 characters of a-z, A-Z, 0-9, '.', '_', '-', and is not '.' or '..'";
+    let rule = "a topic name must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', and must not be '.' or '..'";
     check(topics, "spec.topics", rule);
     let stream = s.mode == GroupMode::Stream;
-    let queues = "delivery belongs to the modes Queue and FifoQueue: a stream has offsets, not deliveries";
+    let queues = "delivery requires mode Queue or FifoQueue";
     check(!stream || s.delivery.is_none(), "spec.delivery", queues);
+    check(!stream || s.filter.is_none(), "spec.filter", "filter requires mode Queue or FifoQueue");
+    check(
+        stream || s.reset.is_none(),
+        "spec.reset",
+        "reset requires mode Stream, because a queue has no committed offsets",
+    );
+    check(
+        stream || s.limits.is_none(),
+        "spec.limits",
+        "limits requires mode Stream; the depth of a queue is a metric",
+    );
     if let Some(a) = &s.assignment {
-        let rule = "assignment belongs to mode Stream: a queue gives each message to whoever asks";
+        let rule = "assignment requires mode Stream";
         check(stream, "spec.assignment", rule);
         check(
             a.strategy.is_none() || a.fixed.is_empty(),
             "spec.assignment",
-            "it has either strategy or static",
+            "strategy and static are mutually exclusive",
         );
-        let rule = "a member is named by its instance id, 1 to 249 printable characters without a space, and has a partition";
+        let rule = "each key must be an instance ID of 1 to 249 printable characters without spaces, with at least one partition";
         let printable = |m: &String| (1..=249).contains(&m.len()) && m.bytes().all(|b| b.is_ascii_graphic());
         check(a.fixed.iter().all(|(m, p)| printable(m) && !p.0.is_empty()), "spec.assignment.static", rule);
         let all = || a.fixed.values().flat_map(|p| &p.0);
         let good =
             all().all(|p| parse_partition(p).is_some_and(|(topic, _)| s.topics.iter().any(|t| t == topic)));
-        check(good, "spec.assignment.static", "each is TOPIC/PARTITION with one of spec.topics");
+        check(
+            good,
+            "spec.assignment.static",
+            "each entry must be TOPIC/PARTITION, with a topic from spec.topics",
+        );
         let mut named: Vec<_> = all().collect();
         named.sort_unstable();
         named.dedup();
         check(
             named.len() == all().count(),
             "spec.assignment.static",
-            "each partition is given to one member",
+            "a partition must not be assigned more than once",
         );
     }
-    let position = "earliest, latest, or a time such as 2026-01-31T00:00:00Z";
+    let position = "must be earliest, latest, or a time such as 2026-01-31T00:00:00Z";
     let start = s.start_at.as_ref().is_none_or(|at| parse_position(at).is_some());
     check(start, "spec.startAt", position);
     if let Some(d) = &s.delivery {
@@ -78,22 +92,30 @@ pub fn validate(group: &ConsumerGroup, old: Option<&ConsumerGroup>) -> Vec<Viola
             v.as_ref().is_none_or(|v| v.millis().is_ok_and(|ms| (min..=max).contains(&ms)))
         };
         let lease = within(&d.lease_duration, 1_000, 12 * HOUR_MS);
-        check(lease, "spec.delivery.leaseDuration", "a duration from 1s to 12h, such as 30s");
-        check(within(&d.backoff, 0, 12 * HOUR_MS), "spec.delivery.backoff", "a duration of at most 12h");
+        check(lease, "spec.delivery.leaseDuration", "must be a duration from 1s to 12h, such as 30s");
+        check(
+            within(&d.backoff, 0, 12 * HOUR_MS),
+            "spec.delivery.backoff",
+            "must be a duration of at most 12h",
+        );
         let window = within(&d.dedup_window, 0, 24 * HOUR_MS);
-        check(window, "spec.delivery.dedupWindow", "a duration of at most 24h, such as 5m");
+        check(window, "spec.delivery.dedupWindow", "must be a duration of at most 24h, such as 5m");
         let other = d.dead_letter_topic.as_ref().is_none_or(|t| !s.topics.contains(t));
-        check(other, "spec.delivery.deadLetterTopic", "another topic than those that the group reads");
+        check(other, "spec.delivery.deadLetterTopic", "must not be a topic that the group reads");
     }
     let reset = s.reset.as_ref().is_none_or(|r| parse_position(&r.to).is_some());
     check(reset, "spec.reset.to", position);
     if let Some(old) = old.map(|o| &o.spec) {
-        let cluster = "clusterRef is immutable: make another ConsumerGroup instead";
+        let cluster = "clusterRef is immutable: create a new ConsumerGroup instead";
         check(s.cluster_ref == old.cluster_ref, "spec.clusterRef", cluster);
-        let name = "groupName is immutable, set and unset included: make another ConsumerGroup instead";
+        let name =
+            "groupName is immutable and cannot be added or removed: create a new ConsumerGroup instead";
         check(s.group_name == old.group_name, "spec.groupName", name);
-        let mode = "mode is immutable: offsets and deliveries do not turn into each other";
+        let mode = "mode is immutable: create a new ConsumerGroup instead";
         check(s.mode == old.mode, "spec.mode", mode);
+    }
+    if out.is_empty() {
+        out.extend(super::queue_settings(s).err());
     }
     out
 }

@@ -35,18 +35,18 @@ impl ClusterGate {
             Self::Missing { cluster } => Some(Verdict::new(
                 Outcome::Working,
                 "WaitingForCluster",
-                format!("there is no Cluster {cluster}"),
+                format!("Cluster {cluster} does not exist"),
             )),
             Self::NotReady { why } => Some(Verdict::new(
                 Outcome::Working,
                 "WaitingForCluster",
-                format!("the Cluster does not answer: {why}"),
+                format!("the Cluster is unavailable: {why}"),
             )),
             Self::Forbidden { cluster, namespace } => Some(Verdict::new(
                 Outcome::Rejected,
                 "NotAllowed",
                 format!(
-                    "Cluster {cluster} does not allow objects of namespace {namespace}: add it to its spec.access.topicNamespaces"
+                    "Cluster {cluster} does not allow objects from namespace {namespace}: add the namespace to the Cluster's spec.access.topicNamespaces"
                 ),
             )),
         }

@@ -7,7 +7,9 @@ use tidemill_types::{Assignor, StartAt};
 use super::{Claim, ClusterGate};
 use crate::{
     ConditionChange, ConsumerGroup, Outcome, Verdict,
-    group::{GroupDeletionPolicy, GroupMode, Strategy, parse_partition, parse_position, validate},
+    group::{
+        GroupDeletionPolicy, GroupMode, Strategy, parse_partition, parse_position, queue_settings, validate,
+    },
 };
 
 /// Topic and index.
@@ -26,6 +28,10 @@ pub struct GroupWish {
     pub fixed: BTreeMap<String, BTreeSet<TopicPartition>>,
     /// Where it begins without a committed offset; `None`: the member decides.
     pub start_at: Option<StartAt>,
+    /// How records are delivered.
+    pub mode: GroupMode,
+    /// The `queue.*` settings.
+    pub settings: BTreeMap<String, String>,
 }
 
 /// A group as the cluster has it.
@@ -163,6 +169,8 @@ fn wish(group: &ConsumerGroup) -> GroupWish {
         assignor,
         fixed,
         start_at: s.start_at.as_deref().and_then(parse_position),
+        mode: s.mode,
+        settings: queue_settings(s).unwrap_or_default(),
     }
 }
 
@@ -174,15 +182,11 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     }
     let spec = &object.group.spec;
     if spec.paused {
-        return GroupPlan::new(Outcome::Paused, "Paused", "spec.paused is true: nothing is changed");
+        return GroupPlan::new(Outcome::Paused, "Paused", "reconciliation is paused by spec.paused");
     }
     if let Some(first) = validate(object.group, None).first() {
         let why = format!("{}: {}", first.field, first.message);
         return GroupPlan::new(Outcome::Rejected, "InvalidSpec", why);
-    }
-    if spec.mode != GroupMode::Stream {
-        let why = format!("spec.mode: {:?} is not in this version, Stream is", spec.mode);
-        return GroupPlan::new(Outcome::Rejected, "Unsupported", why);
     }
     if let Some(verdict) = seen.gate.verdict() {
         return GroupPlan::of(verdict);
@@ -204,7 +208,8 @@ pub fn plan_group(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
         Some(first) if group.config.as_ref().is_some_and(|c| c.topics == wish.topics) => {
             let more = group.missing.len() - 1;
             let others = if more > 0 { format!(" and {more} more") } else { String::new() };
-            let why = format!("topic {first}{others} does not exist: the group reads it when it does");
+            let why =
+                format!("topic {first}{others} does not exist: the group will read it once it is created");
             ConditionChange::new("TopicsFound", false, "TopicMissing", why)
         }
         _ => ConditionChange::absent("TopicsFound"),
@@ -219,12 +224,15 @@ fn claim(object: GroupObject<'_>, wish: &GroupWish, group: &GroupSeen) -> (Group
     // An object that was made anew under its name is the same owner.
     let other = holder.filter(|h| h.uid != object.uid && h.owner != object.owner);
     if let Some(h) = other.filter(|_| !group.holder_gone) {
-        let why = format!("group {name} belongs to {}: this one takes over when it is free", h.owner);
+        let why = format!(
+            "group {name} is managed by {}: this object takes over when that one is deleted",
+            h.owner
+        );
         return (GroupPlan::new(Outcome::Rejected, "Conflict", why), false);
     }
     let own = Claim { uid: object.uid.to_owned(), owner: object.owner.to_owned() };
     if holder == Some(&own) && group.config.as_ref() == Some(wish) {
-        let why = format!("group {name} is as specified");
+        let why = format!("group {name} matches the spec");
         return (GroupPlan::new(Outcome::Done, "Ready", why), true);
     }
     let mut plan =
@@ -247,11 +255,11 @@ fn reset_once(plan: &mut GroupPlan, object: GroupObject<'_>, wish: &GroupWish, g
     // Checked with the rest of the spec.
     let Some(to) = parse_position(&reset.to) else { return };
     if reset.require_empty && group.members > 0 {
-        let why = format!("reset {} waits until the group has no members", reset.id);
+        let why = format!("reset {} is waiting until the group has no members", reset.id);
         plan.verdict = Verdict::new(Outcome::Working, "WaitingForEmptyGroup", why);
         return;
     }
-    let why = format!("reset {} to {} is being carried out", reset.id, reset.to);
+    let why = format!("reset {} to {} is in progress", reset.id, reset.to);
     plan.verdict = Verdict::new(Outcome::Working, "Resetting", why);
     plan.differences.push(format!("reset: {} -> {}", reset.id, reset.to));
     plan.actions.push(GroupAction::Reset {
@@ -285,14 +293,18 @@ fn differences(wish: &GroupWish, old: Option<&GroupWish>) -> Vec<String> {
         };
         w.fixed.iter().map(of).collect::<Vec<_>>().join(" ")
     };
+    let keys: BTreeSet<&String> = old.settings.keys().chain(wish.settings.keys()).collect();
+    let setting = |w: &GroupWish, key: &String| w.settings.get(key).cloned().unwrap_or_default();
+    let settings = keys.into_iter().map(|key| (key.as_str(), setting(old, key), setting(wish, key)));
     let pairs = [
+        ("mode", format!("{:?}", old.mode), format!("{:?}", wish.mode)),
         ("topics", topics(old), topics(wish)),
         ("assignment.strategy", shown_assignor(old.assignor), shown_assignor(wish.assignor)),
         ("assignment.static", fixed(old), fixed(wish)),
         ("startAt", shown_start(old.start_at), shown_start(wish.start_at)),
     ];
     let text = |t: String| if t.is_empty() { "(none)".to_owned() } else { t };
-    let differ = pairs.into_iter().filter(|(_, old, new)| old != new);
+    let differ = pairs.into_iter().chain(settings).filter(|(_, old, new)| old != new);
     differ.map(|(field, old, new)| format!("{field}: {} -> {}", text(old), text(new))).collect()
 }
 
@@ -325,32 +337,32 @@ fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
     let done = |why: &str| GroupPlan::new(Outcome::Done, "Deleted", why);
     let retain = object.group.spec.deletion_policy == GroupDeletionPolicy::Retain;
     match &seen.gate {
-        ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} is gone")),
+        ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} no longer exists")),
         ClusterGate::NotReady { why } if !retain => {
-            let why = format!("the group's deletion waits for the Cluster: {why}");
+            let why = format!("the group's deletion is waiting for the Cluster: {why}");
             return GroupPlan::new(Outcome::Retrying, "WaitingForCluster", why);
         }
-        ClusterGate::NotReady { .. } => return done("configuration and committed offsets stay"),
+        ClusterGate::NotReady { .. } => return done("the configuration and committed offsets are kept"),
         // What was never allowed made nothing.
-        ClusterGate::Forbidden { .. } => return done("the Cluster never took it"),
+        ClusterGate::Forbidden { .. } => return done("the group was never created in the Cluster"),
         ClusterGate::Open => {}
     }
     let own = |g: &&GroupSeen| g.claim.as_ref().is_some_and(|c| c.uid == object.uid);
     let Some(group) = seen.group.as_ref().filter(own) else {
-        return done("no group is claimed by this object");
+        return done("this object manages no group");
     };
     let (name, uid) = (object.group.group_name().to_owned(), object.uid.to_owned());
     if retain {
-        let why = "configuration and committed offsets stay (deletionPolicy Retain)";
+        let why = "the configuration and committed offsets are kept (deletionPolicy Retain)";
         let mut plan = GroupPlan::new(Outcome::Working, "Deleting", why);
         plan.actions.push(GroupAction::Release { name, uid });
         return plan;
     }
     if group.members > 0 {
-        let why = format!("group {name} goes when it has no members any more");
+        let why = format!("group {name} will be deleted once it has no members");
         return GroupPlan::new(Outcome::Working, "WaitingForEmptyGroup", why);
     }
-    let mut plan = GroupPlan::new(Outcome::Working, "Deleting", format!("group {name} is being removed"));
+    let mut plan = GroupPlan::new(Outcome::Working, "Deleting", format!("group {name} is being deleted"));
     plan.actions.push(GroupAction::Remove { name, uid });
     plan
 }

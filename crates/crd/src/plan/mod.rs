@@ -36,6 +36,12 @@ pub fn manifest_uid(namespace: &str, name: &str) -> String {
     format!("{MANIFEST}{namespace}/{name}")
 }
 
+/// Whether a claim belongs to a manifest that was applied without Kubernetes.
+#[must_use]
+pub fn is_manifest_uid(uid: &str) -> bool {
+    uid.starts_with(MANIFEST)
+}
+
 const MANIFEST: &str = "manifest:";
 
 /// Whether the claim is that of an earlier custom resource of this one's name. That one is gone: there is one of a name at a time.

@@ -26,8 +26,10 @@ pub struct Refusal {
 pub fn refused(r: &Refusal) -> Verdict {
     let message = match &r.held_by {
         Some(owner) if !owner.is_empty() && !r.message.contains(owner.as_str()) => {
-            format!("{} (held by {owner})", r.message)
+            format!("{} (managed by {owner})", r.message)
         }
+        // The broker's messages usually name both already.
+        _ if r.message.contains(&r.field) && r.message.contains(&r.allowed) => r.message.clone(),
         _ if !r.field.is_empty() && !r.allowed.is_empty() => {
             format!("{}: {} (allowed: {})", r.field, r.message, r.allowed)
         }

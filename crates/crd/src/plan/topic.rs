@@ -151,7 +151,7 @@ pub fn plan_topic(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
         return TopicPlan::new(Verdict::new(
             Outcome::Paused,
             "Paused",
-            "spec.paused is true: nothing is changed",
+            "reconciliation is paused by spec.paused",
         ));
     }
     let violations = validate(object.topic, None);
@@ -166,10 +166,7 @@ pub fn plan_topic(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     let name = object.topic.metadata.name.as_deref().unwrap_or_default();
     let wish = match wish(name, spec, object.defaults) {
         Ok(wish) => wish,
-        Err(r) => {
-            let reason = if r.unsupported { "Unsupported" } else { "InvalidSpec" };
-            return TopicPlan::rejected(reason, r.to_string());
-        }
+        Err(r) => return TopicPlan::rejected("InvalidSpec", r.to_string()),
     };
     let mut plan = match &seen.topic {
         None => apply(object, &wish, "Creating", format!("topic {} is being created", wish.name)),
@@ -208,19 +205,19 @@ fn of_existing(
     let adoption = object.topic.spec.adoption;
     let mut plan = if let Some(t) = &topic.tombstone {
         let same = t.former.as_ref().is_none_or(|f| f.owner == object.owner || f.uid == object.uid);
-        let by = t.former.as_ref().map_or("nobody", |f| f.owner.as_str());
+        let by = t.former.as_ref().map_or_else(String::new, |f| format!(" by {}", f.owner));
         let allowed =
             same || adoption == Adoption::Take || (adoption == Adoption::IfMatches && differences.is_empty());
         if !allowed {
             let why = format!(
-                "topic {name} was deleted by {by} and is not purged yet; adoption Take brings it back"
+                "topic {name} was deleted{by} and is not purged yet; set adoption to Take to restore it"
             );
             return TopicPlan::rejected("Tombstoned", why);
         }
         if shrinks {
             return shrink(wish, topic);
         }
-        apply(object, wish, "Undeleting", format!("topic {name}, deleted by {by}, is being brought back"))
+        apply(object, wish, "Undeleting", format!("topic {name}, deleted{by}, is being restored"))
     } else {
         match &topic.claim {
             Some(c) if c.uid == object.uid => {}
@@ -230,7 +227,7 @@ fn of_existing(
                     return shrink(wish, topic);
                 }
                 let why =
-                    format!("topic {name} was an earlier object's of this name and is being taken over");
+                    format!("topic {name} is being taken over from an earlier object with the same name");
                 let mut plan = apply(object, wish, "Adopting", why);
                 if let Some(TopicAction::Apply { adoption, .. }) = plan.actions.first_mut() {
                     *adoption = Adoption::Take;
@@ -241,22 +238,22 @@ fn of_existing(
             }
             // Rule 8: one wins, the loser says whom it lost to, and takes over when it is free.
             Some(c) => {
-                return TopicPlan::rejected("Conflict", format!("topic {name} is claimed by {}", c.owner));
+                return TopicPlan::rejected("Conflict", format!("topic {name} is managed by {}", c.owner));
             }
             None if adoption == Adoption::Fail => {
                 let why = format!(
-                    "topic {name} exists and is claimed by nobody; set adoption to IfMatches or Take"
+                    "topic {name} already exists and no object manages it; set adoption to IfMatches or Take"
                 );
                 return TopicPlan::rejected("Exists", why);
             }
             None if adoption == Adoption::IfMatches && !differences.is_empty() => {
-                let partitions = format!("{} partitions, {} wished", topic.partitions, wish.partitions);
+                let partitions = format!("{} partitions instead of {}", topic.partitions, wish.partitions);
                 let shown = |d: &String| {
                     if d.starts_with("partitions: ") { partitions.clone() } else { d.clone() }
                 };
                 let all: Vec<String> = differences.iter().map(shown).collect();
                 let why =
-                    format!("topic {name} exists, is claimed by nobody and differs: {}", all.join(", "));
+                    format!("topic {name} already exists and differs from the spec: {}", all.join(", "));
                 return TopicPlan::rejected("Exists", why);
             }
             None if shrinks => return shrink(wish, topic),
@@ -273,7 +270,7 @@ fn of_existing(
         if differences.is_empty() && !renamed {
             settled(wish, topic, object.was_ready)
         } else {
-            apply(object, wish, "Changing", format!("topic {name} is being changed"))
+            apply(object, wish, "Changing", format!("topic {name} is being updated"))
         }
     };
     plan.differences = differences;
@@ -282,7 +279,7 @@ fn of_existing(
 
 fn shrink(wish: &TopicWish, topic: &TopicSeen) -> TopicPlan {
     let why = format!(
-        "topic {} has {} partitions, {} are asked for: a topic never shrinks",
+        "topic {} has {} partitions, but the spec has {}: partitions cannot be decreased",
         wish.name, topic.partitions, wish.partitions
     );
     TopicPlan::rejected("PartitionsShrink", why)
@@ -293,7 +290,7 @@ fn settled(wish: &TopicWish, topic: &TopicSeen, was_ready: bool) -> TopicPlan {
         let why = format!("not every partition of topic {} has an owner yet", wish.name);
         return TopicPlan::new(Verdict::new(Outcome::Working, "WaitingForOwners", why));
     }
-    TopicPlan::new(Verdict::new(Outcome::Done, "Ready", format!("topic {} is as specified", wish.name)))
+    TopicPlan::new(Verdict::new(Outcome::Done, "Ready", format!("topic {} matches the spec", wish.name)))
 }
 
 /// Says when copies are fewer than asked for, and what is allowed and risky.
@@ -304,7 +301,9 @@ fn conditions(wish: &TopicWish, seen: &TopicObserved) -> Vec<ConditionChange> {
             "Replicated",
             false,
             "FewerCopies",
-            format!("{max} copies instead of {asked}: the cluster has no more"),
+            format!(
+                "the replication factor is {max} instead of {asked} because the cluster has too few bookies"
+            ),
         ),
         _ => ConditionChange::absent("Replicated"),
     };
@@ -320,10 +319,10 @@ fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     let spec = &object.topic.spec;
     let done = |why: &str| TopicPlan::new(Verdict::new(Outcome::Done, "Deleted", why));
     match &seen.gate {
-        ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} is gone")),
+        ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} no longer exists")),
         // Nothing is known of the topic: not a reason to give up, nor to do anything.
         ClusterGate::NotReady { why } if spec.deletion_policy != DeletionPolicy::Retain => {
-            let why = format!("the topic's deletion waits for the Cluster: {why}");
+            let why = format!("the topic's deletion is waiting for the Cluster: {why}");
             return TopicPlan::new(Verdict::new(Outcome::Retrying, "WaitingForCluster", why));
         }
         _ => {}
@@ -331,10 +330,10 @@ fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     let name = object.topic.topic_name().to_owned();
     let own = |t: &TopicSeen| t.claim.as_ref().is_some_and(|c| c.uid == object.uid);
     let Some(topic) = seen.topic.as_ref().filter(|t| own(t)) else {
-        return done("no topic is claimed by this object");
+        return done("this object manages no topic");
     };
     let mut plan =
-        TopicPlan::new(Verdict::new(Outcome::Working, "Deleting", format!("topic {name} is being let go")));
+        TopicPlan::new(Verdict::new(Outcome::Working, "Deleting", format!("topic {name} is being released")));
     plan.actions = vec![match spec.deletion_policy {
         DeletionPolicy::Retain => TopicAction::Release { name, uid: object.uid.to_owned() },
         policy => TopicAction::Delete {

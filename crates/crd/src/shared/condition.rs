@@ -8,20 +8,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Name of the aspect; each stands here once.
+    /// Type of the condition, such as Ready.
     #[serde(rename = "type")]
     #[schemars(length(min = 1, max = 316))]
     pub type_: String,
     /// True, False or Unknown.
     #[schemars(regex(pattern = "^(True|False|Unknown)$"), length(max = 7))]
     pub status: String,
-    /// One word for machines.
+    /// Machine-readable reason.
     #[schemars(regex(pattern = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"), length(min = 1, max = 1024))]
     pub reason: String,
-    /// A sentence for people.
+    /// Human-readable message.
     #[schemars(length(max = 32768))]
     pub message: String,
-    /// The generation of the spec that this was judged by.
+    /// The generation that this condition describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// When the status last changed.

@@ -11,34 +11,37 @@ use super::Quantity;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodTemplate {
-    /// More labels.
+    /// Additional pod labels. They cannot override the operator's labels.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// More annotations.
+    /// Additional pod annotations.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Labels that a node must have.
+    /// Labels that a node must have to run the pods.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that are tolerated.
+    /// Tolerations of the pods.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub tolerations: Vec<Toleration>,
-    /// Priority class.
+    /// Name of the pods' PriorityClass.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
+    /// Whether the pods run as user and group 65532, which is the default. Set it to false if the platform assigns them, as OpenShift does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fixed_user: Option<bool>,
 }
 
 /// A tolerated taint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Toleration {
-    /// Key of the taint; absent with operator Exists = all keys.
+    /// Key of the taint. Omit it, with the operator Exists, to match all keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 316))]
     pub key: Option<String>,
-    /// Exists or Equal.
+    /// How the value is compared: Exists or Equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^(Exists|Equal)$"), length(max = 6))]
     pub operator: Option<String>,
@@ -46,11 +49,11 @@ pub struct Toleration {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub value: Option<String>,
-    /// NoSchedule, PreferNoSchedule or NoExecute; absent = all.
+    /// Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^(NoSchedule|PreferNoSchedule|NoExecute)$"), length(max = 16))]
     pub effect: Option<String>,
-    /// With NoExecute: how long it is tolerated.
+    /// How long a NoExecute taint is tolerated, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 31_536_000))]
     pub toleration_seconds: Option<i64>,
@@ -60,10 +63,10 @@ pub struct Toleration {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Resources {
-    /// What is set aside for it.
+    /// Resource requests, such as `cpu` and `memory`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, Quantity>,
-    /// What it may use at most.
+    /// Resource limits, such as `cpu` and `memory`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<String, Quantity>,
 }

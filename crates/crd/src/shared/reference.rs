@@ -10,8 +10,8 @@ pub struct ClusterRef {
     /// Name of the Cluster.
     #[schemars(length(min = 1, max = 24))]
     pub name: String,
-    /// Namespace of the Cluster; absent = the object's own. Another one must be allowed by the Cluster's
-    /// `access.topicNamespaces`.
+    /// Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
+    /// `spec.access.topicNamespaces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,
@@ -21,7 +21,7 @@ pub struct ClusterRef {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalRef {
-    /// Its name.
+    /// Name of the object.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
 }

@@ -2,11 +2,14 @@
 #![allow(unreachable_pub, reason = "the derive of the schema makes copies of the types")]
 #![allow(clippy::duplicated_attributes, reason = "columns of one type")]
 
+mod placement;
+mod settings;
 mod spec;
 mod status;
 mod validate;
 mod wish;
 
+pub use placement::{BrokerAssignment, Placement, assignments, placement_condition};
 pub use spec::{
     Adoption, CleanupPolicy, DeletionPolicy, Replication, Retention, RetentionBytes, RetentionTime, Topic,
     TopicOffload, TopicSpec,

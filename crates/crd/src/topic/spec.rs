@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use super::TopicStatus;
+use super::{Placement, TopicStatus};
 use crate::{ClusterRef, Duration, Quantity};
 
 /// A topic.
@@ -34,54 +34,66 @@ use crate::{ClusterRef, Duration, Quantity};
         priority = 1
     ),
     validation = Rule::new("has(self.spec.topicName) || self.metadata.name.size() <= 249")
-        .message("the name of a topic has at most 249 characters: give a shorter one in spec.topicName")
+        .message("a topic name must have at most 249 characters: set a shorter one in spec.topicName")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)")
-    .message("topicName is immutable, set and unset included: make another Topic instead"))]
+    .message("topicName is immutable and cannot be added or removed: create a new Topic instead"))]
 pub struct TopicSpec {
-    /// The Cluster that holds it.
-    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: make another Topic instead"))]
+    /// The Cluster that stores the topic. Immutable.
+    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new Topic instead"))]
     pub cluster_ref: ClusterRef,
-    /// Name of the topic; absent = the object's name.
+    /// Name of the topic. Defaults to the name of this object. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
     #[x_kube(validation = Rule::new("self != '.' && self != '..' && !self.startsWith('__')")
-        .message("a topic's name is not '.' or '..' and does not begin with two underscores: those belong to the system"))]
+        .message("a topic name must not be '.' or '..', and names that start with two underscores are reserved"))]
     pub topic_name: Option<String>,
-    /// Partitions; they only grow.
+    /// Number of partitions. It can only be increased.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 100_000))]
-    #[x_kube(validation = Rule::new("self >= oldSelf").message("partitions only grow: records stay where they are"))]
+    #[x_kube(validation = Rule::new("self >= oldSelf").message("partitions cannot be decreased, because records never move between partitions"))]
     pub partitions: i32,
-    /// Copies of each record.
+    /// Replication factor and ack quorum. Defaults to the Cluster's `topicDefaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,
-    /// How long records stay; absent = the Cluster's default.
+    /// How long records are kept. Defaults to the Cluster's `topicDefaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// What becomes of old records.
+    /// How old records are removed. Delete applies the retention limits, Compact keeps the latest record of each key, and
+    /// CompactAndDelete does both.
     #[serde(default)]
     pub cleanup_policy: CleanupPolicy,
-    /// Whether closed ledgers go to the Cluster's bucket; absent = as the Cluster says.
+    /// Offload of closed ledgers to the Cluster's bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offload: Option<TopicOffload>,
-    /// Largest record batch, such as 1Mi.
+    /// Preferred bookie pools and partition owners. The condition PlacementMet reports whether they are in use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<Placement>,
+    /// Period during which records with the same idempotency key or deduplication ID are stored only once, such as 5m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dedup_window: Option<Duration>,
+    /// If true, records are deleted once every queue that reads the topic has settled them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delete_on_ack: Option<bool>,
+    /// Maximum size of a record batch, such as 1Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_message_bytes: Option<Quantity>,
-    /// Further configuration keys, such as `roll.bytes`.
+    /// Additional topic configuration, such as `roll.bytes`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub config: BTreeMap<String, String>,
-    /// What happens when the topic is there already and nobody claims it.
+    /// What to do if the topic already exists and no object manages it. Fail reports a conflict, IfMatches adopts the topic if it matches
+    /// this spec, and Take adopts and updates it.
     #[serde(default)]
     pub adoption: Adoption,
-    /// What becomes of the topic when this object is deleted.
+    /// What happens to the topic when this object is deleted. Delete deletes it, Retain keeps it, and DeleteIfEmpty waits until it has no
+    /// records.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// How long a deleted topic's records stay, so that applying it again brings them back.
+    /// How long the records of a deleted topic are kept. Applying the Topic again within this time restores them.
     #[serde(default = "purge_after")]
     pub purge_after: Duration,
-    /// Changes nothing while true.
+    /// If true, the operator stops reconciling this Topic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -98,13 +110,13 @@ fn purge_after() -> Duration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.copies >= self.ackQuorum")
-    .message("ackQuorum is at most copies: no more copies can be waited for than there are"))]
+    .message("ackQuorum must not exceed copies (the replication factor)"))]
 pub struct Replication {
-    /// Bookies that get each record.
+    /// Replication factor: the number of bookies that store each record.
     #[serde(default = "copies")]
     #[schemars(range(min = 1, max = 7))]
     pub copies: i32,
-    /// Bookies that must have it on disk before it is acknowledged.
+    /// Number of replicas that must be on disk before a record is acknowledged.
     #[serde(default = "ack_quorum")]
     #[schemars(range(min = 1, max = 7))]
     pub ack_quorum: i32,
@@ -118,22 +130,29 @@ fn ack_quorum() -> i32 {
     2
 }
 
-/// Bucket of closed ledgers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
+/// Offload to object storage.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
 pub struct TopicOffload {
-    /// Whether they go there.
-    pub enabled: bool,
+    /// Whether closed ledgers are offloaded. Defaults to true if the Cluster has a bucket.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    /// How long offloaded records also stay on the bookies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub local_retention: Option<Retention>,
+    /// Longest time that a record waits for its upload to start, such as 10m.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_wait: Option<Duration>,
 }
 
 /// How long records stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Retention {
-    /// Such as 7d, or Unlimited.
+    /// Maximum age of a record, such as 7d, or Unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<RetentionTime>,
-    /// Bytes of a partition, such as 10Gi, or Unlimited.
+    /// Maximum size of each partition, such as 10Gi, or Unlimited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bytes: Option<RetentionBytes>,
 }

@@ -5,40 +5,43 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::BrokerAssignment;
 use crate::Condition;
 
-/// State of a Topic.
+/// Observed state of a Topic.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicStatus {
-    /// The generation of the spec that this status judges; -1 = nobody has looked yet.
+    /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
-    /// Id of the topic in its Cluster.
+    /// ID of the topic in its Cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_id: Option<String>,
-    /// Id of the Cluster.
+    /// ID of the Cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// Name of the topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic_name: Option<String>,
-    /// Partitions that it has.
+    /// Current number of partitions.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100_000))]
     pub partitions: Option<i32>,
-    /// How its partitions were spread when this status last changed. They move without a change of it: `tidemill topic describe` has the
-    /// owners of the moment.
+    /// Placement of the partitions when this status last changed. `tidemill topic describe` shows the current owners.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<TopicPlacement>,
-    /// Configuration in effect.
+    /// The partitions of each broker. It is updated once ownership has settled, and not while brokers are missing or being replaced.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assignments: Vec<BrokerAssignment>,
+    /// The effective configuration, including defaults.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effective: Option<EffectiveConfig>,
-    /// Deleted: when its records go.
+    /// When the records of the deleted topic will be purged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pending_purge_at: Option<String>,
 }
@@ -47,7 +50,7 @@ pub struct TopicStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicPlacement {
-    /// Brokers that owned at least one of them.
+    /// Number of brokers that owned at least one partition.
     #[schemars(range(min = 0, max = 100_000))]
     pub brokers: i32,
 }

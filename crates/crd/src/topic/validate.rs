@@ -20,16 +20,13 @@ impl Violation {
     }
 }
 
-/// Everything that is wrong with a Topic, `old` being what it was before, if it was there. What this version does not do is
-/// not wrong.
+/// Everything that is wrong with a Topic, `old` being what it was before, if it was there.
 #[must_use]
 pub fn validate(topic: &Topic, old: Option<&Topic>) -> Vec<Violation> {
     let mut out = Vec::new();
     let s = &topic.spec;
     let name = topic.metadata.name.as_deref().unwrap_or_default();
-    if let Err(refused) = wish(name, s, None).map_err(|r| (!r.unsupported).then_some(r))
-        && let Some(refused) = refused
-    {
+    if let Err(refused) = wish(name, s, None) {
         out.push(Violation::new(&refused.field, refused.why));
     }
     let mut check = |good: bool, field, message: &str| {
@@ -38,21 +35,21 @@ pub fn validate(topic: &Topic, old: Option<&Topic>) -> Vec<Violation> {
         }
     };
     let purge = s.purge_after.millis().is_ok_and(|ms| ms <= MAX_PURGE_MS);
-    check(purge, "spec.purgeAfter", "purgeAfter is a duration of at most 10 years, such as 72h");
+    check(purge, "spec.purgeAfter", "must be a duration of at most 10 years, such as 72h");
     if let Some(r) = s.replication {
         let in_range = |n: i32| (1..=7).contains(&n);
         check(
             in_range(r.copies) && in_range(r.ack_quorum),
             "spec.replication",
-            "copies and ackQuorum are 1 to 7",
+            "copies and ackQuorum must be between 1 and 7",
         );
     }
     if let Some(old) = old.map(|o| &o.spec) {
-        let cluster = "clusterRef is immutable: make another Topic instead";
+        let cluster = "clusterRef is immutable: create a new Topic instead";
         check(s.cluster_ref == old.cluster_ref, "spec.clusterRef", cluster);
-        let name = "topicName is immutable, set and unset included: make another Topic instead";
+        let name = "topicName is immutable and cannot be added or removed: create a new Topic instead";
         check(s.topic_name == old.topic_name, "spec.topicName", name);
-        let partitions = "partitions only grow: records stay where they are";
+        let partitions = "partitions cannot be decreased, because records never move between partitions";
         check(s.partitions >= old.partitions, "spec.partitions", partitions);
     }
     out

@@ -26,16 +26,10 @@ pub(crate) struct Refused {
     pub(crate) field: String,
     /// What is allowed.
     pub(crate) why: String,
-    /// This version cannot do it, as opposed to nobody ever could.
-    pub(crate) unsupported: bool,
 }
 
-fn invalid(field: &str, why: impl Into<String>) -> Refused {
-    Refused { field: field.to_owned(), why: why.into(), unsupported: false }
-}
-
-fn unsupported(field: &str, why: &str) -> Refused {
-    Refused { field: field.to_owned(), why: why.to_owned(), unsupported: true }
+pub(super) fn invalid(field: &str, why: impl Into<String>) -> Refused {
+    Refused { field: field.to_owned(), why: why.into() }
 }
 
 /// Keys that have a field of their own.
@@ -50,7 +44,7 @@ const FIELDS: [(&str, &str); 6] = [
 /// Longest name.
 const MAX_NAME: usize = 249;
 
-/// Judges what the schema judges once more (rule 13), fills in the Cluster's defaults, and refuses what this version lacks.
+/// Judges what the schema judges once more (rule 13), and fills in the Cluster's defaults.
 ///
 /// # Errors
 /// [`Refused`].
@@ -63,21 +57,16 @@ pub(crate) fn wish(
     let partitions = u32::try_from(spec.partitions)
         .ok()
         .filter(|p| (1..=100_000).contains(p))
-        .ok_or_else(|| invalid("spec.partitions", "1 to 100000"))?;
-    if spec.offload.is_some_and(|o| o.enabled) {
-        return Err(unsupported("spec.offload", "this version does not offload to object storage yet"));
-    }
+        .ok_or_else(|| invalid("spec.partitions", "must be between 1 and 100000"))?;
     let mut config = BTreeMap::new();
     let mut warnings = Vec::new();
     for (key, value) in &spec.config {
         if let Some((_, field)) = FIELDS.iter().find(|(k, _)| k == key) {
-            return Err(invalid(
-                &format!("spec.config[{key}]"),
-                format!("it has a field of its own: {field}"),
-            ));
+            return Err(invalid(&format!("spec.config[{key}]"), format!("set {field} instead")));
         }
         config.insert(key.clone(), value.clone());
     }
+    super::settings::add(spec, &mut config)?;
     let empty = TopicDefaults::default();
     let defaults = defaults.unwrap_or(&empty);
     let copies = spec.replication.map(|r| r.copies).or(defaults.copies);
@@ -85,14 +74,14 @@ pub(crate) fn wish(
     if let (Some(copies), Some(acks)) = (copies, acks)
         && copies < acks
     {
-        return Err(invalid("spec.replication", "ackQuorum is at most copies"));
+        return Err(invalid("spec.replication", "ackQuorum must not exceed copies"));
     }
     let (shown_copies, shown_acks) = (copies.unwrap_or(3), acks.unwrap_or(2));
     if shown_acks < 2 {
-        warnings.push("ackQuorum below 2: one lost disk can lose acknowledged records".to_owned());
+        warnings.push("ackQuorum is below 2: losing one disk can lose acknowledged records".to_owned());
     } else if shown_copies == shown_acks {
         warnings.push(
-            "copies equals ackQuorum: one bookie that is away stops writes until it is replaced".to_owned(),
+            "copies equals ackQuorum: one unavailable bookie blocks writes until it is replaced".to_owned(),
         );
     }
     let policy = match spec.cleanup_policy {
@@ -128,7 +117,7 @@ fn name_of(object_name: &str, spec: &TopicSpec) -> Result<String, Refused> {
         || name == ".."
         || name.starts_with("__")
     {
-        let why = "1 to 249 of a-z A-Z 0-9 . _ -, not '.' or '..', not beginning with two underscores";
+        let why = "must have 1 to 249 characters from a-z, A-Z, 0-9, '.', '_' and '-', must not be '.' or '..', and must not start with two underscores";
         return Err(invalid("spec.topicName", why));
     }
     Ok(name.to_owned())
@@ -224,6 +213,28 @@ mod tests {
         assert_eq!(field(&format!("{c}retention: {{time: 5 days}}")).field, "spec.retention.time");
         assert!(field(&format!("{c}config: {{copies: '3'}}")).why.contains("spec.replication.copies"));
         assert!(field(&format!("{c}config: {{cleanup.policy: compact}}")).why.contains("spec.cleanupPolicy"));
-        assert!(field(&format!("{c}offload: {{enabled: true}}")).unsupported);
+        assert_eq!(field(&format!("{c}placement: {{zones: ['a b']}}")).field, "spec.placement.zones");
+        let twice = field(&format!("{c}offload: {{enabled: true}}\nconfig: {{offload.enabled: 'false'}}"));
+        assert!(twice.why.contains("spec.offload.enabled"), "{twice}");
+    }
+
+    #[test]
+    fn placement_and_offload_become_settings() {
+        let s = spec(
+            "clusterRef: {name: demo}\nplacement: {bookiePools: [ssd, nvme], zones: [a], brokers: [demo-broker-1]}\n\
+             offload: {enabled: false, maxWait: 10m, localRetention: {time: Unlimited, bytes: 1Ki}}",
+        );
+        let pairs: Vec<_> =
+            wish("a", &s, None).unwrap().config.iter().map(|(k, v)| format!("{k}={v}")).collect();
+        let expected = [
+            "local.retention.bytes=1024",
+            "local.retention.ms=-1",
+            "offload.enabled=false",
+            "offload.max.wait.ms=600000",
+            "placement.bookie.pools=ssd,nvme",
+            "placement.owner.brokers=demo-broker-1",
+            "placement.owner.zones=a",
+        ];
+        assert_eq!(pairs, expected);
     }
 }

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidemill_proto::v1::{self, start_at::At};
 use tidemill_types::{Assignor, StartAt};
 
-use crate::plan::{Claim, GroupSeen, GroupWish, shown_assignor};
+use crate::{
+    group::GroupMode,
+    plan::{Claim, GroupSeen, GroupWish, shown_assignor},
+};
 
 /// Partitions of declared topics that a description lists at most: past it nobody knows which topics are missing, nor the lag.
 const MAX_LISTED: usize = 10_000;
@@ -20,6 +23,8 @@ pub fn seen(d: &v1::DescribeGroupResponse, config: Option<&v1::GroupConfig>) -> 
     let missing = declared.topics.iter().filter(|t| whole && !listed.contains(t.as_str()));
     let lags: Option<Vec<u64>> =
         d.offsets.iter().map(|o| u64::try_from(o.lag).ok().filter(|_| whole)).collect();
+    // A queue commits no offsets, so its lag would be the size of its topics.
+    let lags = lags.filter(|_| config.is_none_or(|c| mode_of(c) == Some(GroupMode::Stream)));
     GroupSeen {
         config: d.declaration.as_ref().and(config).and_then(|c| wish_of(&summary.name, &declared.topics, c)),
         claim: declared.claim.as_ref().map(claim_of),
@@ -47,11 +52,22 @@ pub fn claim_of(c: &v1::GroupClaim) -> Claim {
     Claim { uid: c.uid.clone(), owner: c.owner.clone() }
 }
 
+fn mode_name(mode: GroupMode) -> &'static str {
+    match mode {
+        GroupMode::Stream => "stream",
+        GroupMode::Queue => "queue",
+        GroupMode::FifoQueue => "fifo-queue",
+    }
+}
+
+fn mode_of(config: &v1::GroupConfig) -> Option<GroupMode> {
+    let modes = [GroupMode::Stream, GroupMode::Queue, GroupMode::FifoQueue];
+    modes.into_iter().find(|mode| config.mode.is_empty() || config.mode == mode_name(*mode))
+}
+
 /// The configuration as a wish; `None` when no wish could have made it.
 fn wish_of(name: &str, topics: &[String], c: &v1::GroupConfig) -> Option<GroupWish> {
-    if !matches!(c.mode.as_str(), "" | "stream") {
-        return None;
-    }
+    let mode = mode_of(c)?;
     let all = [Assignor::CooperativeSticky, Assignor::Range, Assignor::Uniform, Assignor::Static];
     let assignor = match c.assignor.as_str() {
         "" => Assignor::CooperativeSticky,
@@ -72,6 +88,14 @@ fn wish_of(name: &str, topics: &[String], c: &v1::GroupConfig) -> Option<GroupWi
             At::Latest(_) => StartAt::Latest,
             At::TimestampMs(ms) => StartAt::Timestamp(*ms),
         }),
+        mode,
+        // Other keys, such as the tags that SQS clients set, are not the object's.
+        settings: c
+            .settings
+            .iter()
+            .filter(|(key, _)| key.starts_with("queue."))
+            .map(|(k, v)| (k.clone(), v.clone()))
+            .collect(),
     })
 }
 
@@ -85,7 +109,8 @@ pub fn declare(wish: &GroupWish, claim: &Claim, from_uid: Option<String>) -> v1:
         }
     }
     let config = v1::GroupConfig {
-        mode: "stream".to_owned(),
+        mode: mode_name(wish.mode).to_owned(),
+        settings: wish.settings.clone().into_iter().collect(),
         assignor: shown_assignor(wish.assignor),
         static_assignment: fixed
             .into_iter()
@@ -130,6 +155,8 @@ mod tests {
             ]
             .into(),
             start_at: Some(StartAt::Timestamp(5)),
+            mode: GroupMode::Stream,
+            settings: BTreeMap::new(),
         };
         let claim = Claim { uid: "u".into(), owner: "o".into() };
         let request = declare(&wish, &claim, None);
@@ -154,7 +181,7 @@ mod tests {
         unknown.offsets.clear();
         assert_eq!(seen(&unknown, None).lag, None, "nobody knows which partitions it has");
         // A configuration that no object made is another one.
-        let by_hand = v1::GroupConfig { mode: "queue".into(), ..v1::GroupConfig::default() };
+        let by_hand = v1::GroupConfig { mode: "unknown".into(), ..v1::GroupConfig::default() };
         assert_eq!(seen(&unknown, Some(&by_hand)).config, None);
     }
 }

@@ -92,7 +92,7 @@ pub fn applied(result: &v1::TopicResult) -> Result<&v1::TopicState, Box<Refusal>
             ..refusal(e)
         })),
         None => {
-            let message = "an answer without content".to_owned();
+            let message = "the response is empty".to_owned();
             Err(Box::new(Refusal { message, ..Refusal::default() }))
         }
     }

@@ -36,7 +36,7 @@ pub(super) async fn delete(context: &Context, cluster: &Cluster, names: &Names) 
     }
     let observed = observe_kubernetes(&context.client, &names.namespace, &names.cluster)
         .await
-        .map_err(PassError::kube("reading children"))?;
+        .map_err(PassError::kube("reading the Cluster's child objects"))?;
     let deletion = plan::deletion(cluster, &observed);
     let link = context.connection(cluster).link;
     let site = Site { client: &context.client, names, link: &link, observed: &observed };
@@ -64,6 +64,6 @@ async fn set(context: &Context, cluster: &Cluster, names: &Names, wished: bool) 
     match api.patch(&names.cluster, &PatchParams::default(), &Patch::Merge(patch)).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(s)) if s.code == 404 => Ok(()),
-        Err(e) => Err(PassError::kube("changing the finalizer")(e)),
+        Err(e) => Err(PassError::kube("updating the finalizer")(e)),
     }
 }

@@ -79,7 +79,7 @@ fn labelled(object: &impl ResourceExt) -> Option<ObjectRef<Cluster>> {
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
 fn failed(cluster: Arc<Cluster>, error: &PassError, context: Arc<Context>) -> Action {
-    tracing::warn!(cluster = cluster.name_any(), namespace = cluster.namespace(), error = %error, "a pass failed");
+    tracing::warn!(cluster = cluster.name_any(), namespace = cluster.namespace(), error = %error, "reconcile failed");
     if error.forbidden() {
         context.metrics.forbidden.inc();
         // Not a loop: rights change by a person.

@@ -10,11 +10,11 @@ use tidemill_crd::{Cluster, Outcome, Verdict};
 
 use super::{finalize, say};
 use crate::{
-    apply::{ApplyError, Site},
+    apply::{ApplyError, Site, refused_expansions},
     context::Context,
     controller::{DENIED, PassError, jittered},
     metrics::KindLabel,
-    names::Names,
+    names::{Names, Role},
     observe::{observe_kubernetes, observe_quorum},
     plan::{self, Input, Plan},
 };
@@ -99,10 +99,14 @@ async fn decide(
 ) -> Result<(Plan, Arc<crate::link::Link>, crate::observe::Observed), PassError> {
     let mut observed = observe_kubernetes(&context.client, &names.namespace, &names.cluster)
         .await
-        .map_err(PassError::kube("reading children"))?;
+        .map_err(PassError::kube("reading the Cluster's child objects"))?;
     let link = context.connection(cluster).link;
     observe_quorum(link.peers(), names, &mut observed).await;
     link.complete(&mut observed).await;
+    let serving = observed.pods.values().any(|pod| pod.ready && pod.role == Some(Role::Broker));
+    if cluster.spec.offload.is_some() && serving {
+        observed.offload = link.offload().await;
+    }
     let fresh_id = uuid::Uuid::new_v4().to_string();
     let (image, minute) = (context.settings.default_image(), minute_of_week());
     let planned = |observed: &crate::observe::Observed| {
@@ -117,6 +121,10 @@ async fn decide(
         })
     };
     let mut plan = planned(&observed);
+    observed.refused_expansions = refused_expansions(&context.client, &names.namespace, &plan.actions).await;
+    if !observed.refused_expansions.is_empty() {
+        plan = planned(&observed);
+    }
     if !plan.asks.is_empty() {
         link.consents(std::mem::take(&mut plan.asks), &mut observed).await;
         plan = planned(&observed);
@@ -149,11 +157,7 @@ fn too_early(verdict: &Verdict, done: &[(&'static str, String)]) -> Option<Verdi
     let (_, set) =
         done.iter().find(|(action, what)| *action == "Apply" && what.starts_with("StatefulSet "))?;
     (verdict.outcome == Outcome::Done).then(|| {
-        Verdict::new(
-            Outcome::Working,
-            "RollingUpdate",
-            format!("{set} was changed, its pods have not followed yet"),
-        )
+        Verdict::new(Outcome::Working, "RollingUpdate", format!("{set} was updated; waiting for its pods"))
     })
 }
 

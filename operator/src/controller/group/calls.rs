@@ -51,7 +51,7 @@ impl GroupCalls {
     {
         self.warm()?;
         let Ok(Ok(_place)) = tokio::time::timeout(PATIENCE, self.places.acquire()).await else {
-            return Err(Failed::NoAnswer("too many groups wait for this Cluster".to_owned()));
+            return Err(Failed::NoAnswer("too many ConsumerGroups are queued for this Cluster".to_owned()));
         };
         self.warm()?;
         let groups = match self.link.groups().await {

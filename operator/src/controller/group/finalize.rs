@@ -71,9 +71,9 @@ async fn work(group: &ConsumerGroup, shared: &Shared) -> Result<Verdict, PassErr
     let Some(action) = plan.actions.into_iter().next() else { return Ok(plan.verdict) };
     Ok(match calls.run(|groups| carry_out(groups, action)).await {
         // What is gone or another's by now is done: the answer says so, nothing is left to do.
-        Ok(_) => Verdict::new(Outcome::Done, "Deleted", "the group is let go"),
+        Ok(_) => Verdict::new(Outcome::Done, "Deleted", "the group was released"),
         Err(Failed::NoAnswer(why)) => {
-            let why = format!("the deletion is tried again: {why}");
+            let why = format!("retrying the deletion: {why}");
             Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)
         }
         Err(Failed::Refused(refusal)) => tidemill_crd::plan::refused(&refusal),

@@ -103,7 +103,7 @@ fn waiting(groups: &Store<ConsumerGroup>, cluster: &Cluster) -> Vec<ObjectRef<Co
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
 fn failed(group: Arc<ConsumerGroup>, error: &PassError, shared: Arc<Shared>) -> Action {
-    tracing::warn!(group = group.name_any(), namespace = group.namespace(), error = %error, "a pass failed");
+    tracing::warn!(group = group.name_any(), namespace = group.namespace(), error = %error, "reconcile failed");
     if error.forbidden() {
         shared.context.metrics.forbidden.inc();
         return Action::requeue(DENIED);

@@ -35,7 +35,8 @@ pub(super) async fn holder_gone(
     }
     // The store may be behind; "gone" has to be true.
     let api = Api::<ConsumerGroup>::namespaced(shared.context.client.clone(), namespace);
-    let holder = api.get_opt(name).await.map_err(PassError::kube("reading the holder of a claim"))?;
+    let holder =
+        api.get_opt(name).await.map_err(PassError::kube("reading the object that manages the group"))?;
     Ok(!holder.is_some_and(|h| same(&h, group)))
 }
 

@@ -179,7 +179,7 @@ async fn act(
         };
         let told = match &action {
             GroupAction::Reset { id, shown, .. } => {
-                Some(format!("reset {id}: the committed offsets went to {shown}"))
+                Some(format!("reset {id}: moved the committed offsets to {shown}"))
             }
             _ => None,
         };

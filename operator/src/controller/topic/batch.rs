@@ -127,7 +127,7 @@ async fn ask<Q, A>(queue: &mpsc::Sender<(Q, Answer<A>)>, question: Q) -> Result<
     let (answer, told) = oneshot::channel();
     queue
         .try_send((question, answer))
-        .map_err(|_| NoAnswer("too many topics wait for this Cluster".to_owned()))?;
+        .map_err(|_| NoAnswer("too many Topics are queued for this Cluster".to_owned()))?;
     told.await.map_err(|_| NoAnswer("the operator is stopping".to_owned()))?
 }
 
@@ -179,7 +179,9 @@ impl Worker {
                         let _gone = answer.send(Ok(result));
                     }
                 }
-                Ok(_) => tell(answers, &NoAnswer("an answer of another length".to_owned())),
+                Ok(_) => {
+                    tell(answers, &NoAnswer("the response has an unexpected number of results".to_owned()));
+                }
                 Err(why) => tell(answers, &why),
             }
         }
@@ -203,7 +205,7 @@ impl Worker {
                 if e.code == Some(ErrorCode::StaleOperatorEpoch) {
                     self.link.forget_epoch();
                 }
-                tracing::debug!(error = %e, "a call for topics failed");
+                tracing::debug!(error = %e, "topic request failed");
                 NoAnswer(no_answer(&e))
             }),
             Err(why) => Err(NoAnswer(why)),

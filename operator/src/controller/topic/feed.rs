@@ -1,4 +1,4 @@
-//! The quorum's change feed: a topic that somebody else changed gets a pass at once, nothing is polled.
+//! The quorum's change feed: a topic that somebody else changed gets a pass at once.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -7,11 +7,14 @@ use kube::{
     ResourceExt,
     runtime::reflector::{ObjectRef, Store},
 };
-use tidemill_client::v1::{self, topic_event::Event};
+use tidemill_client::{
+    Control,
+    v1::{self, topic_event::Event},
+};
 use tidemill_crd::{Cluster, Topic};
 use tokio::task::JoinHandle;
 
-use super::{Shared, heirs};
+use super::{Shared, heirs, owners};
 
 /// Between two looks for Clusters without a feed.
 const LOOK: Duration = Duration::from_secs(5);
@@ -53,13 +56,31 @@ async fn follow(
     shared: Arc<Shared>,
     topics: Store<Topic>,
     cluster: Arc<Cluster>,
-    mut notices: Sender<ObjectRef<Topic>>,
+    notices: Sender<ObjectRef<Topic>>,
 ) {
     let Ok(control) = shared.context.connection(&cluster).link.control().await else { return };
+    let key = ObjectRef::new(&cluster.name_any()).within(&cluster.namespace().unwrap_or_default());
+    tokio::select! {
+        () = watch(&shared, &topics, &cluster, &control, notices.clone()) => {}
+        polled = owners::poll(&shared, &topics, key, &control, notices) => {
+            if let Err(e) = polled {
+                tracing::debug!(error = %e, "cannot list the owners of the Cluster's partitions");
+            }
+        }
+    }
+}
+
+async fn watch(
+    shared: &Shared,
+    topics: &Store<Topic>,
+    cluster: &Cluster,
+    control: &Control,
+    mut notices: Sender<ObjectRef<Topic>>,
+) {
     let mut events = match control.watch_topics(0).await {
         Ok(events) => events,
         Err(e) => {
-            tracing::debug!(error = %e, "no feed of topics");
+            tracing::debug!(error = %e, "cannot watch the Cluster's topics");
             return;
         }
     };
@@ -72,7 +93,7 @@ async fn follow(
             Some(Event::Changed(state)) if synced => {
                 let mut told = Vec::new();
                 if state.claim.is_none() {
-                    told = heirs(&topics, &cluster, &state.name);
+                    told = heirs(topics, cluster, &state.name);
                 }
                 // A tombstone's former owner may want it back.
                 let former = state.tombstone.and_then(|t| t.former);
@@ -82,7 +103,9 @@ async fn follow(
                 for topic in told {
                     shared.echoes.news(topic.namespace.as_deref().unwrap_or_default(), &topic.name);
                     if notices.try_send(topic).is_err() {
-                        tracing::debug!("a notice of the feed was dropped: the resync finds it");
+                        tracing::debug!(
+                            "dropped a topic change notification; the next resync will detect the change"
+                        );
                     }
                 }
             }
@@ -92,6 +115,6 @@ async fn follow(
 }
 
 /// The object that a claim names.
-fn object(claim: &v1::TopicClaim) -> Option<(&str, &str)> {
+pub(super) fn object(claim: &v1::TopicClaim) -> Option<(&str, &str)> {
     claim.owner.strip_prefix("Topic ")?.split_once('/')
 }

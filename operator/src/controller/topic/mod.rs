@@ -3,6 +3,7 @@
 mod batch;
 mod feed;
 mod finalize;
+mod owners;
 mod pass;
 mod say;
 mod sweep;
@@ -75,9 +76,11 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
         .await;
 }
 
-/// Topics of this Cluster that are not as they should be, or that go: the others have nothing to gain.
+/// Topics of this Cluster that are not as they should be, or that go, or that depend on its bucket: the others have nothing to gain.
 fn waiting(topics: &Store<Topic>, cluster: &Cluster) -> Vec<ObjectRef<Topic>> {
-    chosen_of(topics, cluster, |t| t.metadata.deletion_timestamp.is_some() || !is_ready(t))
+    chosen_of(topics, cluster, |t| {
+        t.metadata.deletion_timestamp.is_some() || !is_ready(t) || t.spec.offload.is_some()
+    })
 }
 
 /// Topics of this Cluster that want the topic of this name and have it not: it may be theirs now (rule 8).
@@ -105,7 +108,7 @@ fn chosen_of(
 
 #[expect(clippy::needless_pass_by_value, reason = "the controller's signature")]
 fn failed(topic: Arc<Topic>, error: &PassError, shared: Arc<Shared>) -> Action {
-    tracing::warn!(topic = topic.name_any(), namespace = topic.namespace(), error = %error, "a pass failed");
+    tracing::warn!(topic = topic.name_any(), namespace = topic.namespace(), error = %error, "reconcile failed");
     if error.forbidden() {
         shared.context.metrics.forbidden.inc();
         return Action::requeue(DENIED);

@@ -116,10 +116,22 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>) -> Ju
         &TopicObserved { gate, ..wire::topic::observed(None, &v1::ListTopicsResponse::default()) },
     );
     let Some(cluster) = cluster.filter(|_| !blind.actions.is_empty()) else { return Judged::of(blind, None) };
-    match work(object, &shared.context.connection(cluster)).await {
-        Ok(judged) => judged,
-        Err(why) => Judged::only(Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)),
+    let offload = topic.spec.offload.as_ref().and_then(|offload| offload.enabled);
+    if offload == Some(true) && cluster.spec.offload.is_none() {
+        let why = "spec.offload.enabled: the Cluster has no bucket; set its spec.offload first";
+        return Judged::only(Verdict::new(Outcome::Rejected, "Unsupported", why));
     }
+    let connection = shared.context.connection(cluster);
+    let mut result = work(object, &connection).await;
+    // A Cluster from before offload cannot store the opt-out, and does not need it.
+    let too_old =
+        |judged: &Judged| matches!(judged.verdict.reason.as_str(), "WaitingForUpgrade" | "Unsupported");
+    if offload == Some(false) && result.as_ref().is_ok_and(too_old) {
+        let mut topic = topic.clone();
+        topic.spec.offload = None;
+        result = work(TopicObject { topic: &topic, ..object }, &connection).await;
+    }
+    result.unwrap_or_else(|why| Judged::only(Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)))
 }
 
 /// Looks, plans, and carries out what there is to do; what the quorum makes of it is planned once more.
@@ -181,7 +193,7 @@ pub(super) async fn deletion(topic: &Topic, shared: &Shared) -> Result<Verdict, 
     };
     // A spec that was never accepted made nothing, and its name may be one that nobody may ask for.
     if tidemill_types::TopicName::new(topic.topic_name()).is_err() {
-        return Ok(Verdict::new(Outcome::Done, "Deleted", "there never was such a topic"));
+        return Ok(Verdict::new(Outcome::Done, "Deleted", "the topic was never created"));
     }
     let batches = shared.context.connection(&cluster).batches;
     let look = match batches.look(topic.topic_name().to_owned()).await {
@@ -196,16 +208,16 @@ pub(super) async fn deletion(topic: &Topic, shared: &Shared) -> Result<Verdict, 
     match planned.actions.into_iter().next().map(wire::topic::request) {
         Some(Request::Delete(deletion)) => Ok(match batches.delete(deletion).await {
             Ok(result) => match wire::topic::deleted(&result) {
-                Ok(()) => done("the topic is let go"),
+                Ok(()) => done("the topic was released"),
                 Err(refusal) => plan::refused(&refusal),
             },
             Err(e) => {
-                let why = format!("the deletion is tried again: {e}");
+                let why = format!("retrying the deletion: {e}");
                 Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)
             }
         }),
         // Its claim is freed by the sweep (rule 8): nothing waits for that.
-        Some(Request::Release(_)) => Ok(done("the topic stays (deletionPolicy Retain)")),
+        Some(Request::Release(_)) => Ok(done("the topic is kept (deletionPolicy Retain)")),
         Some(Request::Apply(_)) | None => Ok(planned.verdict),
     }
 }

@@ -3,10 +3,13 @@
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use tidemill_crd::{
     Cluster, Topic, apply_conditions,
-    topic::{EffectiveConfig, TopicPlacement},
+    topic::{EffectiveConfig, TopicPlacement, assignments, placement_condition},
 };
 
-use super::pass::{Judged, KIND};
+use super::{
+    owners::is_steady,
+    pass::{Judged, KIND},
+};
 use crate::{
     context::Context,
     controller::{PassError, status as common},
@@ -30,6 +33,13 @@ pub(super) async fn status(
     new.observed_generation = Some(generation);
     let mut placement = None;
     if let Some(state) = judged.state {
+        // The topic of another object says nothing about this one's placement.
+        if state.claim.as_ref().is_some_and(|claim| Some(&claim.uid) == topic.metadata.uid.as_ref()) {
+            apply_conditions(&mut new.conditions, placement_condition(&state).as_slice(), generation, &now);
+            if let Some(ownership) = state.ownership.as_ref().filter(|_| cluster.is_some_and(is_steady)) {
+                new.assignments = assignments(ownership);
+            }
+        }
         // 0: nothing was said of owners.
         placement =
             i32::try_from(state.brokers).ok().filter(|n| *n > 0).map(|brokers| TopicPlacement { brokers });
@@ -43,7 +53,7 @@ pub(super) async fn status(
     if new == old {
         return Ok(None);
     }
-    // Partitions move by themselves, which alone is no reason to write (rule 3).
+    // This count also changes while partitions move, which alone is no reason to write (rule 3).
     new.placement = placement.or(new.placement);
     let written = common::write(context, KIND, topic, &new).await?;
     if written.is_some() {

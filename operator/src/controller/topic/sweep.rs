@@ -98,9 +98,9 @@ async fn release(context: &Context, cluster: &Cluster, mut claims: Vec<v1::Claim
             Ok(_) => tracing::info!(
                 cluster = cluster.name_any(),
                 topics = names.join(","),
-                "claims were freed: their Topics are gone"
+                "released the claims of deleted Topics"
             ),
-            Err(e) => tracing::debug!(error = %e, "claims were not freed"),
+            Err(e) => tracing::debug!(error = %e, "cannot release the claims of deleted Topics"),
         }
         claims = rest;
     }

@@ -20,8 +20,8 @@ fn rule_21_the_quorum_is_made_when_everybody_is_empty() {
 fn rule_21_nobody_is_taken_for_empty_who_does_not_answer() {
     for who in ["c-meta-2", "c-bookie-hot-1"] {
         let mut silent = World::empty(3, 3, 1);
-        silent.observed.metas.entry(who.to_owned()).and_modify(|m| *m = Err("it does not answer".into()));
-        silent.observed.bookies.entry(who.to_owned()).and_modify(|m| *m = Err("it does not answer".into()));
+        silent.observed.metas.entry(who.to_owned()).and_modify(|m| *m = Err("not responding".into()));
+        silent.observed.bookies.entry(who.to_owned()).and_modify(|m| *m = Err("not responding".into()));
         assert_eq!(initialize(&silent), None, "{who}");
         let mut absent = World::empty(3, 3, 1);
         absent.observed.metas.remove(who);
@@ -68,7 +68,7 @@ fn volumes_of_another_cluster_are_refused() {
     assert_eq!(meta.stalled().0, "ForeignVolume");
 
     let mut refused = World::settled(3, 3, 1);
-    refused.observed.bookies.insert("c-bookie-hot-1".into(), Err("it does not answer".into()));
+    refused.observed.bookies.insert("c-bookie-hot-1".into(), Err("not responding".into()));
     refused.pod("c-bookie-hot-1").ready = false;
     refused.pod("c-bookie-hot-1").foreign = true;
     let verdict = refused.plan().verdict;
@@ -101,7 +101,7 @@ fn an_emptied_member_is_replaced_in_two_steps() {
 #[test]
 fn an_emptied_member_is_not_replaced_without_a_majority_of_the_rest() {
     let mut w = World::settled(3, 3, 1);
-    w.observed.metas.insert("c-meta-0".into(), Err("it does not answer".into()));
+    w.observed.metas.insert("c-meta-0".into(), Err("not responding".into()));
     let Some(Ok(m)) = w.observed.metas.get_mut("c-meta-2") else { panic!() };
     *m = crate::observe::MetaView { node: 900, role: "uninitialized".into(), ..Default::default() };
     assert_eq!(w.deeds(), []);

@@ -166,7 +166,7 @@ fn rule_13_the_operator_judges_again_what_the_schema_refuses() {
     refused(|w| w.cluster.spec.bookie_pools[0].storage.size = tidemill_crd::Quantity::new("1Mi"), "64Mi");
     refused(
         |w| drop(w.cluster.spec.config.insert("broker.listen".into(), "x".into())),
-        "sets this key itself",
+        "managed by the operator",
     );
     refused(|w| drop(w.cluster.spec.config.insert("nonsense".into(), "x".into())), "ROLE.KEY");
     refused(
@@ -174,7 +174,7 @@ fn rule_13_the_operator_judges_again_what_the_schema_refuses() {
             w.cluster.spec.version = Some("1".into());
             w.cluster.spec.image = Some("x:1".into());
         },
-        "either",
+        "mutually exclusive",
     );
 }
 
@@ -203,4 +203,45 @@ fn nodes_as_zones_are_one_constraint() {
     w.cluster.spec.placement.topology_key = "kubernetes.io/hostname".into();
     let set = child(&w, "StatefulSet", "c-meta").unwrap();
     assert_eq!(set["spec"]["template"]["spec"]["topologySpreadConstraints"].as_array().unwrap().len(), 1);
+}
+
+fn broker_pod(w: &World) -> Value {
+    child(w, "StatefulSet", "c-broker").unwrap()["spec"]["template"]["spec"].clone()
+}
+
+#[test]
+fn a_default_request_never_exceeds_its_limit() {
+    let mut w = World::settled(1, 3, 1);
+    let limits = serde_json::json!({"limits": {"memory": "200Mi", "cpu": "2"}});
+    w.cluster.spec.brokers.resources = Some(serde_json::from_value(limits).unwrap());
+    let requests = &broker_pod(&w)["containers"][0]["resources"]["requests"];
+    assert_eq!(*requests, serde_json::json!({"cpu": "100m", "memory": "200Mi"}));
+}
+
+#[test]
+fn the_platform_may_assign_user_and_group() {
+    let mut w = World::settled(1, 3, 1);
+    assert_eq!(broker_pod(&w)["securityContext"]["fsGroup"], 65_532);
+    let template = tidemill_crd::PodTemplate { fixed_user: Some(false), ..Default::default() };
+    w.cluster.spec.brokers.template = Some(template);
+    let security = &broker_pod(&w)["securityContext"];
+    assert!(!security.to_string().contains("65532") && security["runAsNonRoot"] == true, "{security}");
+}
+
+#[test]
+fn the_ambient_mesh_port_is_open_only_to_peers_of_the_grpc_port() {
+    let policy = child(&World::settled(1, 3, 1), "NetworkPolicy", "c-bookie").unwrap();
+    let rules = policy["spec"]["ingress"].as_array().unwrap();
+    let mesh: Vec<&Value> = rules.iter().filter(|rule| rule["ports"].to_string().contains("15008")).collect();
+    assert!(mesh.len() == 1 && mesh[0]["from"].is_array(), "{policy}");
+}
+
+#[test]
+fn a_missing_zone_label_is_reported_without_affecting_ready() {
+    let mut w = World::settled(1, 3, 1);
+    let known = |w: &World| w.plan().conditions.iter().find(|c| c.type_ == "ZonesKnown").unwrap().status;
+    assert_eq!(known(&w), None);
+    w.cluster.spec.placement.topology_key = "example.org/rack".to_owned();
+    assert_eq!(known(&w), Some(false));
+    assert_eq!(w.plan().verdict.outcome, Outcome::Done);
 }

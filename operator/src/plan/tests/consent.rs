@@ -32,8 +32,8 @@ fn rule_11_nothing_is_replaced_before_the_quorum_agrees() {
     assert_eq!(w.replaced(), Vec::<String>::new());
     w.consent("meta-uuid-2", &["NOT_CAUGHT_UP", "QUORUM"]);
     assert_eq!(w.replaced(), Vec::<String>::new());
-    assert_eq!(waits(&w, "c-meta-2"), "the quorum's consent: NOT_CAUGHT_UP, QUORUM");
-    w.observed.consents.insert("meta-uuid-2".into(), Err("it does not answer".into()));
+    assert_eq!(waits(&w, "c-meta-2"), "the metadata quorum to allow the restart: NOT_CAUGHT_UP, QUORUM");
+    w.observed.consents.insert("meta-uuid-2".into(), Err("not responding".into()));
     assert_eq!(w.replaced(), Vec::<String>::new(), "no answer is not safe");
     w.consent("meta-uuid-2", &[]);
     assert_eq!(w.replaced(), ["c-meta-2"]);
@@ -76,7 +76,7 @@ fn rule_11_a_broker_is_drained_first_and_serves_again_afterwards() {
     let drain = |undo| Action::DrainBroker { uuid: "broker-uuid-2".into(), name: "c-broker-2".into(), undo };
     w.consent("broker-uuid-2", &["OWNS_PARTITIONS"]);
     assert_eq!(w.deeds(), [drain(false)]);
-    assert_eq!(waits(&w, "c-broker-2"), "others to take over its partitions");
+    assert_eq!(waits(&w, "c-broker-2"), "other brokers to take over its partitions");
     w.broker(2, "draining", true);
     assert_eq!(w.deeds(), [], "it is wished once");
     // Something else stands against it: nobody is drained for nothing.

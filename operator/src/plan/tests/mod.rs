@@ -4,6 +4,8 @@ mod bootstrap;
 mod children;
 mod consent;
 mod deletion;
+mod listeners;
+mod offload;
 mod pools;
 mod property;
 mod rolling;

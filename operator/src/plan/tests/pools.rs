@@ -70,7 +70,7 @@ fn rule_10_a_set_that_is_made_anew_has_all_who_may_carry_data() {
     // The whole Cluster was applied anew, and its pods are gone: the volumes tell.
     w.observed.pods.clear();
     w.observed.bookies.clear();
-    w.observed.quorum = Some(Err("no answer".into()));
+    w.observed.quorum = Some(Err("no response".into()));
     assert_eq!(replicas(&w, "hot"), 5);
 }
 
@@ -103,7 +103,7 @@ fn rule_10_no_answer_is_not_retired() {
     let mut w = World::settled(3, 4, 1);
     w.cluster.spec.bookie_pools[0].replicas = 3;
     w.member("hot", 3, "uuid-3", "retired");
-    w.observed.quorum = Some(Err("the metadata quorum does not answer".into()));
+    w.observed.quorum = Some(Err("the metadata quorum is not responding".into()));
     assert_eq!(replicas(&w, "hot"), 4);
     assert_eq!(w.deeds(), []);
     // Neither for a volume that is left over.
@@ -220,7 +220,7 @@ fn a_pool_that_never_ran_goes_and_does_not_come_back() {
     assert!(matches!(&w.deeds()[..], [Action::DeleteSet { .. }]));
     w.observed.sets.remove("c-bookie-typo");
     assert_eq!(w.plan().verdict.reason, "Ready");
-    w.observed.quorum = Some(Err("no answer".into()));
+    w.observed.quorum = Some(Err("no response".into()));
     let back = |a: &Action| matches!(a, Action::Apply(v) if v["metadata"]["name"] == "c-bookie-typo");
     assert!(!w.plan().actions.iter().any(back));
 }

@@ -37,7 +37,7 @@ proptest! {
             }
         }
         if !answers {
-            w.observed.quorum = Some(Err("no answer".into()));
+            w.observed.quorum = Some(Err("no response".into()));
         }
         let before = w.observed.sets["c-bookie-hot"].replicas;
         if !there {
@@ -76,7 +76,7 @@ proptest! {
             let slot = w.observed.metas.get_mut(&format!("c-meta-{i}")).unwrap();
             match kind {
                 0 => {}
-                1 => *slot = Err("no answer".into()),
+                1 => *slot = Err("no response".into()),
                 _ => {
                     let Ok(m) = slot else { panic!() };
                     m.cluster = Some(ID.into());
@@ -87,7 +87,7 @@ proptest! {
         for (i, kind) in bookies.iter().enumerate() {
             match kind {
                 0 => {}
-                1 => drop(w.observed.bookies.insert(format!("c-bookie-hot-{i}"), Err("no answer".into()))),
+                1 => drop(w.observed.bookies.insert(format!("c-bookie-hot-{i}"), Err("no response".into()))),
                 _ => w.bookie("hot", i32::try_from(i).unwrap(), "u", Some(ID)),
             }
         }

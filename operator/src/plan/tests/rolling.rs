@@ -53,7 +53,7 @@ fn rule_11_the_next_waits_until_the_last_has_caught_up() {
     w.pod("c-bookie-hot-2").ready = true;
     w.quorum().under = Ok(4);
     assert_eq!(w.replaced(), Vec::<String>::new(), "a fragment is below its copies");
-    w.quorum().under = Err("no answer".into());
+    w.quorum().under = Err("no response".into());
     assert_eq!(w.replaced(), Vec::<String>::new(), "no answer is not safe");
     w.quorum().under = Ok(0);
     assert_eq!(w.replaced(), ["c-bookie-hot-1"]);

@@ -54,7 +54,7 @@ fn rule_9_another_storage_class_is_named_and_never_applied() {
     let said = plan.conditions.iter().find(|c| c.type_ == "StorageReady").unwrap();
     assert_eq!((said.status, said.reason.as_str()), (Some(false), "ImmutableField"));
     assert!(
-        said.message.contains("c-bookie-hot: spec.storage.class was the default one"),
+        said.message.contains("c-bookie-hot: spec.storage.class was the default class"),
         "{}",
         said.message
     );
@@ -162,4 +162,38 @@ fn rule_9_a_claim_that_was_never_used_holds_no_growth_up() {
         claim.requested = Some("20Gi".into());
     }
     assert!(matches!(&w.deeds()[..], [Action::OrphanSet { .. }]), "{:?}", w.deeds());
+}
+
+#[test]
+fn an_existing_claim_is_protected_from_pruning() {
+    let mut w = World::settled(3, 2, 1);
+    let protect = Action::NoteUuid { claim: "data-c-bookie-hot-1".into(), uuid: "uuid-1".into() };
+    assert!(!w.plan().actions.contains(&protect));
+    w.observed.claims.get_mut("data-c-bookie-hot-1").unwrap().prunable = true;
+    let plan = w.plan();
+    assert!(plan.actions.contains(&protect));
+    assert_eq!(plan.verdict.outcome, Outcome::Done, "{:?}", plan.verdict);
+}
+
+#[test]
+fn a_class_that_cannot_expand_is_named_and_the_rest_is_applied() {
+    let mut w = World::settled(3, 2, 1);
+    w.cluster.spec.bookie_pools[0].storage.size = Quantity::new("20Gi");
+    for claim in w.observed.claims.values_mut().filter(|c| c.pool.is_some()) {
+        claim.class = Some("fixed".into());
+        w.observed.refused_expansions.insert(claim.name.clone(), "the class must support resize".into());
+    }
+    let (reason, message) = w.stalled();
+    assert_eq!(reason, "VolumeNotExpandable");
+    for part in ["spec.bookiePools[hot].storage.size", "class fixed", "must support resize", "back to 10Gi"] {
+        assert!(message.contains(part), "{message}");
+    }
+    assert_eq!(w.deeds(), []);
+    assert_eq!(w.plan().status.unwrap().pools[0].volume_size, Some(Quantity::new("10Gi")));
+
+    w.cluster.spec.bookie_pools[0].replicas = 3;
+    let set = w.child("StatefulSet", "c-bookie-hot");
+    assert_eq!(set["spec"]["replicas"], 3);
+    assert_eq!(set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"], "10Gi");
+    assert_eq!(w.plan().verdict.reason, "WaitingForPods");
 }

@@ -46,6 +46,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         bookie_pools: vec![pool("hot", bookies)],
         brokers: Brokers { replicas: brokers, ..Brokers::default() },
         offload: None,
+        restore_from: None,
         placement: Default::default(),
         listeners: vec![],
         updates: Default::default(),
@@ -154,6 +155,7 @@ impl World {
                     was_ready: true,
                     deleting: false,
                     revision: Some("r1".to_owned()),
+                    labels: [("topology.kubernetes.io/zone".to_owned(), "a".to_owned())].into(),
                     scheduled: true,
                     trouble: None,
                     foreign: false,
@@ -235,7 +237,7 @@ impl World {
     pub(super) fn quorum(&mut self) -> &mut QuorumView {
         match &mut self.observed.quorum {
             Some(Ok(q)) => q,
-            _ => panic!("the quorum does not answer"),
+            _ => panic!("cannot read from the metadata quorum"),
         }
     }
 
@@ -253,6 +255,35 @@ impl World {
             fresh_id: FRESH,
             minute: self.minute,
         })
+    }
+
+    /// Replaces fields of the spec, as a manifest writes them.
+    pub(super) fn change(&mut self, fields: &serde_json::Value) {
+        let mut spec = serde_json::to_value(&self.cluster.spec).unwrap();
+        spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        self.cluster.spec = serde_json::from_value(spec).unwrap();
+    }
+
+    /// A child that the plan applies.
+    pub(super) fn child(&self, kind: &str, name: &str) -> serde_json::Value {
+        let found = self.plan().actions.into_iter().find_map(|action| match action {
+            Action::Apply(child) if child["kind"] == kind && child["metadata"]["name"] == name => {
+                Some(*child)
+            }
+            _ => None,
+        });
+        found.unwrap_or_else(|| panic!("no {kind} {name}: {:?}", self.plan().verdict))
+    }
+
+    /// The brokers' container.
+    pub(super) fn broker_container(&self) -> serde_json::Value {
+        self.child("StatefulSet", "c-broker")["spec"]["template"]["spec"]["containers"][0].clone()
+    }
+
+    /// The brokers' flags that start with `prefix`.
+    pub(super) fn broker_flags(&self, prefix: &str) -> Vec<String> {
+        let all: Vec<String> = serde_json::from_value(self.broker_container()["args"].take()).unwrap();
+        all.into_iter().filter(|arg| arg.starts_with(prefix)).collect()
     }
 
     /// All actions except applied children and notes.

@@ -284,7 +284,7 @@ fn a_conflict_names_the_holder_and_ends_when_it_is_free() {
     assert!(plan_topic(first, &w.observe("t")).is_done());
     let lost = plan_topic(second, &w.observe("t"));
     assert_eq!((lost.verdict.outcome, lost.verdict.reason.as_str()), (Outcome::Rejected, "Conflict"));
-    assert_eq!(lost.verdict.message, "topic t is claimed by Topic a/t");
+    assert_eq!(lost.verdict.message, "topic t is managed by Topic a/t");
     let mut kept = t.clone();
     kept.spec.deletion_policy = DeletionPolicy::Retain;
     let p = plan_topic(object(&kept, "1", "Topic a/t", true), &w.observe("t"));
@@ -343,7 +343,7 @@ fn gates_and_what_goes_through_them() {
     let mut wrong = t.clone();
     wrong.spec.partitions = 0;
     let p = plan_topic(object(&wrong, "1", "o", false), &seen);
-    assert_eq!(p.verdict.message, "spec.partitions: 1 to 100000");
+    assert_eq!(p.verdict.message, "spec.partitions: must be between 1 and 100000");
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn a_small_cluster_gives_what_it_has_and_says_so() {
     assert!(p.is_done(), "{p:?}");
     let c = &p.conditions[0];
     assert_eq!((c.type_, c.status), ("Replicated", Some(false)));
-    assert_eq!(c.message, "1 copies instead of 3: the cluster has no more");
+    assert_eq!(c.message, "the replication factor is 1 instead of 3 because the cluster has too few bookies");
 }
 
 #[test]

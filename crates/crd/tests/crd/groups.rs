@@ -208,12 +208,64 @@ fn rule_8_the_loser_says_whom_it_lost_to_and_takes_over_when_free() {
 }
 
 #[test]
-fn what_the_data_plane_lacks_is_never_ready() {
-    for mode in ["Queue", "FifoQueue"] {
-        let spec = json!({"topics": ["a"], "mode": mode, "delivery": {"leaseDuration": "30s"}});
-        let p = plan_group(object(&group("billing", spec), "1"), &observed(None));
-        assert_eq!((p.verdict.outcome, p.verdict.reason.as_str()), (Outcome::Rejected, "Unsupported"));
-        assert!(p.actions.is_empty() && p.verdict.message.contains("spec.mode"));
+fn a_queue_is_declared_with_its_settings_and_then_left_alone() {
+    use tidemill_crd::wire::group::{declare, seen};
+    use tidemill_proto::v1;
+
+    let spec = json!({
+        "topics": ["b", "a"],
+        "mode": "FifoQueue",
+        "delivery": {"leaseDuration": "1m", "maxDeliveries": 3, "deadLetterTopic": "dead", "dedupScope": "MessageGroup"},
+        "filter": {"keys": ["orders.*.eu", "x.#"], "headers": {"kind": "pdf"}, "match": "Any"},
+    });
+    let g = group("billing", spec);
+    let plan = plan_group(object(&g, "1"), &observed(None));
+    let [GroupAction::Declare { wish, claim, .. }] = &plan.actions[..] else { unreachable!("{plan:?}") };
+    let settings: Vec<_> = wish.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let expected = [
+        "queue.dead.letter.topic=dead",
+        "queue.dedup.scope=group",
+        "queue.filter.header.kind=pdf",
+        "queue.filter.key=orders.*.eu,x.#",
+        "queue.filter.match=any",
+        "queue.lease.ms=60000",
+        "queue.max.deliveries=3",
+        "queue.topics=b,a",
+    ];
+    assert_eq!(settings, expected);
+
+    let request = declare(wish, claim, None);
+    let mut config = request.config.unwrap();
+    assert_eq!(config.mode, "fifo-queue");
+    config.settings.insert("sqs.tag.team".into(), "billing".into());
+    let described = v1::DescribeGroupResponse {
+        summary: Some(v1::GroupSummary { name: "billing".into(), ..Default::default() }),
+        declaration: Some(v1::GroupDeclaration {
+            claim: request.claim,
+            topics: request.topics,
+            resets: vec![],
+        }),
+        ..Default::default()
+    };
+    let again = |config: &v1::GroupConfig| {
+        plan_group(object(&g, "1"), &observed(Some(seen(&described, Some(config)))))
+    };
+    assert_eq!((again(&config).actions.len(), again(&config).verdict.outcome), (0, Outcome::Done));
+    config.settings.insert("queue.ttl.ms".into(), "5".into());
+    assert_eq!(again(&config).differences, ["queue.ttl.ms: 5 -> (none)"]);
+}
+
+#[test]
+fn a_queue_setting_out_of_range_names_its_field() {
+    for (mut spec, field) in [
+        (json!({"delivery": {"ttl": "0s"}}), "spec.delivery.ttl"),
+        (json!({"delivery": {"delay": "5"}}), "spec.delivery.delay"),
+        (json!({"delivery": {"deadLetterTopic": "__groups"}}), "spec.delivery.deadLetterTopic"),
+        (json!({"reset": {"id": "1", "to": "earliest"}}), "spec.reset"),
+    ] {
+        spec["mode"] = json!("Queue");
+        let plan = plan_group(object(&group("billing", spec), "1"), &observed(None));
+        assert!(plan.verdict.reason == "InvalidSpec" && plan.verdict.message.starts_with(field), "{plan:?}");
     }
 }
 

@@ -1,5 +1,5 @@
 //! The children of the example Cluster, byte by byte. After a wished change: `TIDEMILL_GOLDEN=write cargo test -p
-//! tidemill-operator --test golden`, then look at the difference.
+//! tidemill-operator --test operator golden`, then look at the difference.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 

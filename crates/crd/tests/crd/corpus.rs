@@ -1,7 +1,7 @@
 //! Replays the fuzzer's corpus without the fuzzer.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-#[path = "../../../fuzz/exercises/manifest.rs"]
+#[path = "../../../../fuzz/exercises/manifest.rs"]
 mod manifest;
 
 #[test]

@@ -1,16 +1,18 @@
-//! The files that are made from the types, and the health scripts for Argo CD, one for each kind from one piece.
+//! The files that are made from the types (CRDs and their reference page), and the health scripts for Argo CD, one for each kind from one piece.
+
+mod reference;
 
 use tidemill_crd::generate::definitions;
 
 const HEAD: &str = "# Generated from crates/crd: cargo run -p tidemill-crd --example generate\n";
 
 /// The script, the same for all kinds: conditions are judged, not kinds.
-const HEALTH: &str = include_str!("../../health.lua");
+const HEALTH: &str = include_str!("../../../health.lua");
 const HEALTH_HEAD: &str =
     "-- Generated from crates/crd/health.lua: cargo run -p tidemill-crd --example generate\n";
 const ARGO_HEAD: &str = "\
 # Generated from crates/crd/health.lua: cargo run -p tidemill-crd --example generate
-# Merge into the ConfigMap argocd-cm of Argo CD, so that it judges the kinds of Tidemill by their conditions.
+# Merge into the ConfigMap argocd-cm of Argo CD, so that it derives the health of Tidemill resources from their conditions.
 # The scripts are those of health/, the same for all kinds.
 apiVersion: v1
 kind: ConfigMap
@@ -42,8 +44,9 @@ fn health() -> Vec<(String, String)> {
 
 /// Path from the top folder, and text.
 pub(crate) fn all() -> Result<Vec<(String, String)>, Box<dyn std::error::Error>> {
-    let mut out = Vec::new();
-    for d in definitions()? {
+    let definitions = definitions()?;
+    let mut out = vec![("docs/reference/crds.md".to_owned(), reference::page(&definitions))];
+    for d in definitions {
         out.push((format!("crds/{}", d.file), format!("{HEAD}{}", serde_saphyr::to_string(&d.object)?)));
         // Helm deletes what it installed unless told otherwise: deleting a definition deletes every object of its kind.
         let mut kept = d.object;

@@ -1,0 +1,133 @@
+# Alerting rules for Tidemill clusters. Prometheus can load this file as it is.
+groups:
+  - name: tidemill-cluster
+    rules:
+      - alert: TidemillPartitionsUnavailable
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned)
+          < max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some partitions have no owner, so they cannot be written or read."
+          runbook_url: docs/ops/alerts.md#tidemillpartitionsunavailable
+      - alert: TidemillWritesFail
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_failed_total[5m]))
+          > 0.05 * sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_calls_total[5m]))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 5 % of the write requests fail."
+          runbook_url: docs/ops/alerts.md#tidemillwritesfail
+      - alert: TidemillUnderReplicated
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_ledgers)
+          + sum by (namespace, tidemill_dev_cluster) (tidemill_broker_degraded_ledgers) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some ledgers have fewer replicas than their topic asks for."
+          runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+      - alert: TidemillDiskFilling
+        expr: >-
+          tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disks of {{ $labels.member }} are more than 85 % full."
+          runbook_url: docs/ops/alerts.md#tidemilldiskfilling
+      - alert: TidemillDiskFull
+        expr: >-
+          tidemill_bookie_read_only == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.member }} is read-only, usually because a disk is full."
+          runbook_url: docs/ops/alerts.md#tidemilldiskfull
+      - alert: TidemillDataDamaged
+        expr: >-
+          tidemill_bookie_damaged_entries > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.member }} holds entries that fail their checksum."
+          runbook_url: docs/ops/alerts.md#tidemilldatadamaged
+      - alert: TidemillQuorumHasNoLeader
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster) (tidemill_meta_leads) < 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The metadata quorum has no leader. No ledger can be created and no partition can move."
+          runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader
+      - alert: TidemillGroupLagHigh
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag) > 100000
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} is more than 100,000 records behind."
+          runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh
+      - alert: TidemillQueueIsStale
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_oldest_message_seconds) > 3600
+          and sum by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_messages{state="available"}) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} has a backlog, and its oldest message is over an hour old."
+          runbook_url: docs/ops/alerts.md#tidemillqueueisstale
+      - alert: TidemillDeadLetters
+        expr: >-
+          sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m])) > 0
+        labels:
+          severity: info
+        annotations:
+          summary: "Queue {{ $labels.queue }} gave messages up."
+          runbook_url: docs/ops/alerts.md#tidemilldeadletters
+      - alert: TidemillTransactionStaysOpen
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_transaction_oldest_open_seconds) > 300
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction has been open for more than five minutes. Consumers cannot read past it."
+          runbook_url: docs/ops/alerts.md#tidemilltransactionstaysopen
+      - alert: TidemillStableOffsetLags
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_last_stable_offset_lag) > 1000000
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than a million records wait behind an open transaction."
+          runbook_url: docs/ops/alerts.md#tidemillstableoffsetlags
+      - alert: TidemillBucketUnavailable
+        expr: >-
+          min by (namespace, tidemill_dev_cluster) (tidemill_broker_store_up) == 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The bucket fails. Offloaded records cannot be read, and the bookies fill up."
+          runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
+      - alert: TidemillOffloadIsBehind
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_offload_backlog_age_seconds) > 3 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Ledgers have waited for upload for more than three hours."
+          runbook_url: docs/ops/alerts.md#tidemilloffloadisbehind

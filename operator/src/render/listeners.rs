@@ -1,0 +1,152 @@
+//! Listeners: the brokers' ports and flags, and the Services that expose them outside the Kubernetes cluster.
+
+use serde_json::{Value, json};
+use tidemill_crd::{
+    ClusterSpec,
+    cluster::{External, ExternalType, Listener, Protocol},
+};
+
+use crate::names::{Names, PORT_GRPC, Role};
+
+/// A port of the broker's container: its name and number.
+type Port = (&'static str, i32);
+
+const GRPC: Port = ("grpc", PORT_GRPC);
+const SQS: Port = ("sqs", 9324);
+const KAFKA: Port = ("kafka", 9092);
+/// Clients on this port are given the brokers' external addresses.
+const KAFKA_EXTERNAL: Port = ("kafka-external", 9094);
+/// Stands for a broker's ordinal in host names and annotations.
+const ID: &str = "{id}";
+
+/// The listeners of the spec, after a default one for gRPC if it has none: the operator is a gRPC client itself.
+#[must_use]
+pub fn listeners(spec: &ClusterSpec) -> Vec<Listener> {
+    let default = Listener {
+        name: GRPC.0.to_owned(),
+        port: GRPC.1,
+        protocol: None,
+        external: None,
+        auto_create_topics: None,
+        tls: None,
+    };
+    let missing = spec.listeners.iter().all(|l| l.protocol() != Protocol::Grpc);
+    missing.then_some(default).into_iter().chain(spec.listeners.iter().cloned()).collect()
+}
+
+/// The container port behind a listener's port of the client Service.
+pub(super) fn target(listener: &Listener) -> Port {
+    match listener.protocol() {
+        Protocol::Grpc => GRPC,
+        Protocol::Sqs => SQS,
+        Protocol::Kafka => KAFKA,
+    }
+}
+
+/// The first listener with this protocol.
+pub(super) fn first(spec: &ClusterSpec, protocol: Protocol) -> Option<&Listener> {
+    spec.listeners.iter().find(|l| l.protocol() == protocol)
+}
+
+fn external_kafka(spec: &ClusterSpec) -> Option<(&Listener, &External)> {
+    spec.listeners
+        .iter()
+        .filter(|l| l.protocol() == Protocol::Kafka)
+        .find_map(|l| Some((l, l.external.as_ref()?)))
+}
+
+/// The brokers' container ports besides gRPC and HTTP.
+pub(super) fn ports(spec: &ClusterSpec) -> Vec<Port> {
+    let sqs = first(spec, Protocol::Sqs).map(|_| SQS);
+    let kafka = first(spec, Protocol::Kafka).map(|_| KAFKA);
+    [sqs, kafka, external_kafka(spec).map(|_| KAFKA_EXTERNAL)].into_iter().flatten().collect()
+}
+
+/// Broker flags. They refer to the container's environment variables.
+pub(super) fn args(spec: &ClusterSpec, names: &Names) -> Vec<String> {
+    let mut args: Vec<String> =
+        ports(spec).into_iter().map(|(name, port)| format!("--{name}-listen=0.0.0.0:{port}")).collect();
+    if first(spec, Protocol::Kafka).is_some() {
+        args.push(format!("--kafka-advertise={}:{}", names.host(Role::Broker, "$(POD_NAME)"), KAFKA.1));
+    }
+    if spec.listeners.iter().any(|l| l.auto_create_topics == Some(true)) {
+        args.push("--kafka-auto-create-topics=true".to_owned());
+    }
+    if let Some((listener, external)) = external_kafka(spec) {
+        let host = external.advertised_host.as_deref().unwrap_or("$(NODE_IP)").replace(ID, "$(POD_INDEX)");
+        let port = match (external.type_, external.node_port) {
+            (ExternalType::NodePort, Some(port)) => format!("{}+id", port + 1),
+            _ => listener.port.to_string(),
+        };
+        args.push(format!("--kafka-external-advertise={host}:{port}"));
+    }
+    args
+}
+
+/// Adds the ports and variables of the listeners to a broker's container.
+pub(super) fn add_to(spec: &ClusterSpec, container: &mut Value) {
+    if let Some(list) = container["ports"].as_array_mut() {
+        list.extend(
+            ports(spec)
+                .into_iter()
+                .map(|(name, port)| json!({"name": name, "containerPort": port, "protocol": "TCP"})),
+        );
+    }
+    if let (Some(env), Some(_)) = (container["env"].as_array_mut(), external_kafka(spec)) {
+        for (name, path) in
+            [("POD_INDEX", "metadata.labels['apps.kubernetes.io/pod-index']"), ("NODE_IP", "status.hostIP")]
+        {
+            env.push(
+                json!({"name": name, "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": path}}}),
+            );
+        }
+    }
+}
+
+/// For each external listener, one Service for any broker and, where clients need them, one for each broker.
+pub(super) fn external_services(spec: &ClusterSpec, names: &Names) -> Vec<Value> {
+    let mut services = Vec::new();
+    for listener in &spec.listeners {
+        let Some(external) = &listener.external else { continue };
+        services.push(service(names, listener, external, None));
+        if listener.protocol() == Protocol::Kafka || external.per_broker == Some(true) {
+            services
+                .extend((0..spec.brokers.replicas).map(|id| service(names, listener, external, Some(id))));
+        }
+    }
+    services
+}
+
+fn service(names: &Names, listener: &Listener, external: &External, broker: Option<i32>) -> Value {
+    let target = if listener.protocol() == Protocol::Kafka { KAFKA_EXTERNAL } else { target(listener) };
+    let mut port =
+        json!({"name": listener.name, "port": listener.port, "targetPort": target.0, "protocol": "TCP"});
+    if let Some(first) = external.node_port {
+        port["nodePort"] = json!(first + broker.map_or(0, |id| 1 + id));
+    }
+    let mut name = format!("{}-{}", names.cluster, listener.name);
+    let mut spec =
+        json!({"type": external.type_, "selector": names.selector(Role::Broker, None), "ports": [port]});
+    if let Some(id) = broker {
+        name = format!("{name}-{id}");
+        spec["selector"]["statefulset.kubernetes.io/pod-name"] =
+            json!(Names::pod(&names.set(Role::Broker, None), id));
+        // A broker owns partitions before it is ready, and while it hands them over.
+        spec["publishNotReadyAddresses"] = json!(true);
+    }
+    if !external.source_ranges.is_empty() {
+        spec["loadBalancerSourceRanges"] = json!(external.source_ranges);
+    }
+    let id = broker.map_or_else(|| "bootstrap".to_owned(), |id| id.to_string());
+    let annotations: serde_json::Map<String, Value> = external
+        .annotations
+        .iter()
+        .map(|(key, value)| (key.clone(), json!(value.replace(ID, &id))))
+        .collect();
+    json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name, "labels": names.labels(None, None), "annotations": annotations},
+        "spec": spec,
+    })
+}

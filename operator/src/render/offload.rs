@@ -1,0 +1,110 @@
+//! What brokers need to reach the bucket: flags, credentials and egress rules. No other role uses the bucket.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use tidemill_crd::{
+    ClusterSpec,
+    cluster::{Offload, OffloadCredentials, OffloadProvider},
+};
+
+use crate::names::{LABEL_CLUSTER, Names};
+
+/// Where the Secret with a GCS key file is mounted.
+const KEY_FOLDER: &str = "/etc/tidemill/offload";
+
+fn is_gcs(spec: &ClusterSpec) -> bool {
+    spec.offload.as_ref().is_some_and(|offload| offload.provider == Some(OffloadProvider::Gcs))
+}
+
+fn credentials(spec: &ClusterSpec) -> Option<&OffloadCredentials> {
+    spec.offload.as_ref()?.credentials.as_ref()
+}
+
+/// Broker flags with their values.
+pub(super) fn flags(spec: &ClusterSpec) -> Vec<(&'static str, String)> {
+    let Some(offload) = &spec.offload else { return Vec::new() };
+    let source = match credentials(spec) {
+        // GKE provides the identity of a pod through a metadata service.
+        Some(c) if c.workload_identity.is_some() && is_gcs(spec) => "instance",
+        Some(c) if c.workload_identity.is_some() => "workload-identity",
+        Some(c) if c.instance_metadata => "instance",
+        _ => "env",
+    };
+    [
+        ("offload", Some(offload.url())),
+        ("offload-credentials", Some(source.to_owned())),
+        ("offload-endpoint", offload.endpoint.clone()),
+        ("offload-region", offload.region.clone()),
+        ("restore-from", spec.restore_from.clone()),
+    ]
+    .into_iter()
+    .filter_map(|(flag, value)| Some((flag, value?)))
+    .collect()
+}
+
+/// Passes the credentials to a broker's pod. The kubelet reads the Secret, so the operator needs no access to Secrets.
+pub(super) fn add_credentials(spec: &ClusterSpec, pod: &mut Value) {
+    let mut variables = Vec::new();
+    if let Some(account) = spec.offload.as_ref().and_then(|offload| offload.storage_account.as_ref()) {
+        variables.push(json!({"name": "AZURE_STORAGE_ACCOUNT_NAME", "value": account}));
+    }
+    match credentials(spec).and_then(|c| c.secret_ref.as_ref()) {
+        Some(secret) if is_gcs(spec) => {
+            pod["volumes"] = json!([{"name": "offload", "secret": {"secretName": secret.name}}]);
+            pod["containers"][0]["volumeMounts"] =
+                json!([{"name": "offload", "mountPath": KEY_FOLDER, "readOnly": true}]);
+            variables.push(
+                json!({"name": "GOOGLE_APPLICATION_CREDENTIALS", "value": format!("{KEY_FOLDER}/key.json")}),
+            );
+        }
+        Some(secret) => {
+            pod["containers"][0]["envFrom"] = json!([{"secretRef": {"name": secret.name}}]);
+            for (variable, key) in
+                [("AWS_ACCESS_KEY_ID", "accesskey"), ("AWS_SECRET_ACCESS_KEY", "secretkey")]
+            {
+                let source = json!({"name": secret.name, "key": key, "optional": true});
+                variables.push(json!({"name": variable, "valueFrom": {"secretKeyRef": source}}));
+            }
+        }
+        None => {}
+    }
+    if let Some(env) = pod["containers"][0]["env"].as_array_mut() {
+        env.extend(variables);
+    }
+}
+
+/// Annotations of the brokers' ServiceAccount.
+pub(super) fn identity(spec: &ClusterSpec) -> Option<&BTreeMap<String, String>> {
+    Some(&credentials(spec)?.workload_identity.as_ref()?.annotations)
+}
+
+/// Egress rules of the brokers, if the spec asks for them.
+pub(super) fn egress(spec: &ClusterSpec, names: &Names) -> Option<Value> {
+    let offload = spec.offload.as_ref()?;
+    let egress = offload.egress.as_ref()?;
+    let ports: BTreeSet<i32> = if egress.ports.is_empty() {
+        [443, endpoint_port(offload)].into()
+    } else {
+        egress.ports.iter().copied().collect()
+    };
+    let ports: Vec<Value> = ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect();
+    let mut bucket = json!({"ports": ports});
+    if !egress.cidrs.is_empty() {
+        bucket["to"] = egress.cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
+    }
+    Some(json!([
+        {"to": [{"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}}]},
+        {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]},
+        bucket,
+    ]))
+}
+
+fn endpoint_port(offload: &Offload) -> i32 {
+    let Some((scheme, rest)) = offload.endpoint.as_deref().and_then(|url| url.split_once("://")) else {
+        return 443;
+    };
+    let authority = rest.split('/').next().unwrap_or_default();
+    let port = authority.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+    port.unwrap_or(if scheme == "http" { 80 } else { 443 })
+}
