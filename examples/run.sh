@@ -1,95 +1,218 @@
 #!/usr/bin/env bash
-# Runs the examples of one language against a cluster of its own, on free ports and in a temporary directory:
-#   examples/run.sh rust|python|go
-# TIDEMILL_BIN names the binary; without it the debug build is taken.
+# Runs the examples against temporary clusters on free ports. README.md in this folder describes each check.
+#   examples/run.sh rust|python|go|java|node    the examples of one language
+#   examples/run.sh docs [PAGE...]              the code blocks of the README and the guides
+#   examples/run.sh console|monitoring          the web console in Chromium; dashboards and alerts in Prometheus
+#   examples/run.sh venv|vet|mypy FILE...       the Python environment and the linters; these need no cluster
+# TIDEMILL_BIN names the binary; the default is the debug build. This script never runs cargo.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-language=${1:-}
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-tidemill=${TIDEMILL_BIN:-$target/debug/tidemill}
+tidemill=$(realpath -m "${TIDEMILL_BIN:-$target/debug/tidemill}")
 python=$target/venv/bin/python
+build=$target/examples
+export PYTHONDONTWRITEBYTECODE=1
 
 fail() {
     echo "error: $1" >&2
     exit 1
 }
 
-[[ $language == rust || $language == python || $language == go ]] || fail "which examples: examples/run.sh rust|python|go"
-[[ -x $tidemill ]] || fail "$tidemill is not there: run cargo build --workspace first, or set TIDEMILL_BIN"
-if [[ $language == rust ]]; then
-    # Only for the ports and for asking whether the cluster is ready.
-    python=python3
-fi
-# The Go stubs are made by the protoc that grpcio-tools brings along, so both need the environment.
-if [[ $language != rust && ! -x $python ]]; then
-    command -v python3 >/dev/null || fail "Python 3 is not installed"
-    python3 -m venv "$target/venv"
-    "$target/venv/bin/pip" install --quiet --disable-pip-version-check -r examples/python/requirements.txt
-fi
-[[ $language != go ]] || command -v go >/dev/null || fail "Go is not installed (examples/go/go.mod says which version)"
+require() {
+    for program in "$@"; do
+        command -v "$program" >/dev/null || fail "$program is not installed; examples/README.md lists the prerequisites"
+    done
+}
+
+require_binary() {
+    [[ -x $1 ]] || fail "$1 does not exist: run cargo build --workspace --bins --examples"
+}
 
 dir=$(mktemp -d)
 cluster=
-stop() {
+cleanup() {
     local code=$?
     if [[ -n $cluster ]]; then
         kill -TERM "$cluster" 2>/dev/null || true
-        wait "$cluster" || { echo "error: the cluster did not stop in order" >&2; code=1; }
+        wait "$cluster" || { echo "error: the cluster did not stop cleanly" >&2; code=1; }
+        [[ $code == 0 ]] || tail -n 50 "$dir/up.log" >&2
     fi
-    # The log explains a failure; a success leaves nothing behind.
-    [[ $code == 0 ]] || tail -n 50 "$dir/up.log" >&2 || true
     rm -rf "$dir"
     exit "$code"
 }
-trap stop EXIT
+trap cleanup EXIT
 
-# Ports that nobody held a moment ago, below those that outgoing connections get: one of these could take a port before the cluster does.
-# Both sockets are open at once, so that the two differ, and closed before they are told: the cluster may be faster than the end of this process.
-read -r grpc http < <("$python" -c '
-import random, socket
-sockets = []
-while len(sockets) < 2:
-    s = socket.socket()
-    try:
-        s.bind(("127.0.0.1", random.randrange(10_000, 20_000)))
-        sockets.append(s)
-    except OSError:
-        s.close()
-ports = [s.getsockname()[1] for s in sockets]
-for s in sockets:
-    s.close()
-print(*ports)')
-
-"$tidemill" up --data-dir "$dir/data" --listen "127.0.0.1:$grpc" --http "127.0.0.1:$http" >"$dir/up.log" 2>&1 &
-cluster=$!
-
-ready() {
-    "$python" -c 'import sys, urllib.request; urllib.request.urlopen(sys.argv[1], timeout=2)' \
-        "http://127.0.0.1:$http/readyz" 2>/dev/null
+# Starts a cluster with one broker for the examples of the routing API, and sets $server.
+start_cluster() {
+    local grpc http
+    read -r grpc http < <(PYTHONPATH=examples/check python3 -c 'import cluster; print(*cluster.free_addresses(2))')
+    "$tidemill" up --data-dir "$dir/data" --listen "$grpc" --http "$http" >"$dir/up.log" 2>&1 &
+    cluster=$!
+    server=$grpc
+    local tries
+    for ((tries = 0; ; tries++)); do
+        PYTHONPATH=examples/check python3 -c 'import cluster, sys; sys.exit(not cluster.is_ready(sys.argv[1]))' "$http" && break
+        kill -0 "$cluster" 2>/dev/null || fail "the cluster exited before it was ready"
+        ((tries < 300)) || fail "the cluster is not ready after a minute"
+        sleep 0.2
+    done
 }
-for ((tries = 0; ; tries++)); do
-    ready && break
-    kill -0 "$cluster" 2>/dev/null || fail "the cluster ended before it was ready"
-    ((tries < 300)) || fail "the cluster is not ready after a minute"
-    sleep 0.2
-done
 
-server=127.0.0.1:$grpc
-if [[ $language == rust ]]; then
+stop_cluster() {
+    local pid=$cluster
+    cluster=
+    kill -TERM "$pid"
+    wait "$pid" || fail "the cluster did not stop cleanly: $(tail -n 50 "$dir/up.log")"
+}
+
+# Takes the producer's and the consumer's command, each quoted as one argument.
+check_failover() {
+    python3 examples/check/failover.py --tidemill "$tidemill" --publish "$1" --consume "$2"
+}
+
+make_venv() {
+    local requirements=examples/python/requirements.txt
+    cmp -s "$requirements" "$target/venv/installed.txt" && [[ -x $python ]] && return
+    python3 -m venv --clear "$target/venv"
+    "$python" -m pip install --quiet --disable-pip-version-check -r "$requirements"
+    cp "$requirements" "$target/venv/installed.txt"
+}
+
+make_python_stubs() {
+    make_venv
+    mkdir -p "$1"
+    "$python" -m grpc_tools.protoc -Iproto --python_out="$1" --pyi_out="$1" --grpc_python_out="$1" proto/tidemill/v1/*.proto
+}
+
+make_go_stubs() {
+    require go
+    # grpcio-tools provides protoc.
+    make_venv
+    # A failed download continues from what has arrived.
+    (cd examples/go && { go mod download || go mod download || go mod download; })
+    PYTHON=$python examples/go/generate.sh
+}
+
+run_rust() {
+    require_binary "$target/debug/examples/group"
+    require_binary "$target/debug/examples/quickstart"
+    start_cluster
     "$target/debug/examples/group" "$server"
-elif [[ $language == python ]]; then
+    local printed
+    printed=$(timeout 180 "$target/debug/examples/quickstart" "$server")
+    grep -Fx "customer-1: order 1" <<<"$printed" || fail "quickstart did not consume its record: $printed"
+    run_rust_transfer
+}
+
+run_rust_transfer() {
+    require_binary "$target/debug/examples/transfer"
+    local topic worker printed
+    for topic in orders debits credits; do
+        "$tidemill" --server "$server" topic create "$topic" --partitions 2
+    done
+    echo "alice bob 500" | "$tidemill" --server "$server" produce orders
+    timeout 180 "$target/debug/examples/transfer" "$server" &
+    worker=$!
+    printed=$(timeout 180 "$tidemill" --server "$server" consume debits credits --max 2 -o '%t %k %v' | sort) || true
+    kill "$worker"
+    [[ $printed == $'credits bob 500\ndebits alice 500' ]] || fail "transfer wrote the wrong records: $printed"
+}
+
+run_python() {
+    python3 examples/check/length.py examples/python/{publish,consume,worker}.py
+    make_python_stubs "$dir/stubs"
+    start_cluster
     "$python" examples/python/roundtrip.py --server "$server"
     "$python" examples/python/group.py --server "$server" --expect 1000
     "$python" examples/python/group.py --server "$server" --expect 0
     "$python" examples/python/reflect.py --server "$server"
-    # It has sealed its segments when it has ended.
-    kill -TERM "$cluster"
-    wait "$cluster" || fail "the cluster did not stop in order"
-    cluster=
+    # Stopping seals the segments that files.py reads.
+    stop_cluster
     "$python" examples/python/files.py "$dir/data" --expect "line 499 of partition 1"
-else
-    PYTHON=$python examples/go/generate.sh
-    # A fetch that fails goes on from what has arrived.
-    (cd examples/go && { go mod download || go mod download || go mod download; } && go run . -server "$server")
-fi
+    PYTHONPATH=$dir/stubs check_failover "${python@Q} examples/python/publish.py" "${python@Q} examples/python/consume.py"
+    PYTHONPATH=$dir/stubs python3 examples/check/jobs.py "$tidemill" "$python" examples/python/worker.py
+}
+
+run_go() {
+    python3 examples/check/length.py examples/go/{publish,consume,worker}/main.go
+    make_go_stubs
+    (cd examples/go && go build -buildvcs=false -o "$build/go/" ./publish ./consume ./worker && go build -buildvcs=false -o "$build/go/routing" .)
+    start_cluster
+    "$build/go/routing" -server "$server"
+    stop_cluster
+    check_failover "${build@Q}/go/publish" "${build@Q}/go/consume"
+    python3 examples/check/jobs.py "$tidemill" "$build/go/worker"
+}
+
+run_java() {
+    require mvn java
+    python3 examples/check/length.py examples/java/src/main/java/example/{Publish,Consume}.java
+    # These programs are short-lived, so the optimizing compiler would only cost CPU.
+    local options="-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+    MAVEN_OPTS="${MAVEN_OPTS:-$options}" mvn --quiet --batch-mode -f examples/java/pom.xml -Doutput.directory="$build/java" compile
+    CLASSPATH="$build/java/classes:$build/java/lib/*" check_failover "java $options example.Publish" "java $options example.Consume"
+}
+
+run_node() {
+    require npm node
+    python3 examples/check/length.py examples/node/{publish,consume}.js
+    local lock=examples/node/package-lock.json
+    if ! cmp -s "$lock" "$build/node/installed.json"; then
+        mkdir -p "$build/node"
+        cp examples/node/package.json "$lock" "$build/node/"
+        (cd "$build/node" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
+        cp "$lock" "$build/node/installed.json"
+    fi
+    NODE_PATH=$build/node/node_modules check_failover "node examples/node/publish.js" "node examples/node/consume.js"
+}
+
+run_monitoring() {
+    require prometheus
+    python3 examples/check/monitoring.py "$tidemill"
+}
+
+# The tests run from a copy beside their packages, so that the checkout stays clean.
+run_console() {
+    require npm node chromium
+    mkdir -p "$build/console"
+    if ! cmp -s console/tests/package-lock.json "$build/console/installed.json"; then
+        cp console/tests/package{,-lock}.json "$build/console/"
+        (cd "$build/console" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
+        cp console/tests/package-lock.json "$build/console/installed.json"
+    fi
+    rm -rf "$build/console/assets"
+    cp -r console/assets console/tests/*.js "$build/console/"
+    (cd "$build/console" && node_modules/.bin/eslint . && TIDEMILL_BIN=$tidemill node --test console.test.js)
+}
+
+run_docs() {
+    make_venv
+    "$python" -m unittest discover --quiet --start-directory examples/check
+    (($# > 0)) || set -- README.md docs/client.md docs/guides/*.md
+    "$python" examples/check/docs.py --tidemill "$tidemill" "$@"
+}
+
+require python3
+case ${1:-} in
+    rust | python | go | java | node | docs | console | monitoring)
+        require_binary "$tidemill"
+        "run_$1" "${@:2}"
+        ;;
+    venv)
+        make_venv
+        ;;
+    mypy)
+        # A fixed folder keeps mypy's cache valid.
+        rm -rf "$build/mypy-stubs"
+        make_python_stubs "$build/mypy-stubs"
+        MYPYPATH=$build/mypy-stubs "$python" -m mypy --config-file examples/pyproject.toml --cache-dir "$build/mypy-cache" "${@:2}"
+        ;;
+    vet)
+        make_go_stubs
+        (cd examples/go && go vet ./publish ./consume ./worker)
+        ;;
+    *)
+        fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|venv|mypy|vet"
+        ;;
+esac

@@ -17,6 +17,8 @@ pub(crate) enum PeerName {
     Pulsar,
     /// RabbitMQ, three nodes, quorum queues.
     Rabbitmq,
+    /// ElasticMQ, one SQS server that keeps messages in memory. Only with --queues.
+    Elasticmq,
 }
 
 /// Compare Tidemill with other systems on this machine.
@@ -56,7 +58,7 @@ pub(crate) struct Args {
     #[arg(long, default_value = "target/bench/results", value_name = "DIR")]
     pub(crate) out: PathBuf,
     /// The tidemill binary.
-    #[arg(long, env = "BENCH_BINARY", default_value = "target/release/tidemill", value_name = "FILE")]
+    #[arg(long, env = "BENCH_BINARY", default_value = "target/dist/tidemill", value_name = "FILE")]
     pub(crate) binary: PathBuf,
     /// The folder with the peers' clients.
     #[arg(long, default_value = "bench/peers", value_name = "DIR")]
@@ -75,6 +77,13 @@ pub(crate) struct Args {
     /// `clients` and `interleaved`.
     #[arg(long, conflicts_with_all = ["profile", "peers"])]
     pub(crate) scaling: bool,
+    /// Measure work queues instead of topics. --only and --skip choose among `throughput`, `latency`, `SQS API`, `waiting messages`,
+    /// `delayed messages`, `FIFO groups` and `idle queues`.
+    #[arg(long, conflicts_with_all = ["profile", "scaling"])]
+    pub(crate) queues: bool,
+    /// Instead of the usual work: throughput, commit latency and catch-up reads with transactions. Of the peers, only Kafka takes part.
+    #[arg(long, conflicts_with_all = ["profile", "scaling", "queues"])]
+    pub(crate) transactions: bool,
     /// Leave out the limits of the machine.
     #[arg(long)]
     pub(crate) no_limits: bool,

@@ -16,11 +16,13 @@ mod outcome;
 mod piece;
 mod process;
 mod profile;
+mod queues;
 mod report;
 mod run;
 mod scaling;
 mod stages;
 mod system;
+mod transactions;
 mod turn;
 mod work;
 
@@ -34,6 +36,10 @@ fn main() -> ExitCode {
         profile::run
     } else if args.scaling {
         scaling::run
+    } else if args.queues {
+        queues::run
+    } else if args.transactions {
+        transactions::run
     } else {
         run::run
     };

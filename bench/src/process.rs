@@ -125,10 +125,15 @@ pub(crate) fn cost(servers: &[Server]) -> Cost {
     let mut sum = Cost::default();
     for pid in servers.iter().flat_map(|s| tree(s.child.id())) {
         sum.cpu_seconds += cpu(pid);
-        sum.memory_bytes += field(&format!("/proc/{pid}/smaps_rollup"), "Pss:") * 1024.0;
+        sum.memory_bytes += memory(pid);
         sum.written_bytes += field(&format!("/proc/{pid}/io"), "write_bytes:");
     }
     sum
+}
+
+/// The proportional set size of a process, in bytes.
+pub(crate) fn memory(pid: u32) -> f64 {
+    field(&format!("/proc/{pid}/smaps_rollup"), "Pss:") * 1024.0
 }
 
 /// User and system time so far, seconds.

@@ -95,8 +95,9 @@ fn store(entries: u64) {
     }
 }
 
-/// What a child does; nothing when the tests run.
+/// The work that Valgrind measures.
 #[test]
+#[ignore = "the entry point of the child process that Valgrind runs"]
 fn stage() {
     let Ok(wanted) = env::var(STAGE) else { return };
     let (name, units) = wanted.split_once('=').unwrap();
@@ -108,7 +109,7 @@ fn instructions(name: &str, units: u64) -> u64 {
     let out = Command::new("valgrind")
         .args(["--tool=callgrind", "--callgrind-out-file=/dev/null"])
         .arg(env::current_exe().unwrap())
-        .args(["--exact", "stage", "--test-threads=1"])
+        .args(["--exact", "stage", "--ignored", "--test-threads=1"])
         .env(STAGE, format!("{name}={units}"))
         .output()
         .unwrap_or_else(|e| panic!("valgrind is needed (Debian's package of that name): {e}"));

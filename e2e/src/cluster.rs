@@ -2,10 +2,9 @@
 
 use std::{
     fs::{self, File},
-    net::{Ipv4Addr, SocketAddr, TcpListener},
+    net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     process::{Child, Stdio},
-    sync::{Mutex, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -47,6 +46,9 @@ pub struct Cluster {
     listen: SocketAddr,
     http: SocketAddr,
     up: Option<Child>,
+    /// Further arguments and variables of `tidemill up`.
+    args: Vec<String>,
+    env: Vec<(String, String)>,
 }
 
 /// A debug build on a loaded machine is slow; a test that waits longer than this has found a hang.
@@ -54,6 +56,20 @@ const START: Duration = Duration::from_secs(60);
 const STOP: Duration = Duration::from_secs(60);
 
 impl Cluster {
+    fn new(dir: tempfile::TempDir, options: Options) -> Result<Self> {
+        let (listen, http) = (free()?, free()?);
+        Ok(Self {
+            mounts: Vec::new(),
+            dir,
+            options,
+            listen,
+            http,
+            up: None,
+            args: Vec::new(),
+            env: Vec::new(),
+        })
+    }
+
     /// Starts a cluster on an empty directory and waits until it serves.
     ///
     /// # Errors
@@ -67,16 +83,42 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`]; or this process may not mount.
     pub fn with_disks(options: Options, disks: &[(&str, u64)]) -> Result<Self> {
-        // Ports are chosen before they are bound: two clusters that start together can choose the same one.
-        static STARTING: Mutex<()> = Mutex::new(());
-        let _alone = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?;
-        let mut cluster = Self { mounts: Vec::new(), dir, options, listen: free()?, http: free()?, up: None };
+        let mut cluster = Self::new(dir, options)?;
         for (member, mib) in disks {
             cluster.mounts.push(Mount::tmpfs(&cluster.data().join(member), *mib)?);
         }
         cluster.up()?;
         Ok(cluster)
+    }
+
+    /// Starts a cluster on existing data, which `fill` puts into the folder `data` of the given directory.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`], or those of `fill`.
+    pub fn with_data(options: Options, fill: impl FnOnce(&Path) -> Result<()>) -> Result<Self> {
+        let dir = tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?;
+        fill(dir.path())?;
+        let mut cluster = Self::new(dir, options)?;
+        cluster.up()?;
+        Ok(cluster)
+    }
+
+    /// Starts a cluster with further arguments and variables for `tidemill up`.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub fn with_args(options: Options, args: &[&str], env: &[(&str, &str)]) -> Result<Self> {
+        let mut cluster = Self::new(tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?, options)?;
+        cluster.env = env.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+        cluster.set_args(args);
+        cluster.up()?;
+        Ok(cluster)
+    }
+
+    /// Replaces the further arguments of the next [`Cluster::up`].
+    pub fn set_args(&mut self, args: &[&str]) {
+        self.args = args.iter().map(|&arg| arg.to_owned()).collect();
     }
 
     /// Starts `tidemill up` again on the same directory and waits until it serves.
@@ -107,6 +149,8 @@ impl Cluster {
             .arg(format!("--metas={}", o.metas))
             .arg(format!("--restart={}", if o.restart { "always" } else { "never" }))
             .args(o.set.iter().map(|s| format!("--set={s}")))
+            .args(&self.args)
+            .envs(self.env.iter().cloned())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);
@@ -268,6 +312,9 @@ impl Cluster {
             up.kill()?;
             up.wait()?;
         }
+        if !self.options.processes {
+            return Ok(());
+        }
         let pids = self.data().join("pids");
         let mut killed = Vec::new();
         for item in fs::read_dir(&pids)? {
@@ -366,7 +413,12 @@ impl Drop for Cluster {
 pub fn free() -> Result<SocketAddr> {
     for _ in 0..64 {
         let port = 10_000 + u16::try_from(uuid::Uuid::new_v4().as_u64_pair().1 % 10_000)?;
-        if let Ok(l) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
+        // Other tests run in other processes and must not choose the port before it is bound, or while its owner is down.
+        // The UDP port with the same number serves as a lock until this process exits.
+        if let Ok(claim) = UdpSocket::bind((Ipv4Addr::LOCALHOST, port))
+            && let Ok(l) = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+        {
+            std::mem::forget(claim);
             return Ok(l.local_addr()?);
         }
     }

@@ -1,5 +1,5 @@
 # Generated from crates/crd/health.lua: cargo run -p tidemill-crd --example generate
-# Merge into the ConfigMap argocd-cm of Argo CD, so that it judges the kinds of Tidemill by their conditions.
+# Merge into the ConfigMap argocd-cm of Argo CD, so that it derives the health of Tidemill resources from their conditions.
 # The scripts are those of health/, the same for all kinds.
 apiVersion: v1
 kind: ConfigMap
@@ -35,7 +35,7 @@ data:
     if status.observedGeneration == nil or status.observedGeneration == -1
         or (generation ~= nil and status.observedGeneration ~= generation) then
       health.status = "Progressing"
-      health.message = "Waiting for the operator to look at this generation"
+      health.message = "Waiting for the operator to reconcile this generation"
       return health
     end
 
@@ -86,7 +86,7 @@ data:
     if status.observedGeneration == nil or status.observedGeneration == -1
         or (generation ~= nil and status.observedGeneration ~= generation) then
       health.status = "Progressing"
-      health.message = "Waiting for the operator to look at this generation"
+      health.message = "Waiting for the operator to reconcile this generation"
       return health
     end
 
@@ -137,7 +137,7 @@ data:
     if status.observedGeneration == nil or status.observedGeneration == -1
         or (generation ~= nil and status.observedGeneration ~= generation) then
       health.status = "Progressing"
-      health.message = "Waiting for the operator to look at this generation"
+      health.message = "Waiting for the operator to reconcile this generation"
       return health
     end
 

@@ -4,11 +4,15 @@
 //! protocol assumes of it.
 
 pub mod boots;
+pub mod classic;
 pub mod explore;
 pub mod forced;
 pub mod gc;
 pub mod group;
 pub mod hash;
 pub mod model;
+pub mod offload;
 pub mod partition;
+pub mod queue;
 pub mod repair;
+pub mod transaction;

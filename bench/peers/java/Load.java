@@ -1,5 +1,6 @@
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
@@ -23,6 +24,7 @@ final class Load {
             case "produce" -> produce();
             case "e2e" -> endToEnd();
             case "consume" -> consume();
+            case "cycle" -> cycle();
             default -> throw new IllegalArgumentException(mode + ": not a mode");
         };
     }
@@ -85,6 +87,29 @@ final class Load {
             sender.run(() -> stopped);
             for (int i = 0; i < 500 && received.total() < sender.acks.total(); i++) Thread.sleep(10);
             return sender.report(received);
+        }
+    }
+
+    /** Sends and receives as fast as possible, with a limit on the messages that are sent and not yet received. */
+    private String cycle() throws Exception {
+        try (Peer reader = connected(); Peer writer = connected()) {
+            Semaphore room = new Semaphore(settings.size("inFlightRecords", 1));
+            AtomicLong received = new AtomicLong();
+            CompletableFuture<Void> failed = new CompletableFuture<>();
+            long length = settings.number("ms", 10_000) * 1_000_000;
+            long start = System.nanoTime() + settings.number("warmupMs", 0) * 1_000_000, end = start + length;
+            reader.read(true, value -> {
+                long now = System.nanoTime();
+                if (now >= start && now < end) received.incrementAndGet();
+                room.release();
+            });
+            writer.openWriter();
+            byte[] value = new byte[settings.size("bytes", 100)];
+            while (System.nanoTime() < end && !stopped) {
+                failed.getNow(null);
+                if (room.tryAcquire(10, TimeUnit.MILLISECONDS)) writer.write(value, e -> { if (e != null) failed.completeExceptionally(e); });
+            }
+            return String.format("{\"records\":%d,\"seconds\":%.6f}", received.get(), length / 1e9);
         }
     }
 

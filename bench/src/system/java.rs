@@ -16,8 +16,8 @@ use crate::{
     work::{IN_FLIGHT, MEMORY, Work},
 };
 
-/// Fetches the packages of a pom and compiles the load client with `peer`.
-pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()> {
+/// Fetches the packages of a pom, and returns their folder.
+pub(super) fn fetch(place: &Place, pom: &str) -> anyhow::Result<PathBuf> {
     let jars = jars(place, pom);
     let complete = place.packages.join(format!("{pom}.complete"));
     if !complete.exists() {
@@ -29,6 +29,12 @@ pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()
         process::done(mvn).context("the packages come by Maven")?;
         fs::write(&complete, "")?;
     }
+    Ok(jars)
+}
+
+/// Fetches the packages of a pom and compiles the load client with `peer`.
+pub(super) fn prepare(place: &Place, pom: &str, peer: &str) -> anyhow::Result<()> {
+    let jars = fetch(place, pom)?;
     let classes = classes(place, peer);
     fs::create_dir_all(&classes)?;
     let mut javac = Command::new("javac");
@@ -80,7 +86,7 @@ pub(super) fn running(
     Ok(running)
 }
 
-fn call(running: &Running, line: &str, time: Duration) -> anyhow::Result<Job> {
+pub(super) fn call(running: &Running, line: &str, time: Duration) -> anyhow::Result<Job> {
     let client = running.client.as_ref().context("this system has no Java client")?;
     Job::call(client.process.pid(), client.port, line, time)
 }

@@ -7,6 +7,7 @@ use crate::{
     files,
     job::Job,
     process::{self, Server},
+    transactions::TransactionLoad,
     work::Work,
 };
 
@@ -101,6 +102,21 @@ impl System for Kafka {
         }
         let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
         java::running(&self.place, (POM, PEER), servers, address.join(","))
+    }
+
+    fn transactions_client(
+        &self,
+        running: &Running,
+        load: TransactionLoad,
+    ) -> anyhow::Result<Option<Command>> {
+        let mut client = self.java("1g");
+        // The launcher compiles a single source file by itself.
+        client.arg(self.place.clients.join("java/KafkaTransactions.java")).arg(&running.address).args([
+            load.rounds.to_string(),
+            load.records.to_string(),
+            load.warmup.as_millis().to_string(),
+        ]);
+        Ok(Some(client))
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {

@@ -1,5 +1,6 @@
 //! The systems that are compared.
 
+pub(crate) mod elasticmq;
 mod java;
 mod kafka;
 mod nats;
@@ -7,13 +8,14 @@ mod pulsar;
 mod rabbitmq;
 mod tidemill;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, process::Command, time::Duration};
 
 pub(crate) use self::tidemill::Tidemill;
 use crate::{
     args::{Args, PeerName},
     job::Job,
     process::{self, Server},
+    transactions::TransactionLoad,
     work::Work,
 };
 
@@ -24,6 +26,13 @@ pub(crate) struct Running {
     pub(crate) address: String,
     /// The load client of a peer.
     client: Option<java::Client>,
+}
+
+impl Running {
+    /// Gives a peer's load client one line of work, which is expected to take `time`.
+    pub(crate) fn call(&self, line: &str, time: Duration) -> anyhow::Result<Job> {
+        java::call(self, line, time)
+    }
 }
 
 /// A system with three copies on this machine.
@@ -68,6 +77,15 @@ pub(crate) trait System {
     /// The processes of a server that owns partitions of the topic, beside others that do.
     fn owner(&self, running: &Running, _work: &Work) -> anyhow::Result<Vec<u32>> {
         Ok(process::of(running.servers.last()))
+    }
+
+    /// The client for `--transactions`. `None` if the system has none.
+    fn transactions_client(
+        &self,
+        _running: &Running,
+        _load: TransactionLoad,
+    ) -> anyhow::Result<Option<Command>> {
+        Ok(None)
     }
 
     /// Sets its client to work; a reader ends after `records`.
@@ -119,6 +137,7 @@ pub(crate) fn all(args: &Args) -> anyhow::Result<Vec<Box<dyn System>>> {
             PeerName::Nats => all.push(Box::new(nats::Nats::new(place("nats")?))),
             PeerName::Pulsar => all.push(Box::new(pulsar::Pulsar::new(place("pulsar")?))),
             PeerName::Rabbitmq => all.push(Box::new(rabbitmq::Rabbit::new(place("rabbitmq")?))),
+            PeerName::Elasticmq => anyhow::ensure!(args.queues, "elasticmq needs --queues"),
         }
     }
     Ok(all)

@@ -15,6 +15,7 @@ use crate::{
     files,
     job::Job,
     process::{self, Server},
+    transactions::TransactionLoad,
     turn::IDLE,
     work::{IN_FLIGHT, Kind, Work},
 };
@@ -22,11 +23,22 @@ use crate::{
 pub(crate) struct Tidemill {
     place: Place,
     binary: PathBuf,
+    /// The value of `up --sqs`.
+    sqs: String,
 }
 
 impl Tidemill {
     pub(crate) fn new(args: &Args) -> anyhow::Result<Self> {
-        Ok(Self { place: Place::new(args, "tidemill")?, binary: std::path::absolute(&args.binary)? })
+        Ok(Self {
+            place: Place::new(args, "tidemill")?,
+            binary: std::path::absolute(&args.binary)?,
+            sqs: "off".to_owned(),
+        })
+    }
+
+    /// Also serves SQS on this loopback port.
+    pub(crate) fn with_sqs(self, port: u16) -> Self {
+        Self { sqs: format!("127.0.0.1:{port}"), ..self }
     }
 
     pub(crate) fn command(&self) -> Command {
@@ -40,6 +52,7 @@ impl Tidemill {
         let mut up = self.command();
         up.arg("up")
             .args(flags)
+            .args(["--sqs", &self.sqs])
             .arg(format!("--data-dir={}", self.place.data.display()))
             .arg(format!("--listen=127.0.0.1:{}", ports[0]))
             .arg(format!("--http=127.0.0.1:{}", ports[1]));
@@ -76,6 +89,17 @@ impl Tidemill {
         Ok(pid.parse()?)
     }
 
+    /// The process of a broker that owns a partition of `topic`.
+    pub(crate) fn owner_of(&self, running: &Running, topic: &str) -> anyhow::Result<u32> {
+        let mut describe = self.command();
+        describe.args(["--server", &running.address, "topic", "describe", topic, "-o", "json"]);
+        let topic: serde_json::Value = serde_json::from_str(&process::done(describe)?)?;
+        let partitions = topic["partitions"].as_array().context("a topic without partitions")?;
+        // The last one by name: the client begins at the first.
+        let owner = partitions.iter().filter_map(|p| p["ownerName"].as_str()).max().unwrap_or_default();
+        self.pid(owner)
+    }
+
     /// The sum of a metric over the members whose names begin so.
     pub(crate) fn metric(&self, members: &str, name: &str) -> anyhow::Result<f64> {
         let state: serde_json::Value =
@@ -102,7 +126,7 @@ impl System for Tidemill {
 
     fn fetch(&self) -> anyhow::Result<()> {
         let b = self.binary.display();
-        ensure!(self.binary.is_file(), "{b} is missing: cargo build --release -p tidemill");
+        ensure!(self.binary.is_file(), "{b} is missing: cargo build --profile dist -p tidemill");
         Ok(())
     }
 
@@ -132,13 +156,21 @@ impl System for Tidemill {
     }
 
     fn owner(&self, running: &Running, work: &Work) -> anyhow::Result<Vec<u32>> {
-        let mut describe = self.command();
-        describe.args(["--server", &running.address, "topic", "describe", &work.topic(), "-o", "json"]);
-        let topic: serde_json::Value = serde_json::from_str(&process::done(describe)?)?;
-        let partitions = topic["partitions"].as_array().context("a topic without partitions")?;
-        // The last one by name: the client begins at the first.
-        let owner = partitions.iter().filter_map(|p| p["ownerName"].as_str()).max().unwrap_or_default();
-        Ok(vec![self.pid(owner)?])
+        Ok(vec![self.owner_of(running, &work.topic())?])
+    }
+
+    fn transactions_client(
+        &self,
+        running: &Running,
+        load: TransactionLoad,
+    ) -> anyhow::Result<Option<Command>> {
+        let mut client = self.command();
+        client
+            .args(["--server", &running.address, "bench", "transactions", "--json"])
+            .arg(format!("--rounds={}", load.rounds))
+            .arg(format!("--records={}", load.records))
+            .arg(format!("--warmup={}ms", load.warmup.as_millis()));
+        Ok(Some(client))
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {

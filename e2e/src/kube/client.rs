@@ -64,9 +64,14 @@ impl Job {
         if let Some(node) = &load.node {
             object["spec"]["nodeSelector"] = json!({ "kubernetes.io/hostname": node });
         }
+        Self::run_pod(namespace, name, &object)
+    }
+
+    /// Creates the pod and waits until it runs.
+    pub(super) fn run_pod(namespace: &str, name: &str, object: &Value) -> Result<Self> {
         apply(namespace, &object.to_string())?;
         let job = Self { namespace: namespace.to_owned(), name: name.to_owned() };
-        until("the load", START, || Ok(job.runs()?.then_some(())))?;
+        until(&format!("{name} to run"), START, || Ok(job.runs()?.then_some(())))?;
         Ok(job)
     }
 

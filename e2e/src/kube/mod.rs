@@ -14,6 +14,7 @@ mod namespace;
 mod nodes;
 mod operator;
 mod report;
+mod stubs;
 mod turn;
 mod wait;
 
@@ -32,5 +33,6 @@ pub use namespace::Namespace;
 pub use nodes::{drain, kill_node, start_node, uncordon};
 pub use operator::{Operator, checkout};
 pub use report::{goal, seen};
+pub use stubs::StubClient;
 pub use turn::Turn;
 pub use wait::until;

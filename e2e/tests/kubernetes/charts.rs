@@ -47,6 +47,8 @@ fn charts_make_what_they_made() -> Result<()> {
     }
     golden::same("tidemill-operator.yaml", &made("tidemill-operator", &[])?)?;
     golden::same("tidemill-operator-full.yaml", &made("tidemill-operator", &FULL)?)?;
+    let assigned = made("tidemill-operator", &["--set=fixedUser=false"])?;
+    ensure!(!assigned.contains("65532") && assigned.contains("runAsNonRoot: true"), "{assigned}");
     seen("both charts give the golden manifests")
 }
 

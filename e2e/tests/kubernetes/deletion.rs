@@ -77,16 +77,14 @@ enum First {
 #[test]
 fn a_namespace_with_fifty_topics_goes_away_also_with_the_cluster_dead() -> Result<()> {
     let _alone = Turn::measured()?;
-    for dead in [false, true] {
-        goes_away(First::Namespace, dead)?;
-    }
-    Ok(())
+    goes_away(First::Namespace, true)
 }
 
 #[test]
 #[ignore = "minutes: cargo xtask e2e --full"]
 fn fifty_topics_and_their_cluster_go_away_in_every_order() -> Result<()> {
     let _alone = Turn::measured()?;
+    goes_away(First::Namespace, false)?;
     for first in [First::Topics, First::Cluster] {
         for dead in [false, true] {
             goes_away(first, dead)?;
@@ -151,7 +149,7 @@ fn waits_and_says_so(ns: &str) -> Result<()> {
         let shown = left.iter().filter(|topic| {
             condition(topic, "Reconciling").is_some_and(|(status, ..)| status == "True")
                 && condition(topic, "Ready")
-                    .is_some_and(|(.., message)| message.contains("deletion waits for the Cluster"))
+                    .is_some_and(|(.., message)| message.contains("deletion is waiting for the Cluster"))
         });
         let shown = shown.count();
         ensure!(shown == TOPICS, "{shown} of {TOPICS} say so: {}", left[0]["status"]);

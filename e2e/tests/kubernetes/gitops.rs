@@ -98,7 +98,7 @@ fn pruned_and_reverted(flux: &Flux, ns: &str) -> Result<()> {
 fn refused(flux: &Flux, ns: &str) -> Result<()> {
     flux.put(&format!("{EXAMPLE}/topic.yaml"), &topic("partitions: 8", "partitions: 7")?)?;
     let says = flux.synced(ns, false)?;
-    ensure!(says.contains("partitions only grow"), "Flux says {says}");
+    ensure!(says.contains("partitions cannot be decreased"), "Flux says {says}");
     ensure!(ready(&object(ns)?), "a refused manifest did something");
     seen(format!("a manifest that the definition refuses: {says}"))
 }

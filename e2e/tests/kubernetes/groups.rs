@@ -73,10 +73,12 @@ fn a_consumer_group_is_configured_judged_and_reset_once() -> Result<()> {
         "the group does not read as configured"
     );
 
-    // What this version lacks is a permanent condition.
-    apply(ns, &group("jobs", &json!({ "mode": "Queue" })).to_string())?;
-    let object = judged(ns, "jobs", "Unsupported", REJECTED)?;
-    ensure!(condition(&object, "Stalled").is_some_and(|(s, _, m)| s == "True" && m.contains("spec.mode")));
+    // What only the operator can refuse is a permanent condition.
+    apply(ns, &group("jobs", &json!({ "mode": "Queue", "delivery": { "ttl": "0s" } })).to_string())?;
+    let object = judged(ns, "jobs", "InvalidSpec", REJECTED)?;
+    ensure!(
+        condition(&object, "Stalled").is_some_and(|(s, _, m)| s == "True" && m.contains("spec.delivery.ttl"))
+    );
 
     // One wins, the other says whom it lost to.
     apply(ns, &group("rival", &json!({ "groupName": "billing" })).to_string())?;

@@ -58,14 +58,14 @@ fn pool(change: Value) -> Value {
 fn new_clusters() -> Vec<Case> {
     let named = |name: &str| json!({ "metadata": { "name": name } });
     vec![
+        ("a name that is too long", named(&"c".repeat(25)), "a Cluster name must have at most 24"),
+        ("a name that begins with a digit", named("1c"), "start with a letter"),
+        ("a name with a dot", named("a.b"), "a Cluster name must have at most 24"),
         (
-            "a name that is too long",
-            named(&"c".repeat(25)),
-            "the name of a Cluster has at most 24 characters",
+            "version and image",
+            spec(json!({ "version": "1", "image": "i" })),
+            "version and image are mutually exclusive",
         ),
-        ("a name that begins with a digit", named("1c"), "a letter first"),
-        ("a name with a dot", named("a.b"), "the name of a Cluster has at most 24 characters"),
-        ("version and image", spec(json!({ "version": "1", "image": "i" })), "give either version or image"),
         ("a version with a slash", spec(json!({ "version": "a/b" })), "spec.version"),
         ("an empty image", spec(json!({ "image": "" })), "spec.image"),
         (
@@ -92,7 +92,7 @@ fn new_clusters() -> Vec<Case> {
         ("a size with a blank", pool(json!({ "storage": { "size": "1 Gi" } })), "storage.size"),
         ("a size that is negative", pool(json!({ "storage": { "size": "-1Gi" } })), "storage.size"),
         ("a class without a name", pool(json!({ "storage": { "class": "" } })), "storage.class"),
-        ("two members", spec(json!({ "meta": { "replicas": 2 } })), "the quorum has 1, 3 or 5 members"),
+        ("two members", spec(json!({ "meta": { "replicas": 2 } })), "the quorum must have 1, 3 or 5 members"),
         ("no member", spec(json!({ "meta": { "replicas": 0 } })), "spec.meta.replicas"),
         ("seven members", spec(json!({ "meta": { "replicas": 7 } })), "spec.meta.replicas"),
         ("fewer than no brokers", spec(json!({ "brokers": { "replicas": -1 } })), "spec.brokers.replicas"),
@@ -135,7 +135,7 @@ fn new_clusters() -> Vec<Case> {
         (
             "an unknown role in the configuration",
             spec(json!({ "config": { "proxy.x": "1" } })),
-            "keys are ROLE.KEY",
+            "keys must be ROLE.KEY",
         ),
         (
             "a number in the configuration",
@@ -145,7 +145,7 @@ fn new_clusters() -> Vec<Case> {
         (
             "more acknowledgements than copies",
             spec(json!({ "topicDefaults": { "copies": 2, "ackQuorum": 3 } })),
-            "ackQuorum is at most copies",
+            "ackQuorum must not exceed copies",
         ),
         ("no copies", spec(json!({ "topicDefaults": { "copies": 0 } })), "spec.topicDefaults.copies"),
         (
@@ -242,14 +242,14 @@ fn new_topics() -> Vec<Case> {
         (
             "an object's name that is too long for a topic",
             json!({ "metadata": { "name": "a".repeat(250) } }),
-            "give a shorter one",
+            "set a shorter one",
         ),
-        ("a name of the system", spec(json!({ "topicName": "__groups" })), "those belong to the system"),
-        ("a name of dots", spec(json!({ "topicName": ".." })), "a topic's name is not '.' or '..'"),
+        ("a name of the system", spec(json!({ "topicName": "__groups" })), "two underscores are reserved"),
+        ("a name of dots", spec(json!({ "topicName": ".." })), "a topic name must not be '.' or '..'"),
         (
             "more acknowledgements than copies",
             spec(json!({ "replication": { "copies": 2, "ackQuorum": 3 } })),
-            "ackQuorum is at most copies",
+            "ackQuorum must not exceed copies",
         ),
         ("no copies", spec(json!({ "replication": { "copies": 0 } })), "spec.replication.copies"),
         ("a retention without a unit", spec(json!({ "retention": { "time": "7" } })), "spec.retention.time"),
@@ -265,7 +265,7 @@ fn changed_topics() -> Vec<Case> {
     vec![
         ("another Cluster", spec(json!({ "clusterRef": { "name": "other" } })), "clusterRef is immutable"),
         ("a name afterwards", spec(json!({ "topicName": "other" })), "topicName is immutable"),
-        ("fewer partitions", spec(json!({ "partitions": 1 })), "partitions only grow"),
+        ("fewer partitions", spec(json!({ "partitions": 1 })), "partitions cannot be decreased"),
     ]
 }
 
@@ -277,7 +277,7 @@ fn new_groups() -> Vec<Case> {
         (
             "deliveries of a stream",
             spec(json!({ "delivery": { "maxDeliveries": 3 } })),
-            "delivery belongs to the modes Queue and FifoQueue",
+            "delivery requires mode Queue or FifoQueue",
         ),
         (
             "too many deliveries",

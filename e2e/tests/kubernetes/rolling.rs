@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tidemill_e2e::kube::{
-    CLUSTER, Load, Namespace, Size, Turn, cluster, condition, get, goal, list, next_image, patch, seen, until,
+    CLUSTER, Carried, Load, Namespace, Size, Turn, cluster, condition, get, goal, list, next_image, patch,
+    seen, until,
 };
 
 use crate::kills::STALL;
@@ -13,17 +14,32 @@ use crate::merge::merged;
 
 const LIMIT: Duration = Duration::from_secs(420);
 
+/// The smallest cluster in which one broker hands over to another and writes continue while a bookie restarts.
+#[test]
+fn an_image_rolls_out_under_load() -> Result<()> {
+    let namespace = Namespace::with_cluster("rollout", Size { brokers: 2, ..Size::SMALL })?;
+    let carried = roll_under_load(&namespace, &[next_image()?])?;
+    seen(format!("1 + 3 + 2 pods rolled to another image under verify: {carried}"))
+}
+
 #[test]
 #[ignore = "minutes: cargo xtask e2e --full"]
 fn an_image_rolls_out_and_back_under_load() -> Result<()> {
     let _alone = Turn::measured()?;
-    let next = next_image()?;
     let namespace = Namespace::with_cluster("rolling", Size::SAFE)?;
+    let original = images(namespace.name())?.pop().context("the Cluster has no pods")?;
+    let carried = roll_under_load(&namespace, &[next_image()?, original])?;
+    seen(format!("3 + 4 + 2 pods rolled to another image and back under verify: {carried}"))?;
+    goal("the slowest acknowledgement of a rolling update", carried.slowest, STALL)
+}
+
+/// Rolls out each image in turn while `tidemill verify` writes and reads.
+fn roll_under_load(namespace: &Namespace, targets: &[String]) -> Result<Carried> {
     let ns = namespace.name();
     let before = images(ns)?;
-    ensure!(before.len() == 1 && before[0] != next, "the pods run {before:?}");
+    ensure!(before.len() == 1 && before[0] != targets[0], "the pods run {before:?}");
     let load = Load::start(ns, 300)?;
-    for image in [next, before[0].clone()] {
+    for image in targets {
         let wanted = vec![image.clone()];
         patch(ns, "cluster", CLUSTER, &json!({ "spec": { "image": image } }))?;
         namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
@@ -33,9 +49,7 @@ fn an_image_rolls_out_and_back_under_load() -> Result<()> {
     }
     let cluster = get(ns, "cluster", CLUSTER)?.context("the Cluster is gone")?;
     ensure!(condition(&cluster, "Updated").is_some_and(|(is, ..)| is == "True"), "{}", cluster["status"]);
-    let carried = load.finish()?;
-    seen(format!("3 + 4 + 2 pods rolled to another image and back under verify: {carried}"))?;
-    goal("the slowest acknowledgement of a rolling update", carried.slowest, STALL)
+    load.finish()
 }
 
 #[test]

@@ -62,7 +62,7 @@ impl Place {
     /// Waits until the data plane knows no such topic.
     fn purged(&self, name: &str) -> Result<()> {
         until(&format!("the purge of {name}"), LIMIT, || match self.describe(name)? {
-            Err(says) if says.contains("there is no such topic") => Ok(Some(())),
+            Err(says) if says.contains("(UNKNOWN_TOPIC)") => Ok(Some(())),
             other => bail!("{other:?}"),
         })
     }
@@ -114,7 +114,7 @@ fn created_and_grown(place: &Place) -> Result<()> {
     ensure!(place.partitions("orders")? == 2, "the data plane has other partitions");
     produce_numbers(ns, CLUSTER, "orders", 1..=500, LIMIT)?;
     let says = refused(ns, &topic("orders", 1).to_string())?;
-    ensure!(says.contains("partitions only grow"), "{says}");
+    ensure!(says.contains("partitions cannot be decreased"), "{says}");
     apply(ns, &topic("orders", 4).to_string())?;
     let object = place.ready("orders")?;
     ensure!(object["status"]["partitions"] == 4, "{}", object["status"]);
@@ -206,7 +206,7 @@ fn adopted(place: &Place) -> Result<()> {
     patch(ns, "topic", "legacy", &json!({ "spec": { "adoption": "IfMatches" } }))?;
     until("the difference to be named", LIMIT, || {
         let says = place.says("legacy", "Exists")?;
-        ensure!(says.contains("2 partitions, 3 wished"), "{says}");
+        ensure!(says.contains("2 partitions instead of 3"), "{says}");
         Ok(Some(()))
     })?;
     patch(ns, "topic", "legacy", &json!({ "spec": { "adoption": "Take" } }))?;

@@ -16,9 +16,7 @@ const LIMIT: Duration = Duration::from_secs(420);
 #[test]
 #[ignore = "builds another version: cargo xtask e2e --full --older REVISION"]
 fn an_earlier_version_is_upgraded_under_load_and_comes_back_until_the_level_is_raised() -> Result<()> {
-    let Some(older) = older_image() else {
-        return seen("left out: --older names no version to begin with");
-    };
+    let older = older_image().context("this test needs --older REVISION or TIDEMILL_E2E_OLDER_IMAGE")?;
     let newer = image()?;
     let begin = merged(&cluster(Size::SAFE), &json!({ "spec": { "image": older } }));
     let namespace = Namespace::with("upgrade", &begin)?;

@@ -55,7 +55,7 @@ fn every_row_of_the_verdict_table_is_judged_alike_for_topics() -> Result<()> {
     group_says(&DONE, "configured anew")?;
 
     patch(ns, "topic", "orders", &json!({ "spec": { "offload": { "enabled": true } } }))?;
-    says(&REJECTED, "asks for what this version cannot do")?;
+    says(&REJECTED, "asks for offload without a bucket")?;
     let why = get(ns, "topic", "orders")?.and_then(|object| condition(&object, "Stalled"));
     let why = why.context("no reason")?.2;
     ensure!(why.contains("spec.offload"), "it does not name the field: {why}");

@@ -22,7 +22,7 @@ local generation = obj.metadata.generation
 if status.observedGeneration == nil or status.observedGeneration == -1
     or (generation ~= nil and status.observedGeneration ~= generation) then
   health.status = "Progressing"
-  health.message = "Waiting for the operator to look at this generation"
+  health.message = "Waiting for the operator to reconcile this generation"
   return health
 end
 

@@ -20,7 +20,7 @@ use crate::{
         self, Pace, Topic, Views, Written,
         group::{self, Steps},
         kept::{self, Asked},
-        operator, rotation, topic,
+        operator, rotation, topic, transactions,
     },
     plan::Plan,
     settle,
@@ -86,6 +86,12 @@ impl Clients {
         for topic in &topics {
             topic.create(&client).await.with_context(|| format!("topic {}", topic.name))?;
         }
+        if self.plan.queues {
+            Box::pin(load::queues::create(&client)).await.context("the queues")?;
+        }
+        if self.plan.transactions {
+            transactions::create_topics(&client).await.context("the topics for transactions")?;
+        }
         self.stage.send_replace(Stage::Loaded);
         let (stop, trace, seed) = (CancellationToken::new(), self.trace.clone(), self.plan.seed);
         let mut used = Vec::new();
@@ -113,6 +119,17 @@ impl Clients {
         if self.plan.rotation {
             let (own, bookies) = (load::client(&brokers).await?, self.plan.bookie_names());
             others.spawn(rotation::rotate(own, bookies, self.seen.clone(), trace.clone()));
+        }
+        if self.plan.churn {
+            let own =
+                [load::client(&brokers).await?, load::client(&brokers).await?, load::client(&brokers).await?];
+            others.spawn(load::churn::run(own, seed, stop.clone(), trace.clone()));
+        }
+        if self.plan.queues {
+            others.spawn(load::queues::run(load::client(&brokers).await?, seed, stop.clone(), trace.clone()));
+        }
+        if self.plan.transactions {
+            others.spawn(transactions::run(load::client(&brokers).await?, seed, stop.clone(), trace.clone()));
         }
         self.seen.wait_for(|s| *s == Stage::Healed).await?;
         if let Some(group) = &group {

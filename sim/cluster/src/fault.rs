@@ -51,6 +51,8 @@ pub enum Fault {
     Jump(String, i64),
     /// The clock runs too fast by so many parts per million.
     Skew(String, i64),
+    /// The object store behaves like this from now on.
+    Bucket(tidemill_offload::Faults),
     /// As soon as the trace has such a line, these come, each so much later.
     Upon(&'static str, Vec<(Duration, Fault)>),
 }

@@ -166,6 +166,7 @@ impl<'a> Faults<'a> {
     fn apply(&mut self, fault: &Fault, now: Duration) {
         self.trace.line(format_args!("fault: {fault:?}"));
         match fault {
+            Fault::Bucket(faults) => self.set_bucket(*faults),
             Fault::Cut(a, b) => self.link(a, b, Some(Trouble::Cut)),
             Fault::CutOneWay(a, b) => self.link(a, b, Some(Trouble::CutOneWay(a.clone(), b.clone()))),
             Fault::Hold(a, b) => self.link(a, b, Some(Trouble::Held)),
@@ -254,10 +255,17 @@ impl<'a> Faults<'a> {
     }
 
     /// Everything works again and everybody runs.
+    fn set_bucket(&self, faults: tidemill_offload::Faults) {
+        if let Some(bucket) = self.hosts.values().find_map(Host::bucket) {
+            bucket.0.set_faults(faults);
+        }
+    }
+
     fn heal(&mut self) {
         self.trace.line(format_args!("fault: everything is healed"));
         self.later.clear();
         self.upon.clear();
+        self.set_bucket(tidemill_offload::Faults::default());
         self.client.lag(Duration::ZERO);
         let names: Vec<String> = self.hosts.keys().cloned().collect();
         for a in &names {

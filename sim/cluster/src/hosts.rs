@@ -71,9 +71,15 @@ pub struct Settings {
     pub snapshot_every: u64,
     /// Connections can be late.
     pub late: bool,
+    /// The object store, if brokers offload.
+    pub bucket: Option<crate::bucket::Bucket>,
 }
 
 impl Host {
+    pub(crate) fn bucket(&self) -> Option<&crate::bucket::Bucket> {
+        self.settings.bucket.as_ref()
+    }
+
     /// A host with an empty disk.
     #[must_use]
     pub fn new(
@@ -258,6 +264,12 @@ impl Host {
                     time_settle_ms: 5_000,
                     internal_partitions: 1,
                     drain_deadline_ms: 3_000,
+                    offload: self.bucket().map(|bucket| bucket.0.location().to_string()),
+                    offload_max_wait_ms: 1_000,
+                    offload_deletion_lag_ms: 1_000,
+                    offload_min_free_bytes: 0,
+                    offload_catalog_ms: 3_000,
+                    offload_collapse_after: 3,
                     ..BrokerConfig::default()
                 };
                 let handle = tidemill_broker::start_with(clock, config, sup, &metrics).await?;

@@ -37,6 +37,14 @@ pub struct Plan {
     pub operators: bool,
     /// An operator takes one bookie after the other out of service, the last time when everything is healed.
     pub rotation: bool,
+    /// A topic is grown, reconfigured, deleted and re-created under running clients.
+    pub churn: bool,
+    /// Senders and workers use a standard queue and a FIFO queue as well.
+    pub queues: bool,
+    /// Brokers offload to an object store that fails too.
+    pub offload: bool,
+    /// Transactional producers and a pipeline run as well.
+    pub transactions: bool,
     /// Connections can be late.
     pub late: bool,
     /// Ledgers are rolled after this time.
@@ -71,6 +79,11 @@ impl Plan {
             kept_bytes: if rng.random_bool(0.3) { rng.random_range(20_000..=150_000) } else { 0 },
             operators: rng.random_bool(0.3),
             rotation: false,
+            churn: faults && seed % 4 == 2,
+            queues: faults && seed % 7 == 1,
+            offload: faults && seed % 6 == 4,
+            // Not drawn from `rng`, and true for none of the kept seeds, so that those keep their runs.
+            transactions: faults && seed % 5 == 1,
             late: rng.random_bool(0.4),
             patience: Duration::from_millis(if rng.random_bool(0.3) {
                 rng.random_range(1_500..=10_000)
@@ -89,6 +102,9 @@ impl Plan {
         }
         plan.faults = schedule::faults(&plan, rng);
         plan.faults.extend(staged);
+        if plan.offload {
+            plan.faults.extend(crate::bucket::faults(seed));
+        }
         plan.faults.sort_by_key(|(at, _)| *at);
         plan
     }

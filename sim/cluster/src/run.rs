@@ -53,6 +53,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         roll: plan.roll,
         snapshot_every: plan.snapshot_every,
         late: plan.late,
+        bucket: plan.offload.then(crate::bucket::Bucket::new),
     };
     let mut hosts = BTreeMap::new();
     for (name, role) in roles(plan) {
@@ -79,6 +80,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
     let mut faults = Faults::new(sim, hosts, lines, plan, trace);
     let took = faults.drive(plan, &stage, &done)?;
     let (records, copies) = done.lock().take().ok_or_else(|| anyhow!("the clients did not end"))??;
+    settings.bucket.iter().try_for_each(crate::bucket::Bucket::check_used)?;
     Ok(Outcome { took, records, copies })
 }
 

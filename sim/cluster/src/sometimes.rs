@@ -3,7 +3,7 @@
 
 /// Name and what its line in the trace contains.
 pub const SOMETIMES: &[(&str, &str)] = &[
-    ("leader of the quorum changed", "leads no more"),
+    ("leader of the quorum changed", "no longer the leader"),
     ("torn tail of the raft log dropped", "dropped the unsynced tail"),
     ("snapshot installed", "snapshot installed"),
     ("session expired", "the session was not renewed in time"),
@@ -29,7 +29,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("damage is limbo", "it boots into limbo"),
     ("nothing denied in limbo", "nothing denied in limbo"),
     ("limbo cleared", "limbo is over"),
-    ("damage at rest found", "stored entries fail their check"),
+    ("damage at rest found", "stored entries are corrupt"),
     ("ledger repaired", "repaired ledger="),
     ("bookie declared lost", "it is declared lost"),
     ("process ended by a failed sync", "storage engine stopped"),
@@ -44,8 +44,14 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("member lost a partition", "group: Lost"),
     ("topic compacted", "compacted partition="),
     ("retention moved a log start", "retention moved the log start"),
+    ("ledger offloaded", "offloaded a ledger"),
+    ("ledger dropped from the bookies", "dropped an offloaded ledger"),
+    ("manifest written", "collapsed ledgers into a manifest"),
+    ("offloading failed", "offloading failed"),
     ("operator of an old epoch refused", "operator: the first is refused"),
     ("bookie retired", " is retired"),
+    ("transaction aborted by a failure", "transaction failed: the transaction was aborted"),
+    ("pipeline read its input again", "pipeline aborted"),
     // Faults.
     ("link cut", "fault: Cut("),
     ("link cut one way", "fault: CutOneWay("),
@@ -61,6 +67,9 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("operation of a disk failed", "injected by the simulated disk"),
     ("disk slow", "fault: Slow("),
     ("disk full", "fault: Full("),
+    ("topic grown", "fault: topic grown"),
+    ("topic reconfigured", "fault: topic reconfigured"),
+    ("topic deleted and re-created", "fault: topic re-created"),
     ("wall clock set", "fault: Jump("),
     ("clock too fast or too slow", "fault: Skew("),
 ];

@@ -8,8 +8,11 @@ use tidemill_sim::{
     forced::Forced,
     gc::{Fault, Gc},
     model::{Ledger, Scope},
+    offload::Offload,
     partition::{PartitionModel, PartitionScope},
+    queue::QueueModel,
     repair::{RepairModel, RepairScope},
+    transaction::{TransactionModel, TransactionScope},
 };
 
 fn scopes() -> Vec<(&'static str, Scope)> {
@@ -147,6 +150,28 @@ fn partitions() -> Vec<(&'static str, PartitionScope)> {
     ]
 }
 
+/// Transactions with several kinds of failure at once.
+fn transactions() -> Vec<(&'static str, TransactionScope)> {
+    let scope = TransactionScope::default;
+    vec![
+        (
+            "transactions, 2 partitions, 1 duplicate, 1 coordinator failover",
+            scope().with(|s| (s.partitions, s.duplicates, s.coordinator_failovers) = (2, 1, 1)),
+        ),
+        (
+            "transactions, 1 partition, slow writes, 1 duplicate, 1 timeout, 1 restart, 1 failover of each",
+            scope().with(|s| {
+                (s.slow_writes, s.duplicates, s.timeouts, s.restarts) = (true, 1, 1, 1);
+                (s.coordinator_failovers, s.participant_failovers) = (1, 1);
+            }),
+        ),
+        (
+            "transactions, 1 partition and a group, 1 restart",
+            scope().with(|s| (s.group, s.restarts) = (true, 1)),
+        ),
+    ]
+}
+
 /// Explores one scope and prints a line, and the trace of a violation. True: nothing broke.
 #[expect(clippy::print_stdout, reason = "the output of a command")]
 fn show<M: Model>(name: &str, model: &M, limit: usize) -> bool {
@@ -180,6 +205,9 @@ fn main() -> ExitCode {
     for (name, scope) in repairs() {
         whole &= show(name, &RepairModel(scope), limit);
     }
+    for (name, scope) in transactions() {
+        whole &= show(name, &TransactionModel(scope), limit);
+    }
     for (name, scope) in partitions() {
         whole &= show(name, &PartitionModel(scope), limit);
     }
@@ -188,6 +216,14 @@ fn main() -> ExitCode {
         show("boots: 3 crashes, 1 loss, an older copy twice, declared lost twice", &Boots::default(), limit);
     for (name, scope) in scopes() {
         whole &= show(name, &Ledger(scope), limit);
+    }
+    let offload = Offload { faults: 2, ..Offload::default() };
+    whole &= show("offload, 3 ledgers, 2 delayed requests or damaged uploads", &offload, limit);
+    for (name, fifo) in
+        [("queue, 2 messages, 3 receives", false), ("FIFO queue, 2 messages, 3 receives", true)]
+    {
+        let scope = QueueModel { fifo, groups: vec![1, 1], receives: 3, ..QueueModel::default() };
+        whole &= show(name, &scope, limit);
     }
     whole &= show("collection, 2 ledgers, a quorum that forgets", &Gc::default(), limit);
     let wrong = Gc { faults: Vec::<Fault>::new(), wrong_reads: 1, ..Gc::default() };

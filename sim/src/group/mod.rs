@@ -8,10 +8,12 @@
 //! | C | a commit counts only for the grant that it was made under |
 //! | N | a commit takes back no newer one of its grant |
 //! | L | nothing but its own word or its silence ends a member's life |
+//! | D | a member is removed early exactly when its latest stream broke and it was not heard since |
 //! | P | when everything is heard again, each partition comes to one member |
 
 mod model;
 mod scope;
+mod streams;
 mod world;
 
 pub use model::{GroupModel, Step};

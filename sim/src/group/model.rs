@@ -32,6 +32,8 @@ pub enum Step {
     Leave(usize),
     /// The coordinator removes a member that it does not hear.
     Expire(usize),
+    /// A member opens a stream.
+    OpenStream(usize),
     /// Another coordinator.
     FailOver,
     /// The message with this number comes, and is gone or comes again later.
@@ -50,7 +52,8 @@ impl Model for GroupModel {
             coordinator,
             members: Default::default(),
             net: BTreeSet::new(),
-            left: [s.joins, s.beats, s.commits, s.leaves, s.expiries, s.fail_overs, s.twice],
+            left: [s.joins, s.beats, s.commits, s.leaves, s.expiries, s.fail_overs, s.twice, s.streams],
+            streams: Default::default(),
             newest: BTreeMap::new(),
             broken: None,
         }
@@ -74,6 +77,9 @@ impl Model for GroupModel {
                 }
                 if w.left[2] > 0 {
                     out.extend(me.holding.keys().map(|p| Step::Commit(m, *p)));
+                }
+                if w.left[7] > 0 {
+                    out.push(Step::OpenStream(m));
                 }
                 if w.left[3] > 0 {
                     out.push(Step::Leave(m));
@@ -138,6 +144,10 @@ impl Model for GroupModel {
                     w.members[m].expired |= life == Some(w.members[m].attempt);
                 }
             }
+            Step::OpenStream(m) => {
+                w.left[7] -= 1;
+                w.open_stream(m);
+            }
             Step::FailOver => {
                 w.left[5] -= 1;
                 w.fail_over(&self.0);
@@ -158,12 +168,21 @@ impl Model for GroupModel {
 
     fn fingerprint(&self, w: &World) -> u128 {
         let groups: Vec<_> = w.coordinator.states().collect();
-        Print::of(&format!("{groups:?}{:?}{:?}{:?}{:?}{:?}", w.members, w.net, w.left, w.newest, w.broken))
+        let streams = (self.0.streams > 0).then(|| (&w.streams, w.coordinator.next_deadline()));
+        Print::of(&format!(
+            "{groups:?}{streams:?}{:?}{:?}{:?}{:?}{:?}",
+            w.members, w.net, w.left, w.newest, w.broken
+        ))
     }
 
     fn violated(&self, w: &World) -> Option<String> {
         if let Some(what) = &w.broken {
             return Some(what.clone());
+        }
+        if self.0.streams > 0
+            && let Some(what) = w.fast_leave_violation()
+        {
+            return Some(what);
         }
         let mut holders: BTreeMap<PartitionId, usize> = BTreeMap::new();
         for m in (0..MEMBERS).filter(|m| w.is_live(*m)) {

@@ -26,6 +26,8 @@ pub struct GroupScope {
     pub fail_overs: u8,
     /// Messages that are delivered twice.
     pub twice: u8,
+    /// Streams that members open, each of which may break.
+    pub streams: u8,
     /// The coordinator's rules.
     pub rules: Rules,
     /// A new coordinator knows the members of the old one.
@@ -47,6 +49,7 @@ impl GroupScope {
             expiries: 0,
             fail_overs: 0,
             twice: 0,
+            streams: 0,
             rules: Rules::default(),
             members_are_in_the_log: true,
             order_is_in_the_log: true,

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_group::{
-    Commit, CommitDone, Committed, Coordinator, Heartbeat, Join, Leave, MemberId, Now, Subscription,
+    Commit, CommitDone, Committed, Coordinator, Heartbeat, Join, Leave, MemberId, Now, StreamId,
+    Subscription,
     log::{Key, Record, Value},
 };
 use tidemill_types::{GroupName, PartitionId, TopicName};
 
-use super::scope::GroupScope;
+use super::{scope::GroupScope, streams::Streams};
 
 /// Members.
 pub(super) const MEMBERS: usize = 2;
@@ -22,6 +23,7 @@ pub(super) enum Message {
     Leave { m: usize, attempt: u64, epoch: u64 },
     Answer { m: usize, attempt: u64, told: Told },
     Refused { m: usize, attempt: u64 },
+    Broke { m: usize, stream: StreamId },
 }
 
 /// An assignment as a member heard it.
@@ -52,7 +54,8 @@ pub struct World {
     pub(super) coordinator: Coordinator,
     pub(super) members: [Member; MEMBERS],
     pub(super) net: BTreeSet<Message>,
-    pub(super) left: [u8; 7],
+    pub(super) left: [u8; 8],
+    pub(super) streams: [Streams; MEMBERS],
     /// The newest commit that counted: its grant and its number.
     pub(super) newest: BTreeMap<PartitionId, (u64, u64)>,
     pub(super) broken: Option<String>,
@@ -137,7 +140,13 @@ impl World {
                     session_ms: None,
                     rebalance_ms: None,
                 };
-                let ok = self.coordinator.join(join, NOW).answer.is_ok();
+                let outcome = self.coordinator.join(join, NOW);
+                let ok = outcome.answer.is_ok();
+                self.streams[m].lost &= !ok;
+                if !outcome.effects.is_empty() {
+                    // A new membership has no stream yet.
+                    self.streams[m].latest = None;
+                }
                 self.answer(m, attempt, ok);
             }
             Message::Beat { m, attempt, epoch, revision, owned } => {
@@ -150,6 +159,7 @@ impl World {
                     subscription: None,
                 };
                 let ok = self.coordinator.heartbeat(beat, NOW).answer.is_ok();
+                self.streams[m].lost &= !ok;
                 self.answer(m, attempt, ok);
             }
             Message::Commit { m, epoch, p, granted, number, .. } => {
@@ -190,6 +200,7 @@ impl World {
                     me.told = Some(told);
                 }
             }
+            Message::Broke { m, stream } => self.stream_broke(m, stream),
             Message::Refused { m, attempt } => {
                 let me = &mut self.members[m];
                 if attempt == me.attempt {
@@ -216,6 +227,9 @@ impl World {
         next.loaded(NOW);
         next.set_topics(scope.topics(), NOW);
         self.coordinator = next;
+        // Streams end with their coordinator.
+        self.streams = Default::default();
+        self.net.retain(|message| !matches!(message, Message::Broke { .. }));
     }
 
     /// Nothing is late any more: does the group come to rest?

@@ -53,11 +53,10 @@ fn without_definitions() -> Result<String> {
 fn rule_14_an_operator_says_what_an_older_definition_lacks() -> Result<()> {
     const NAME: &str = "consumergroups.tidemill.dev";
     const FIELD: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/limits";
-    if std::env::var_os("TIDEMILL_E2E_XTASK").is_none() {
-        return seen(
-            "left out: it takes a field out of a definition, which only the cluster of `cargo xtask e2e` bears",
-        );
-    }
+    ensure!(
+        std::env::var_os("TIDEMILL_E2E_XTASK").is_some(),
+        "this test removes a field from a CRD, so it runs only on the cluster that `cargo xtask e2e` starts"
+    );
     let _alone = Turn::alone()?;
     Operator::installed()?;
     // Something to look at: an operator has compared the definitions before its first pass.

@@ -20,10 +20,8 @@ const LIMIT: Duration = Duration::from_secs(300);
 fn nodes_are_drained_one_by_one_under_load_and_budgets_hold() -> Result<()> {
     let _alone = Turn::alone()?;
     let nodes = nodes()?;
-    let [busy, others @ ..] = &nodes[..] else { return Ok(()) };
-    if others.is_empty() {
-        return seen("left out: a cluster of one node has nowhere to drain to");
-    }
+    let (busy, others) = nodes.split_first().context("the cluster has no nodes")?;
+    ensure!(!others.is_empty(), "this test needs at least two nodes");
     let namespace = Namespace::with_cluster("drain", Size::SAFE)?;
     let load = Load::start_on(busy, namespace.name(), 300)?;
     let mut away = [0; 3];
@@ -81,9 +79,7 @@ fn serves(pod: &Value, role: &str) -> bool {
 fn a_node_that_breaks_for_ever_costs_no_record() -> Result<()> {
     let _alone = Turn::alone()?;
     let last = nodes()?.len() - 1;
-    if last == 0 {
-        return seen("left out: a cluster of one node has nothing left without it");
-    }
+    ensure!(last > 0, "this test needs at least two nodes");
     let namespace = Namespace::with_cluster("broken", Size::SAFE)?;
     let ns = namespace.name();
     namespace.create_topic(CLUSTER, "orders", 4)?;

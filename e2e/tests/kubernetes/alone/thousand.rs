@@ -15,6 +15,12 @@ const LIMIT: Duration = Duration::from_secs(1_200);
 const PARTS: usize = 4;
 
 #[test]
+fn hundreds_of_topics_are_ready_and_quiet_afterwards() -> Result<()> {
+    ready_and_quiet(250, 128).map(drop)
+}
+
+#[test]
+#[ignore = "minutes: cargo xtask e2e --full"]
 fn a_thousand_topics_are_ready_soon_and_quiet_afterwards() -> Result<()> {
     let took = ready_and_quiet(1_000, 128)?;
     goal("a thousand Topics from kubectl apply to Ready", took, Duration::from_secs(60))

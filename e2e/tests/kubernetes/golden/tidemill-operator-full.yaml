@@ -80,7 +80,7 @@ data:
       "panels": [
         {
           "id": 1,
-          "title": "Passes",
+          "title": "Reconciles",
           "type": "timeseries",
           "datasource": {
             "type": "prometheus",
@@ -113,7 +113,7 @@ data:
         },
         {
           "id": 2,
-          "title": "Duration of a pass, p99",
+          "title": "Reconcile duration, p99",
           "type": "timeseries",
           "datasource": {
             "type": "prometheus",
@@ -174,7 +174,7 @@ data:
         },
         {
           "id": 4,
-          "title": "Objects without an answer yet",
+          "title": "Objects waiting to be reconciled",
           "type": "timeseries",
           "datasource": {
             "type": "prometheus",
@@ -230,7 +230,7 @@ data:
         },
         {
           "id": 6,
-          "title": "Leaders, denied calls",
+          "title": "Leaders and denied requests",
           "type": "timeseries",
           "datasource": {
             "type": "prometheus",
@@ -261,6 +261,52 @@ data:
             }
           ]
         }
+      ]
+    }
+    
+  tidemill-cluster.json: |-
+    {
+      "title": "Tidemill cluster",
+      "uid": "tidemill-cluster",
+      "schemaVersion": 39,
+      "version": 1,
+      "editable": true,
+      "tags": ["tidemill"],
+      "time": {"from": "now-6h", "to": "now"},
+      "refresh": "30s",
+      "templating": {"list": [
+        {"name": "datasource", "type": "datasource", "query": "prometheus", "label": "Data source"},
+        {"name": "namespace", "type": "query", "label": "Namespace", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "query": "label_values(tidemill_meta_term, namespace)", "includeAll": true, "allValue": ".*", "refresh": 2},
+        {"name": "cluster", "type": "query", "label": "Cluster", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "query": "label_values(tidemill_meta_term, tidemill_dev_cluster)", "includeAll": true, "allValue": ".*", "refresh": 2}
+      ]},
+      "panels": [
+        {"id": 1, "type": "row", "title": "Brokers", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 0}},
+        {"id": 2, "type": "timeseries", "title": "Records written", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 1}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_produce_records_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 3, "type": "timeseries", "title": "Throughput", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 1}, "fieldConfig": {"defaults": {"unit": "Bps"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_produce_bytes_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}} in", "refId": "A"}, {"expr": "sum by (member) (rate(tidemill_broker_fetch_bytes_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}} out", "refId": "B"}]},
+        {"id": 4, "type": "timeseries", "title": "Write latency", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 1}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "histogram_quantile(0.5, sum by (le) (rate(tidemill_broker_produce_latency_seconds_bucket{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m])))", "legendFormat": "p50", "refId": "A"}, {"expr": "histogram_quantile(0.99, sum by (le) (rate(tidemill_broker_produce_latency_seconds_bucket{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m])))", "legendFormat": "p99", "refId": "B"}]},
+        {"id": 5, "type": "timeseries", "title": "Failed writes", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 9}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_produce_failed_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 6, "type": "timeseries", "title": "Partitions owned", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 9}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "tidemill_broker_partitions_owned{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 7, "type": "timeseries", "title": "Oldest open transaction", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 9}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "tidemill_broker_transaction_oldest_open_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 8, "type": "row", "title": "Bookies", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 17}},
+        {"id": 9, "type": "timeseries", "title": "Disk use", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 18}, "fieldConfig": {"defaults": {"unit": "percentunit"}, "overrides": []}, "targets": [{"expr": "1 - tidemill_bookie_free_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"} / tidemill_bookie_total_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 10, "type": "timeseries", "title": "Sync latency", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 18}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "histogram_quantile(0.5, sum by (le) (rate(tidemill_bookie_fsync_seconds_bucket{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m])))", "legendFormat": "p50", "refId": "A"}, {"expr": "histogram_quantile(0.99, sum by (le) (rate(tidemill_bookie_fsync_seconds_bucket{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m])))", "legendFormat": "p99", "refId": "B"}]},
+        {"id": 11, "type": "timeseries", "title": "Disk traffic", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 18}, "fieldConfig": {"defaults": {"unit": "Bps"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_bookie_written_bytes_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}} written", "refId": "A"}, {"expr": "sum by (member) (rate(tidemill_bookie_read_bytes_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}} read", "refId": "B"}]},
+        {"id": 12, "type": "row", "title": "Metadata quorum", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 26}},
+        {"id": 13, "type": "timeseries", "title": "Raft term", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 27}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "tidemill_meta_term{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 14, "type": "timeseries", "title": "Commands", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 27}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_meta_proposals_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 15, "type": "timeseries", "title": "Under-replicated ledgers", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 27}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "max(tidemill_meta_repair_ledgers{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "to repair", "refId": "A"}, {"expr": "sum(tidemill_broker_degraded_ledgers{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "open with too few bookies", "refId": "B"}]},
+        {"id": 16, "type": "row", "title": "Consumer groups", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 35}},
+        {"id": 17, "type": "timeseries", "title": "Lag", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 36}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "topk(20, sum by (group) (tidemill_broker_group_lag{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}))", "legendFormat": "{{group}}", "refId": "A"}]},
+        {"id": 18, "type": "timeseries", "title": "Commits", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 36}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_group_commits_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 19, "type": "timeseries", "title": "Rebalances", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 36}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_group_rebalances_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 20, "type": "row", "title": "Queues", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 44}},
+        {"id": 21, "type": "timeseries", "title": "Messages", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 45}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "topk(20, sum by (queue, state) (tidemill_broker_queue_messages{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}))", "legendFormat": "{{queue}} {{state}}", "refId": "A"}]},
+        {"id": 22, "type": "timeseries", "title": "Oldest message", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 45}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "topk(20, max by (queue) (tidemill_broker_queue_oldest_message_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}))", "legendFormat": "{{queue}}", "refId": "A"}]},
+        {"id": 23, "type": "timeseries", "title": "Settled messages", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 45}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (outcome) (rate(tidemill_broker_queue_settled_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{outcome}}", "refId": "A"}]},
+        {"id": 24, "type": "row", "title": "Offload", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 53}},
+        {"id": 25, "type": "timeseries", "title": "Bytes", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 54}, "fieldConfig": {"defaults": {"unit": "bytes"}, "overrides": []}, "targets": [{"expr": "sum(tidemill_broker_offload_backlog_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "waiting for upload", "refId": "A"}, {"expr": "sum(tidemill_broker_offload_stored_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "in the bucket", "refId": "B"}, {"expr": "max(tidemill_broker_offload_leftover_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "waiting for deletion", "refId": "C"}]},
+        {"id": 26, "type": "timeseries", "title": "Age of the backlog", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 54}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "tidemill_broker_offload_backlog_age_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 27, "type": "timeseries", "title": "Requests to the bucket", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 54}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (operation) (rate(tidemill_broker_store_requests_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}}", "refId": "A"}, {"expr": "sum by (operation) (rate(tidemill_broker_store_errors_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}} failed", "refId": "B"}]}
       ]
     }
 ---
@@ -602,27 +648,155 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: No operator of Tidemill leads. Clusters serve on, but nothing is repaired, rolled or scaled.
+            summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: Passes over objects of a kind fail again and again. The Ready condition of the objects says why.
+            summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
-            summary: The API server denies the operator a verb. Compare its roles with those of the chart.
+            summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
           labels:
             severity: warning
           annotations:
-            summary: The installed custom resource definitions lack fields that the operator knows. Upgrade the chart tidemill-crds.
+            summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
+    - name: tidemill-cluster
+      rules:
+      - alert: TidemillPartitionsUnavailable
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillpartitionsunavailable
+          summary: Some partitions have no owner, so they cannot be written or read.
+        expr: sum by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned)
+          < max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
+        for: 5m
+        labels:
+          severity: critical
+      - alert: TidemillWritesFail
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillwritesfail
+          summary: More than 5 % of the write requests fail.
+        expr: sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_failed_total[5m]))
+          > 0.05 * sum by (namespace, tidemill_dev_cluster) (rate(tidemill_broker_produce_calls_total[5m]))
+        for: 10m
+        labels:
+          severity: warning
+      - alert: TidemillUnderReplicated
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+          summary: Some ledgers have fewer replicas than their topic asks for.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_ledgers)
+          + sum by (namespace, tidemill_dev_cluster) (tidemill_broker_degraded_ledgers)
+          > 0
+        for: 15m
+        labels:
+          severity: warning
+      - alert: TidemillDiskFilling
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldiskfilling
+          summary: The disks of {{ $labels.member }} are more than 85 % full.
+        expr: tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
+        for: 15m
+        labels:
+          severity: warning
+      - alert: TidemillDiskFull
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldiskfull
+          summary: '{{ $labels.member }} is read-only, usually because a disk is full.'
+        expr: tidemill_bookie_read_only == 1
+        for: 1m
+        labels:
+          severity: critical
+      - alert: TidemillDataDamaged
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldatadamaged
+          summary: '{{ $labels.member }} holds entries that fail their checksum.'
+        expr: tidemill_bookie_damaged_entries > 0
+        for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillQuorumHasNoLeader
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillquorumhasnoleader
+          summary: The metadata quorum has no leader. No ledger can be created and no
+            partition can move.
+        expr: sum by (namespace, tidemill_dev_cluster) (tidemill_meta_leads) < 1
+        for: 1m
+        labels:
+          severity: critical
+      - alert: TidemillGroupLagHigh
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillgrouplaghigh
+          summary: Group {{ $labels.group }} is more than 100,000 records behind.
+        expr: sum by (namespace, tidemill_dev_cluster, group) (tidemill_broker_group_lag)
+          > 100000
+        for: 15m
+        labels:
+          severity: warning
+      - alert: TidemillQueueIsStale
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillqueueisstale
+          summary: Queue {{ $labels.queue }} has a backlog, and its oldest message is
+            over an hour old.
+        expr: max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_oldest_message_seconds)
+          > 3600 and sum by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_messages{state="available"})
+          > 0
+        for: 15m
+        labels:
+          severity: warning
+      - alert: TidemillDeadLetters
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilldeadletters
+          summary: Queue {{ $labels.queue }} gave messages up.
+        expr: sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m]))
+          > 0
+        labels:
+          severity: info
+      - alert: TidemillTransactionStaysOpen
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilltransactionstaysopen
+          summary: A transaction has been open for more than five minutes. Consumers cannot
+            read past it.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_transaction_oldest_open_seconds)
+          > 300
+        for: 1m
+        labels:
+          severity: warning
+      - alert: TidemillStableOffsetLags
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillstableoffsetlags
+          summary: More than a million records wait behind an open transaction.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_last_stable_offset_lag)
+          > 1000000
+        for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillBucketUnavailable
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
+          summary: The bucket fails. Offloaded records cannot be read, and the bookies
+            fill up.
+        expr: min by (namespace, tidemill_dev_cluster) (tidemill_broker_store_up) == 0
+        for: 10m
+        labels:
+          severity: warning
+      - alert: TidemillOffloadIsBehind
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemilloffloadisbehind
+          summary: Ledgers have waited for upload for more than three hours.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_offload_backlog_age_seconds)
+          > 3 * 3600
+        for: 15m
+        labels:
+          severity: warning
 ---
 # Source: tidemill-operator/templates/metrics.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -1,13 +1,16 @@
 //! What the clients of a run do with its topics.
 
+pub mod churn;
 pub mod group;
 pub mod kept;
 pub mod operator;
 mod produce;
+pub(crate) mod queues;
 mod read;
 pub mod record;
 pub(crate) mod rotation;
 pub mod topic;
+pub(crate) mod transactions;
 
 use std::{sync::Arc, time::Duration};
 

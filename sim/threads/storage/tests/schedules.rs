@@ -10,7 +10,7 @@
 
 extern crate tidemill_sim_storage as tidemill_storage;
 
-#[path = "../../../../crates/storage/tests/common/mod.rs"]
+#[path = "../../../../crates/storage/tests/storage/common/mod.rs"]
 mod common;
 
 use std::{panic::catch_unwind, sync::Arc};

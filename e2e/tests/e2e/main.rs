@@ -1,0 +1,18 @@
+//! Tests that start clusters of real `tidemill` processes on this machine.
+
+mod chaos;
+mod checker;
+mod comfort;
+mod compaction;
+mod declared;
+mod declared_groups;
+mod faults;
+mod groups;
+mod identity;
+mod input;
+mod offload;
+mod queues;
+mod repair;
+mod transactions;
+mod upgrade;
+mod usage;

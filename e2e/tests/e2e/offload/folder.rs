@@ -1,0 +1,114 @@
+//! A local folder as the bucket.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Result;
+use serde_json::Value;
+use tidemill_e2e::tidemill;
+
+use super::{
+    LIMIT, attempt, cli, json, move_to_bucket, produce, records, refused_start, start, text, wait_until,
+};
+
+fn files(folder: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
+    let mut all = BTreeMap::new();
+    for item in fs::read_dir(folder)? {
+        let path = item?.path();
+        if path.is_dir() {
+            all.extend(files(&path)?);
+        } else {
+            all.insert(path.clone(), fs::read(path)?);
+        }
+    }
+    Ok(all)
+}
+
+fn inspect(folder: &Path, flags: &[&str]) -> Result<String> {
+    Ok(tidemill(&[&["offload", "inspect", text(folder)][..], flags].concat(), &[], LIMIT)?.ok()?.stdout)
+}
+
+#[test]
+fn a_lost_cluster_comes_back_from_its_folder_with_the_same_offsets() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (first, second) = (dir.path().join("first"), dir.path().join("second"));
+    let mut old = start(2, &["--offload", text(&first)], &[])?;
+    cli(&old, "topic create orders --partitions 2 --retention 90d --config local.retention.ms=0")?;
+    cli(&old, "topic create local --config offload.enabled=false")?;
+    cli(&old, "topic create empty")?;
+    produce(&old, "orders", 0..3_000, 8)?;
+    produce(&old, "local", 0..10, 8)?;
+    let offloaded = records(&old, "orders")?;
+    cli(&old, "consume orders --group behind --max 1000")?;
+    move_to_bucket(&old, "orders")?;
+    assert!(offloaded.len() == 3_000 && records(&old, "orders")? == offloaded);
+    assert!(attempt(&old, "topic offload local", "")?.stderr.contains("offload.enabled"));
+
+    // These records stay on the bookies, but the commits after them reach the next catalog.
+    produce(&old, "orders", 3_000..3_100, 8)?;
+    assert_eq!(cli(&old, "consume orders --group ahead --until-end")?.lines().count(), 3_100);
+    cli(&old, "topic offload empty --wait")?;
+    old.kill_all()?;
+    let source = files(&first)?;
+
+    let mut dumped = Vec::new();
+    for line in inspect(&first, &["--topic", "orders", "--records"])?.lines() {
+        let r: Value = serde_json::from_str(line)?;
+        dumped
+            .push(format!("{}/{}/{}/{}", r["partition"], r["offset"], r["key"], r["value"]).replace('"', ""));
+    }
+    dumped.sort();
+    assert!(dumped == offloaded);
+    assert!(refused_start(&["--offload", text(&first)], &[])?.contains("each cluster needs its own prefix"));
+    assert!(
+        refused_start(&["--offload", text(&first), "--restore-from", text(&first)], &[])?
+            .contains("overlaps")
+    );
+    assert!(refused_start(&["--restore-from", text(dir.path())], &[])?.contains("no catalog"));
+
+    let mut new = start(2, &["--restore-from", text(&first), "--offload", text(&second)], &[])?;
+    assert_eq!(cli(&new, "consume orders --group behind --until-end")?.lines().count(), 2_000);
+    assert!(records(&new, "orders")? == offloaded && records(&new, "local")?.is_empty());
+    assert_eq!(json(&new, "topic describe orders")?["config"]["retention.ms"], "7776000000");
+    assert_eq!(json(&new, "cluster status")?["offload"]["offsetsMoved"], 2);
+    produce(&new, "orders", 5_000..5_050, 8)?;
+    assert_eq!(cli(&new, "consume orders --group ahead --until-end")?.lines().count(), 50);
+    let continued = records(&new, "orders")?;
+    // The flag is ignored once the cluster is restored.
+    new.stop()?;
+    new.up()?;
+    move_to_bucket(&new, "orders")?;
+    new.kill_all()?;
+    assert_eq!(inspect(&second, &["--records"])?.lines().count(), 50, "nothing was copied");
+
+    let third = start(1, &["--restore-from", text(&second)], &[])?;
+    assert!(continued.len() == 3_050 && records(&third, "orders")? == continued);
+    assert_eq!(cli(&third, "consume orders --group ahead --until-end")?, "");
+    cli(&third, "topic delete orders --yes")?;
+    assert!(files(&first)? == source, "the source was changed");
+    Ok(())
+}
+
+#[test]
+fn an_existing_cluster_offloads_its_old_ledgers_and_a_deleted_topic_leaves_the_folder() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut cluster = start(1, &[], &[])?;
+    cli(&cluster, "topic create orders --config local.retention.ms=0")?;
+    produce(&cluster, "orders", 0..500, 8)?;
+    let written = records(&cluster, "orders")?;
+    assert!(attempt(&cluster, "topic offload orders", "")?.stderr.contains("--offload"));
+    cluster.stop()?;
+
+    cluster.set_args(&["--restore-from", text(dir.path())]);
+    assert!(format!("{:#}", cluster.up().unwrap_err()).contains("already has topics"));
+    cluster.set_args(&["--offload", text(dir.path())]);
+    cluster.up()?;
+    move_to_bucket(&cluster, "orders")?;
+    assert!(records(&cluster, "orders")? == written);
+    assert_ne!(inspect(dir.path(), &["-o", "name"])?, "");
+    cli(&cluster, "topic delete orders --yes")?;
+    wait_until(&cluster, "the objects are deleted", || Ok(inspect(dir.path(), &["-o", "name"])?.is_empty()))
+}

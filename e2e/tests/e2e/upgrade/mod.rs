@@ -1,0 +1,32 @@
+//! The current binary keeps the data, the gRPC API and the command line of every release in `e2e/releases`.
+
+mod api;
+mod commands;
+mod data;
+mod level_9;
+mod record;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+
+/// A command that takes longer has hung.
+const LIMIT: Duration = Duration::from_secs(90);
+
+fn releases_dir() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("releases")
+}
+
+/// Runs `check` on the folder of each release.
+fn for_each_release(mut check: impl FnMut(&Path) -> Result<()>) -> Result<()> {
+    let mut releases = Vec::new();
+    for entry in fs::read_dir(releases_dir())? {
+        releases.extend(Some(entry?.path()).filter(|path| path.is_dir()));
+    }
+    ensure!(!releases.is_empty(), "no release is recorded");
+    releases.iter().try_for_each(|release| check(release).with_context(|| release.display().to_string()))
+}

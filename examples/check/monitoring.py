@@ -1,0 +1,132 @@
+"""Lets Prometheus scrape real clusters. Every query must return data, and three alerts must fire when provoked.
+
+The rules are loaded without their `for` durations, so that the check does not take a quarter of an hour.
+"""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+import urllib.parse
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from cluster import CheckError, Cluster, free_addresses, start_cluster, wait_until
+
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "charts/tidemill-operator"
+RULES = (CHART / "alerts/cluster.yaml").read_text()
+LAG = 100_001
+
+
+@contextmanager
+def running(command: list[str], log: Path) -> Iterator[None]:
+    """Run a server for the duration of the block."""
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
+        try:
+            yield
+        except CheckError:
+            print(*log.read_text().splitlines()[-10:], sep="\n", file=sys.stderr)
+            raise
+        finally:
+            process.terminate()
+
+
+def query(prometheus: str, expression: str) -> list[Any]:
+    """Return the series of an instant query, or nothing while Prometheus is starting."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    url = f"http://{prometheus}/api/v1/query?" + urllib.parse.urlencode({"query": expression})
+    try:
+        with opener.open(url, timeout=30) as response:
+            return list(json.load(response)["data"]["result"])
+    except OSError:
+        return []
+
+
+def expressions() -> list[str]:
+    """Return the queries of the dashboard and the KEDA example, and every metric that an alert uses."""
+    panels = json.loads((CHART / "dashboards/cluster.json").read_text())["panels"]
+    found = [re.sub(r"\$\w+", ".*", target["expr"]) for panel in panels for target in panel.get("targets", [])]
+    found += re.findall(r"query: (.*)", (ROOT / "examples/keda/scaledobjects.yaml").read_text())
+    return found + sorted(set(re.findall(r"tidemill_(?:broker|bookie|meta)_\w+(?:\{.*?\})?", RULES)))
+
+
+def check_runbooks() -> None:
+    """Require a section of the runbook for every alert."""
+    runbook = (ROOT / "docs/ops/alerts.md").read_text()
+    for alert in re.findall(r"alert: (\w+)", RULES):
+        if f"## {alert}\n" not in runbook or f"alerts.md#{alert.lower()}\n" not in RULES:
+            raise CheckError(f"{alert} does not link to its section of docs/ops/alerts.md")
+
+
+def configure(folder: Path, targets: dict[str, list[str]]) -> Path:
+    """Write the configuration of Prometheus, with the labels that the PodMonitor adds."""
+    (folder / "rules.yaml").write_text(re.sub(r" +for: \w+\n", "", RULES))
+    groups = [{"targets": t, "labels": {"namespace": "test", "tidemill_dev_cluster": n}} for n, t in targets.items()]
+    config = {
+        "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
+        "rule_files": [str(folder / "rules.yaml")],
+        "scrape_configs": [{"job_name": "tidemill", "static_configs": groups}],
+    }
+    (folder / "prometheus.yaml").write_text(json.dumps(config))
+    return folder / "prometheus.yaml"
+
+
+def provoke(cluster: Cluster, prometheus: str, folder: Path) -> None:
+    """Check the queries on a busy cluster, and then the alerts."""
+
+    def fires(alert: str, name: str) -> bool:
+        return bool(query(prometheus, f'ALERTS{{alertname="{alert}", tidemill_dev_cluster="{name}"}}'))
+
+    def has_data(expression: str) -> bool:
+        return bool(query(prometheus, expression))
+
+    def is_quiet(alert: str) -> bool:
+        return not fires(alert, "demo")
+
+    (folder / "records").write_text("x\n" * LAG)
+    cluster.cli("topic", "create", "orders")
+    cluster.cli("group", "reset", "billing", "--topic=orders", "--to=earliest", "--execute")
+    cluster.cli("queue", "create", "jobs")
+    cluster.cli("queue", "send", "jobs", "one")
+    cluster.cli("produce", "orders", f"--file={folder / 'records'}")
+    for expression in expressions():
+        wait_until(f"data for {expression}", partial(has_data, expression))
+    wait_until("the lag alert", lambda: fires("TidemillGroupLagHigh", "demo"))
+    for alert in ("TidemillUnderReplicated", "TidemillPartitionsUnavailable", "TidemillQuorumHasNoLeader"):
+        wait_until(f"{alert} to be quiet on a healthy cluster", partial(is_quiet, alert))
+    cluster.kill("bookie-2")
+    cluster.cli("produce", "orders", f"--file={folder / 'records'}")
+    wait_until("the under-replication alert", lambda: fires("TidemillUnderReplicated", "demo"))
+    wait_until("the full disk alert", lambda: fires("TidemillDiskFull", "full"))
+
+
+def main() -> None:
+    """Check with the binary that the command line names."""
+    check_runbooks()
+    binary = Path(sys.argv[1])
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        with start_cluster(binary, folder / "data", 1, f"--offload={folder / 'bucket'}") as cluster:
+            prometheus, grpc, http = free_addresses(3)
+            ports = json.loads((folder / "data/up.json").read_text())["ports"]
+            members = [f"127.0.0.1:{port}" for member, port in ports.items() if member.endswith("-http")]
+            config = configure(folder, {"demo": members, "full": [http]})
+            # A bookie whose disk is above its limit.
+            full = [str(binary), "up", "--bookies=1", f"--data-dir={folder / 'full'}", f"--listen={grpc}"]
+            full += [f"--http={http}", "--set=bookie.disk-read-only-percent=2"]
+            full += ["--set=bookie.disk-read-write-percent=1"]
+            server = ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={folder / 'tsdb'}"]
+            server += [f"--web.listen-address={prometheus}"]
+            with running(full, folder / "full.log"), running(server, folder / "prometheus.log"):
+                provoke(cluster, prometheus, folder)
+    print(f"{len(expressions())} queries returned data, and three alerts fired")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,82 @@
+"""The checks have to reject what they exist to catch."""
+
+import tempfile
+import unittest
+from pathlib import Path
+
+from blocks import check_static, missing_line, parse
+from cluster import CheckError
+from docs import ROOT, check_page
+from failover import check_delivery
+from length import count_lines
+
+
+def block(marker, text, language="sh"):
+    comment = f"<!-- {marker} -->\n" if marker else ""
+    return f"{comment}```{language}\n{text}\n```\n"
+
+
+def check(page):
+    for parsed in parse(page):
+        check_static(parsed, ROOT)
+
+
+def run(page):
+    with tempfile.NamedTemporaryFile("w", suffix=".md") as file:
+        file.write(page)
+        file.flush()
+        return check_page(Path(file.name), Path("unused"))
+
+
+class Blocks(unittest.TestCase):
+    def test_bad_blocks_are_rejected(self):
+        topic = "include: examples/quickstart/topic.yaml"
+        apply = "kubectl apply -f examples/quickstart/\n"
+        for page, message in [
+            (block(None, "ls"), "no marker"),
+            (block(None, "ls", language=""), "no marker"),
+            (block("run", "ls") + block(None, "ls"), "no marker"),
+            (block("skip", "ls"), "unknown marker"),
+            (block(topic, "kind: Topic\nspec:"), "differs"),
+            (block("not run: build", "cargo build && tidemill up"), "has to be run"),
+            (block("run", "kill $(pgrep tidemill)"), "by name"),
+            (block("kubernetes", "helm install a charts/missing"), "not a chart"),
+            (block("kubernetes", apply + "kubectl wait cluster/other"), "not defined"),
+            ("```sh\nls\n", "not closed"),
+        ]:
+            with self.subTest(page), self.assertRaisesRegex(CheckError, message):
+                check(page)
+
+    def test_output_lines_match_whole_lines_once(self):
+        self.assertIsNone(missing_line("a  ... d\n...\n1", "1\na b c d\n"))
+        self.assertEqual(missing_line("100", "1000\n"), "100")
+        self.assertEqual(missing_line("a\na", "a\n"), "a")
+
+    def test_blocks_share_one_shell(self):
+        self.assertIn("3 of them run", run(block("run", "a=7") + block("run", "echo $a") + block("output", "7")))
+
+    def test_failures_name_the_block(self):
+        for page, message in [
+            (block("run", "false | cat\ntrue"), ":2: a command failed"),
+            (block("run", "echo 1") + block("output", "2"), ":6: expected the line '2'"),
+            (block("run: background", "echo 1") + block("output", "2"), ":6: the output is missing"),
+        ]:
+            with self.subTest(page), self.assertRaisesRegex(CheckError, message):
+                run(page)
+
+
+class Delivery(unittest.TestCase):
+    def test_only_duplicates_are_tolerated(self):
+        sent = ["a:1", "b:1", "a:2"]
+        check_delivery(sent, ["b:1", "a:1", "a:2", "a:1", "a:2"])
+        for received in (["a:1", "b:1"], ["a:2", "a:1", "b:1"], [*sent, "c:1"]):
+            with self.subTest(received), self.assertRaises(CheckError):
+                check_delivery(sent, received)
+
+
+class Length(unittest.TestCase):
+    def test_the_limit_is_15_lines(self):
+        self.assertEqual(count_lines("# begin\n\n# comment\n" + "x\n" * 15 + "# end\n"), 15)
+        for source in ("# begin\n" + "x\n" * 16 + "# end\n", "# begin\n" + "x" * 111 + "\n# end\n", "x\n"):
+            with self.subTest(source), self.assertRaises(CheckError):
+                count_lines(source)

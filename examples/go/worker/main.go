@@ -1,0 +1,63 @@
+// Prints the messages of a queue, and fails on those that are not UTF-8.
+//
+//	go run ./worker SERVER QUEUE
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	pb "tidemill.dev/examples/go/gen/tidemillv1"
+)
+
+// begin
+
+func work(ctx context.Context, client pb.QueuesClient, queue string, handle func([]byte) error) error {
+	response, err := client.Receive(ctx, &pb.ReceiveRequest{Queue: queue, WaitMs: 20_000})
+	for _, message := range response.GetMessages() {
+		receipts := []string{message.Receipt}
+		if failure := handle(message.Body); failure != nil {
+			_, err = client.Release(ctx, &pb.ReleaseRequest{Queue: queue, Receipts: receipts, Error: failure.Error()})
+		} else {
+			_, err = client.Acknowledge(ctx, &pb.AcknowledgeRequest{Queue: queue, Receipts: receipts})
+		}
+	}
+	return err
+}
+
+// end
+
+func printBody(body []byte) error {
+	if !utf8.Valid(body) {
+		return errors.New("the body is not utf-8")
+	}
+	_, err := fmt.Printf("%s\n", body)
+	return err
+}
+
+func main() {
+	if len(os.Args) != 3 {
+		log.Fatal("usage: worker SERVER QUEUE")
+	}
+	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		log.Fatal(err)
+	}
+	for client := pb.NewQueuesClient(conn); ; {
+		if err := work(context.Background(), client, os.Args[2], printBody); status.Code(err) == codes.Unavailable {
+			time.Sleep(time.Second)
+		} else if err != nil {
+			log.Fatal(err)
+		}
+	}
+}

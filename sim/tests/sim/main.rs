@@ -1,0 +1,20 @@
+//! Model checks, and tests that compare the models with the production code.
+
+mod boots;
+mod classic_model;
+mod driver;
+mod gc;
+mod group_model;
+mod holds;
+mod model_bookie;
+mod model_meta;
+mod model_repair;
+mod mutations;
+mod offload;
+mod owner;
+mod partition;
+mod queue;
+mod repair;
+mod sessions;
+mod transaction_model;
+mod wire;
