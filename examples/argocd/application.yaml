@@ -1,4 +1,4 @@
-# Three Applications in order: definitions, operator, and what a team owns. Replace the repositories of sources and images by your own.
+# Three Applications in order: the CRDs, the operator, and a team's resources. Replace the Git URLs and the image repository with your own.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -17,7 +17,7 @@ spec:
     namespace: tidemill-system
   syncPolicy:
     automated:
-      # Never prune: a definition that goes takes every object of its kind along.
+      # Never prune: deleting a CRD deletes every object of its kind.
       prune: false
       selfHeal: true
     syncOptions: ["ServerSideApply=true", "CreateNamespace=true"]

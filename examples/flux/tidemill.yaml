@@ -1,5 +1,5 @@
-# Definitions, then the operator, then a team's objects, which are tried again until the operator's definitions are there.
-# Replace the repositories of sources and images by your own.
+# The CRDs, the operator, and a team's resources, which are retried until the CRDs exist.
+# Replace the Git URLs and the image repository with your own.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
 metadata:

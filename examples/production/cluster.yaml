@@ -4,7 +4,7 @@ kind: Cluster
 metadata:
   name: orders
 spec:
-  # Pinned: a newer operator changes nothing before this line does.
+  # Upgrading the operator does not upgrade the cluster; changing this line does.
   version: 0.1.0
   meta:
     replicas: 3
@@ -18,7 +18,7 @@ spec:
         memory: 2Gi
   bookiePools:
     - name: hot
-      # One more than copies in each zone's share: a bookie may be drained or lost and every write has its copies.
+      # Two per zone, so that every zone still gets a replica while one bookie is drained or lost.
       replicas: 6
       storage:
         size: 500Gi

@@ -1,4 +1,4 @@
-# A small cluster: 3 members of the quorum, 3 bookies, 3 brokers (an autoscaler may own their number).
+# A small cluster: 3 quorum members, 3 bookies and 3 brokers.
 apiVersion: tidemill.dev/v1alpha1
 kind: Cluster
 metadata:
