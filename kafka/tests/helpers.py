@@ -54,10 +54,10 @@ class KafkaCluster(Cluster):
 
 
 @contextmanager
-def start(data_dir, *flags):
+def start(data_dir, *flags, bookies=1):
     grpc, http, kafka = free_addresses(3)
     addresses = [f"--listen={grpc}", f"--http={http}", f"--kafka={kafka}", "--sqs=off"]
-    command = [BINARY, "up", f"--data-dir={data_dir}", "--bookies=1", "--set=broker.internal-partitions=4"]
+    command = [BINARY, "up", f"--data-dir={data_dir}", f"--bookies={bookies}", "--set=broker.internal-partitions=4"]
     with subprocess.Popen([*command, *addresses, *flags]) as process:
         try:
             wait_until("the cluster", lambda: process.poll() is not None or is_ready(http))

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Tests the Kafka listener with real clients against temporary clusters on loopback. Arguments are passed to pytest.
+# --full adds the suites in ecosystem/, which need a JDK, Maven, Go and Postgres. `-k test_streams` selects one.
 # TIDEMILL_BIN names the binary; the default is the debug build.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -20,5 +21,5 @@ if [[ ! -e $clients/installed || $(<"$clients/installed") != "$pins" ]]; then
 fi
 
 TIDEMILL_TEST_BINARY=$(realpath -m "${TIDEMILL_BIN:-$target/debug/tidemill}") NODE_PATH=$clients/node_modules \
-    PYTHONPATH=$PWD/examples/check PYTHONPYCACHEPREFIX=$clients/pycache \
+    TIDEMILL_TEST_CACHE=$target/kafka-ecosystem PYTHONPATH=$PWD/examples/check PYTHONPYCACHEPREFIX=$clients/pycache \
     exec "$clients/venv/bin/python" -m pytest --quiet -p no:cacheprovider --rootdir "$here" "$here" "$@"
