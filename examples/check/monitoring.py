@@ -1,4 +1,4 @@
-"""Lets Prometheus scrape real clusters. Every query must return data, and three alerts must fire when provoked.
+"""Lets Prometheus scrape real clusters. Every query must return data, and five alerts must fire when provoked.
 
 The rules are loaded without their `for` durations, so that the check does not take a quarter of an hour.
 """
@@ -22,6 +22,7 @@ ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "charts/tidemill-operator"
 RULES = (CHART / "alerts/cluster.yaml").read_text()
 LAG = 100_001
+GRPC_ONLY = ("--kafka=off", "--sqs=off")
 
 
 @contextmanager
@@ -59,8 +60,9 @@ def expressions() -> list[str]:
 def check_runbooks() -> None:
     """Require a section of the runbook for every alert."""
     runbook = (ROOT / "docs/ops/alerts.md").read_text()
-    for alert in re.findall(r"alert: (\w+)", RULES):
-        if f"## {alert}\n" not in runbook or f"alerts.md#{alert.lower()}\n" not in RULES:
+    rules = RULES + (CHART / "templates/metrics.yaml").read_text()
+    for alert in re.findall(r"alert: (\w+)", rules):
+        if f"## {alert}\n" not in runbook or f"alerts.md#{alert.lower()}\n" not in rules:
             raise CheckError(f"{alert} does not link to its section of docs/ops/alerts.md")
 
 
@@ -104,6 +106,10 @@ def provoke(cluster: Cluster, prometheus: str, folder: Path) -> None:
     cluster.cli("produce", "orders", f"--file={folder / 'records'}")
     wait_until("the under-replication alert", lambda: fires("TidemillUnderReplicated", "demo"))
     wait_until("the full disk alert", lambda: fires("TidemillDiskFull", "full"))
+    wait_until("the alert for the killed bookie", lambda: fires("TidemillMemberDown", "demo"))
+    # Without any broker, no series counts the partitions that have an owner.
+    cluster.kill("broker-0")
+    wait_until("the alert for partitions without an owner", lambda: fires("TidemillPartitionsUnavailable", "demo"))
 
 
 def main() -> None:
@@ -112,7 +118,7 @@ def main() -> None:
     binary = Path(sys.argv[1])
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        with start_cluster(binary, folder / "data", 1, f"--offload={folder / 'bucket'}") as cluster:
+        with start_cluster(binary, folder / "data", 1, f"--offload={folder / 'bucket'}", *GRPC_ONLY) as cluster:
             prometheus, grpc, http = free_addresses(3)
             ports = json.loads((folder / "data/up.json").read_text())["ports"]
             members = [f"127.0.0.1:{port}" for member, port in ports.items() if member.endswith("-http")]
@@ -120,12 +126,12 @@ def main() -> None:
             # A bookie whose disk is above its limit.
             full = [str(binary), "up", "--bookies=1", f"--data-dir={folder / 'full'}", f"--listen={grpc}"]
             full += [f"--http={http}", "--set=bookie.disk-read-only-percent=2"]
-            full += ["--set=bookie.disk-read-write-percent=1"]
+            full += ["--set=bookie.disk-read-write-percent=1", *GRPC_ONLY]
             server = ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={folder / 'tsdb'}"]
             server += [f"--web.listen-address={prometheus}"]
             with running(full, folder / "full.log"), running(server, folder / "prometheus.log"):
                 provoke(cluster, prometheus, folder)
-    print(f"{len(expressions())} queries returned data, and three alerts fired")
+    print(f"{len(expressions())} queries returned data, and five alerts fired")
 
 
 if __name__ == "__main__":

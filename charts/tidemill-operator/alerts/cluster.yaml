@@ -2,10 +2,20 @@
 groups:
   - name: tidemill-cluster
     rules:
+      # A process that is down exports nothing, so the rules below cannot notice it.
+      - alert: TidemillMemberDown
+        expr: >-
+          up{tidemill_dev_cluster!=""} == 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook_url: docs/ops/alerts.md#tidemillmemberdown
       - alert: TidemillPartitionsUnavailable
         expr: >-
-          sum by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned)
-          < max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
+          max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
+          > sum by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned or 0 * tidemill_meta_partitions)
         for: 5m
         labels:
           severity: critical
@@ -32,6 +42,23 @@ groups:
         annotations:
           summary: "Some ledgers have fewer replicas than their topic asks for."
           runbook_url: docs/ops/alerts.md#tidemillunderreplicated
+      - alert: TidemillRepairIsStuck
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_stuck) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Missing replicas cannot be rebuilt, because no bookie can take them."
+          runbook_url: docs/ops/alerts.md#tidemillrepairisstuck
+      - alert: TidemillReplicasDiffer
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Two replicas of a closed ledger have different contents."
+          runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer
       - alert: TidemillDiskFilling
         expr: >-
           tidemill_bookie_free_bytes / tidemill_bookie_total_bytes < 0.15
@@ -93,7 +120,7 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "Queue {{ $labels.queue }} gave messages up."
+          summary: "Queue {{ $labels.queue }} moved messages to its dead-letter topic."
           runbook_url: docs/ops/alerts.md#tidemilldeadletters
       - alert: TidemillTransactionStaysOpen
         expr: >-
@@ -120,7 +147,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The bucket fails. Offloaded records cannot be read, and the bookies fill up."
+          summary: "Requests to the bucket fail. Offloaded records cannot be read, and the bookies fill up."
           runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
       - alert: TidemillOffloadIsBehind
         expr: >-

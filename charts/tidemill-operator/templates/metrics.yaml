@@ -96,6 +96,7 @@ spec:
       interval: {{ .Values.metrics.podMonitor.interval | default "30s" }}
 {{- end }}
 {{- if .Values.metrics.prometheusRule.enabled }}
+{{- $docs := .Values.metrics.prometheusRule.docsUrl | default "" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -118,6 +119,7 @@ spec:
             severity: warning
           annotations:
             summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
+            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorhasnoleader
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
@@ -125,12 +127,14 @@ spec:
             severity: warning
           annotations:
             summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
+            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorfails
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
             summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
+            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilloperatorlacksrights
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
@@ -138,7 +142,8 @@ spec:
             severity: warning
           annotations:
             summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
-    {{- $rules := .Files.Get "alerts/cluster.yaml" | replace "runbook_url: " (printf "runbook_url: %s" (.Values.metrics.prometheusRule.docsUrl | default "")) }}
+            runbook_url: {{ $docs }}docs/ops/alerts.md#tidemilldefinitionsareold
+    {{- $rules := .Files.Get "alerts/cluster.yaml" | replace "runbook_url: " (printf "runbook_url: %s" $docs) }}
     {{- toYaml (fromYaml $rules).groups | nindent 4 }}
 {{- end }}
 {{- if .Values.metrics.dashboard.enabled }}

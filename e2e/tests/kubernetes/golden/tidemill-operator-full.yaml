@@ -649,6 +649,7 @@ spec:
             severity: warning
           annotations:
             summary: No Tidemill operator is the leader. Clusters keep serving, but they are not repaired, updated or scaled.
+            runbook_url: docs/ops/alerts.md#tidemilloperatorhasnoleader
         - alert: TidemillOperatorFails
           expr: sum by (kind) (rate(tidemill_operator_reconcile_errors_total[10m])) > 0
           for: 15m
@@ -656,12 +657,14 @@ spec:
             severity: warning
           annotations:
             summary: Reconciles keep failing. The Ready condition of the affected objects has the error.
+            runbook_url: docs/ops/alerts.md#tidemilloperatorfails
         - alert: TidemillOperatorLacksRights
           expr: increase(tidemill_operator_forbidden_total[15m]) > 0
           labels:
             severity: warning
           annotations:
             summary: The API server denies requests of the operator. Compare its RBAC roles with those of the chart.
+            runbook_url: docs/ops/alerts.md#tidemilloperatorlacksrights
         - alert: TidemillDefinitionsAreOld
           expr: max(tidemill_operator_old_definitions) > 0
           for: 15m
@@ -669,14 +672,24 @@ spec:
             severity: warning
           annotations:
             summary: The installed CRDs lack fields that the operator needs. Upgrade the tidemill-crds chart.
+            runbook_url: docs/ops/alerts.md#tidemilldefinitionsareold
     - name: tidemill-cluster
       rules:
+      - alert: TidemillMemberDown
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillmemberdown
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+        expr: up{tidemill_dev_cluster!=""} == 0
+        for: 5m
+        labels:
+          severity: warning
       - alert: TidemillPartitionsUnavailable
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillpartitionsunavailable
           summary: Some partitions have no owner, so they cannot be written or read.
-        expr: sum by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned)
-          < max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions)
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_partitions) > sum
+          by (namespace, tidemill_dev_cluster) (tidemill_broker_partitions_owned or 0
+          * tidemill_meta_partitions)
         for: 5m
         labels:
           severity: critical
@@ -699,6 +712,23 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillRepairIsStuck
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillrepairisstuck
+          summary: Missing replicas cannot be rebuilt, because no bookie can take them.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_repair_stuck) >
+          0
+        for: 15m
+        labels:
+          severity: warning
+      - alert: TidemillReplicasDiffer
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillreplicasdiffer
+          summary: Two replicas of a closed ledger have different contents.
+        expr: max by (namespace, tidemill_dev_cluster) (tidemill_meta_ledgers_divergent)
+          > 0
+        labels:
+          severity: critical
       - alert: TidemillDiskFilling
         annotations:
           runbook_url: docs/ops/alerts.md#tidemilldiskfilling
@@ -755,7 +785,7 @@ spec:
       - alert: TidemillDeadLetters
         annotations:
           runbook_url: docs/ops/alerts.md#tidemilldeadletters
-          summary: Queue {{ $labels.queue }} gave messages up.
+          summary: Queue {{ $labels.queue }} moved messages to its dead-letter topic.
         expr: sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m]))
           > 0
         labels:
@@ -782,8 +812,8 @@ spec:
       - alert: TidemillBucketUnavailable
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillbucketunavailable
-          summary: The bucket fails. Offloaded records cannot be read, and the bookies
-            fill up.
+          summary: Requests to the bucket fail. Offloaded records cannot be read, and
+            the bookies fill up.
         expr: min by (namespace, tidemill_dev_cluster) (tidemill_broker_store_up) == 0
         for: 10m
         labels:
