@@ -5,6 +5,7 @@ use std::{
     fs,
     io::Read,
     path::{Path, PathBuf},
+    sync::OnceLock,
 };
 
 use serde_json::Value;
@@ -210,9 +211,8 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
         wrong.push(format!("metadata.namespace: {namespace:?} contains '/' or a control character"));
     }
     let Some(kind) = kind.filter(|_| wrong.is_empty()) else { return Err(wrong) };
-    let schema = structure::schema_of(&kind_name).map_err(|e| vec![e.to_string()])?.unwrap_or_default();
-    wrong
-        .extend(structure::check(&schema, &value).into_iter().map(|p| format!("{}: {}", p.field, p.message)));
+    let schema = schema(kind).as_ref().map_err(|e| vec![e.clone()])?;
+    wrong.extend(structure::check(schema, &value).into_iter().map(|p| format!("{}: {}", p.field, p.message)));
     if !wrong.is_empty() {
         return Err(wrong);
     }
@@ -249,6 +249,19 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
         }
     };
     Ok(Manifest { at, name, namespace, object, unmanaged_export })
+}
+
+/// Generating a schema takes far longer than checking a manifest against it, so each is generated once.
+fn schema(kind: Kind) -> &'static Result<Value, String> {
+    static SCHEMAS: [OnceLock<Result<Value, String>>; 3] = [const { OnceLock::new() }; 3];
+    let slot = match kind {
+        Kind::Cluster => &SCHEMAS[0],
+        Kind::Topic => &SCHEMAS[1],
+        Kind::ConsumerGroup => &SCHEMAS[2],
+    };
+    slot.get_or_init(|| {
+        structure::schema_of(kind.name()).map(Option::unwrap_or_default).map_err(|e| e.to_string())
+    })
 }
 
 fn is_object_name(name: &str) -> bool {
