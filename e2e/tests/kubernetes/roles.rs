@@ -34,9 +34,10 @@ fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
     })
     .with_context(|| namespace.describe())?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
-    let forward = Forward::start(ns, "pod/meta-0")?;
     let cluster = uuid::Uuid::new_v4().as_bytes().to_vec();
     until("the quorum to be made", LIMIT, || {
+        // kubectl stops forwarding for good if the process in the pod does not listen yet.
+        let forward = Forward::start(ns, "pod/meta-0")?;
         runtime.block_on(async {
             let channel = tonic::transport::Endpoint::new(forward.url())?.connect().await?;
             let mut stub = MetaClient::new(channel);
