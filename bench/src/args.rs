@@ -84,6 +84,12 @@ pub(crate) struct Args {
     /// Instead of the usual work: throughput, commit latency and catch-up reads with transactions. Of the peers, only Kafka takes part.
     #[arg(long, conflicts_with_all = ["profile", "scaling", "queues"])]
     pub(crate) transactions: bool,
+    /// With --transactions: records in each topic of a round. Otherwise 5 million, with --quick 1 million.
+    #[arg(long, requires = "transactions", value_name = "N", value_parser = clap::value_parser!(u64).range(100..=1_000_000_000))]
+    pub(crate) records: Option<u64>,
+    /// Instead of the usual work: Kafka's Java client and performance tools, against the Kafka listener and against Kafka.
+    #[arg(long, conflicts_with_all = ["profile", "scaling", "queues", "transactions"])]
+    pub(crate) kafka_tools: bool,
     /// Leave out the limits of the machine.
     #[arg(long)]
     pub(crate) no_limits: bool,

@@ -11,6 +11,7 @@ mod args;
 mod busy;
 mod files;
 mod job;
+mod kafka_tools;
 mod limits;
 mod outcome;
 mod piece;
@@ -38,6 +39,8 @@ fn main() -> ExitCode {
         scaling::run
     } else if args.queues {
         queues::run
+    } else if args.kafka_tools {
+        kafka_tools::run
     } else if args.transactions {
         transactions::run
     } else {

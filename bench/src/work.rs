@@ -179,7 +179,7 @@ fn writing(time: Duration, record_bytes: u64, partitions: u32) -> Work {
 }
 
 /// Each record is sent at once.
-fn at_once(kind: Kind, time: Duration) -> Work {
+pub(crate) fn at_once(kind: Kind, time: Duration) -> Work {
     Work { kind, linger: Duration::ZERO, ..writing(time, 100, 8) }
 }
 

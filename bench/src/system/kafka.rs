@@ -11,8 +11,8 @@ use crate::{
     work::Work,
 };
 
-const POM: &str = "kafka";
-const PEER: &str = "Kafka";
+pub(super) const POM: &str = "kafka";
+pub(super) const PEER: &str = "Kafka";
 
 pub(super) struct Kafka {
     place: Place,

@@ -3,6 +3,7 @@
 pub(crate) mod elasticmq;
 mod java;
 mod kafka;
+mod kafka_listener;
 mod nats;
 mod pulsar;
 mod rabbitmq;
@@ -10,7 +11,7 @@ mod tidemill;
 
 use std::{path::PathBuf, process::Command, time::Duration};
 
-pub(crate) use self::tidemill::Tidemill;
+pub(crate) use self::{kafka_listener::KafkaListener, tidemill::Tidemill};
 use crate::{
     args::{Args, PeerName},
     job::Job,

@@ -25,6 +25,8 @@ pub(crate) struct Tidemill {
     binary: PathBuf,
     /// The value of `up --sqs`.
     sqs: String,
+    /// The value of `up --kafka`.
+    kafka: String,
 }
 
 impl Tidemill {
@@ -33,12 +35,18 @@ impl Tidemill {
             place: Place::new(args, "tidemill")?,
             binary: std::path::absolute(&args.binary)?,
             sqs: "off".to_owned(),
+            kafka: "off".to_owned(),
         })
     }
 
     /// Also serves SQS on this loopback port.
     pub(crate) fn with_sqs(self, port: u16) -> Self {
         Self { sqs: format!("127.0.0.1:{port}"), ..self }
+    }
+
+    /// Also serves the Kafka protocol on this loopback port.
+    pub(crate) fn with_kafka(self, port: u16) -> Self {
+        Self { kafka: format!("127.0.0.1:{port}"), ..self }
     }
 
     pub(crate) fn command(&self) -> Command {
@@ -52,7 +60,7 @@ impl Tidemill {
         let mut up = self.command();
         up.arg("up")
             .args(flags)
-            .args(["--sqs", &self.sqs])
+            .args(["--sqs", &self.sqs, "--kafka", &self.kafka])
             .arg(format!("--data-dir={}", self.place.data.display()))
             .arg(format!("--listen=127.0.0.1:{}", ports[0]))
             .arg(format!("--http=127.0.0.1:{}", ports[1]));
