@@ -64,7 +64,9 @@ impl Transactions for TransactionService {
                 producer: t.producer,
                 group: group_name(&r.group)?,
                 member: offsets::member(&r.member, r.epoch)?,
+                member_optional: false,
                 offsets: r.offsets.iter().map(offsets::to_commit).collect(),
+                flow: Flow::Implicit,
             };
             broker.commit_transaction_offsets(&ctx, offsets).await?;
             Ok(v1::AddOffsetsResponse {})
@@ -83,6 +85,7 @@ impl Transactions for TransactionService {
                 producer: t.producer,
                 decision: Decision::Commit,
                 wait_for_markers: !r.no_wait,
+                flow: Flow::Implicit,
             };
             let next = if r.token.is_empty() {
                 broker.end_transaction(&ctx, end).await?
@@ -105,6 +108,7 @@ impl Transactions for TransactionService {
                 producer: t.producer,
                 decision: Decision::Abort,
                 wait_for_markers: true,
+                flow: Flow::Implicit,
             };
             Ok(transaction::next(t.id, broker.end_transaction(&ctx, end).await?))
         })

@@ -69,6 +69,17 @@ impl Coordinator {
         Ok(next)
     }
 
+    /// Makes the current producer's transactions follow `flow`. A Kafka producer does not name its flow when it initialises;
+    /// only the version of its later requests shows it. Any other producer changes nothing.
+    pub fn use_flow(&mut self, id: &TransactionalId, producer: Producer, flow: Flow, now: Now) {
+        let Ok(entry) = self.entry(id) else { return };
+        if entry.flow != flow && entry.check(producer).is_ok() {
+            let mut entry = entry.clone();
+            entry.flow = flow;
+            self.store(id, entry, now);
+        }
+    }
+
     /// Adds participants to the producer's transaction, which begins if necessary. Returns the transaction's number.
     ///
     /// # Errors

@@ -70,7 +70,8 @@ pub struct Producer {
 /// How a producer's transactions are delimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Flow {
-    /// Partitions and groups join at their first write, and every transaction has its own epoch.
+    /// Partitions and groups join at their first write, and every transaction has its own epoch. This is also version 2 of
+    /// Kafka's protocol.
     #[default]
     Implicit,
     /// The producer adds partitions and groups before it writes, and keeps its epoch. This is version 1 of Kafka's protocol.

@@ -1,20 +1,25 @@
 //! `Produce`. Every write is synced on the ack quorum, whatever its `acks`.
 
+use futures::{StreamExt, stream};
 use tidemill_broker_core::{
     PendingWrite, RequestError,
     api::{self, Payload},
 };
 use tidemill_kafka_wire::{
     Code,
-    messages::{ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic},
+    messages::{ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic},
 };
 use tidemill_types::Epoch;
 
+use super::transactions::flow;
 use crate::{
     call::Call,
     codes::{self, Refusal},
     names,
 };
+
+/// Partitions of one request that join a transaction at the same time.
+const CONCURRENT_PARTITIONS: usize = 64;
 
 /// The writes of a request, by topic and partition.
 type Submitted = Vec<(String, Vec<(i32, Result<PendingWrite, Refusal>)>)>;
@@ -25,29 +30,55 @@ fn refusal(e: &RequestError) -> Refusal {
 
 /// Hands each write to its partition, where it is ordered after those of earlier requests.
 pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
+    if request.transactional_id.is_some() {
+        return Box::pin(submit_in_transaction(call, request)).await;
+    }
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
         let mut writes = Vec::with_capacity(topic.partitions.len());
         for partition in topic.partitions {
-            let write = api::ProduceRequest {
-                topic: topic.name.clone(),
-                topic_id: None,
-                partition: Some(names::index(partition.index)),
-                epoch: Epoch(0),
-                payload: Payload::Batches(partition.records),
-            };
-            let submitted = match request.acks {
-                -1..=1 => call.broker.submit_produce(&call.ctx, write).await.map_err(|e| refusal(&e)),
-                acks => Err(Refusal(
-                    Code::INVALID_REQUIRED_ACKS,
-                    format!("invalid acks {acks}: expected -1, 0 or 1"),
-                )),
-            };
-            writes.push((partition.index, submitted));
+            writes.push((partition.index, submit_one(call, request.acks, &topic.name, partition).await));
         }
         topics.push((topic.name, writes));
     }
     topics
+}
+
+/// A transaction's first write to a partition waits for the coordinator, so the partitions do not wait for each other.
+async fn submit_in_transaction(call: &Call, request: ProduceRequest) -> Submitted {
+    let (acks, mut writes) = (request.acks, Vec::new());
+    for topic in request.topics {
+        writes.extend(topic.partitions.into_iter().map(|partition| (topic.name.clone(), partition)));
+    }
+    let submit = |(topic, partition): (String, ProducePartition)| async move {
+        let write = (partition.index, submit_one(call, acks, &topic, partition).await);
+        (topic, write)
+    };
+    names::by_topic(
+        stream::iter(writes).map(submit).buffered(CONCURRENT_PARTITIONS).collect::<Vec<_>>().await,
+    )
+}
+
+async fn submit_one(
+    call: &Call,
+    acks: i16,
+    topic: &str,
+    partition: ProducePartition,
+) -> Result<PendingWrite, Refusal> {
+    if !(-1..=1).contains(&acks) {
+        return Err(Refusal(
+            Code::INVALID_REQUIRED_ACKS,
+            format!("invalid acks {acks}: expected -1, 0 or 1"),
+        ));
+    }
+    let write = api::ProduceRequest {
+        topic: topic.to_owned(),
+        topic_id: None,
+        partition: Some(names::index(partition.index)),
+        epoch: Epoch(0),
+        payload: Payload::Batches(partition.records),
+    };
+    call.broker.submit_produce(&call.ctx, write, flow(call)).await.map_err(|e| refusal(&e))
 }
 
 /// Waits for the outcome of each write.

@@ -4,7 +4,7 @@ use tidemill_broker_core::{
     RequestError,
     api::{Decision, EndTransaction, Flow, InitTransactions, Producer, TransactionOffsets, TransactionalId},
 };
-use tidemill_kafka_wire::{Code, messages::*};
+use tidemill_kafka_wire::{ApiKey, Code, messages::*};
 use tidemill_types::ErrorCode;
 
 use super::offsets::committed;
@@ -12,6 +12,14 @@ use crate::{call::Call, codes, names};
 
 pub(super) fn transactional_id(id: &str) -> Result<TransactionalId, Code> {
     TransactionalId::new(id).map_err(|_| Code::INVALID_REQUEST)
+}
+
+/// The flow that the version of a request implies. The implicit one is version 2 of Kafka's transaction protocol.
+pub(super) fn flow(call: &Call) -> Flow {
+    match (call.header.api, call.header.version) {
+        (ApiKey::Produce, 12..) | (ApiKey::EndTxn | ApiKey::TxnOffsetCommit, 5..) => Flow::Implicit,
+        _ => Flow::Explicit,
+    }
 }
 
 /// `fenced_from` is the first version of the API whose clients know `PRODUCER_FENCED`.
@@ -38,6 +46,7 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
         };
         let init = InitTransactions {
             id: transactional_id(id)?,
+            // Clients of both flows send the same versions of this request. The first write shows which they use.
             flow: Flow::Explicit,
             timeout_ms: Some(request.timeout_ms.try_into().map_err(|_| Code::INVALID_TRANSACTION_TIMEOUT)?),
             current: (request.producer_id >= 0)
@@ -59,7 +68,7 @@ fn respond(call: &Call, partitions: Vec<(String, i32)>, result: Result<(), Code>
         let exists = || call.broker.partition_id(&topic, names::index(index)).is_ok();
         let error = match result {
             Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
-                if call.header.api == tidemill_kafka_wire::ApiKey::AddPartitionsToTxn && exists() =>
+                if call.header.api == ApiKey::AddPartitionsToTxn && exists() =>
             {
                 Code::OPERATION_NOT_ATTEMPTED
             }
@@ -122,7 +131,9 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
             group: names::group(&request.group)?,
             member: is_member
                 .then(|| (request.member.as_str().into(), names::generation(request.generation))),
+            member_optional: true,
             offsets,
+            flow: flow(&call),
         };
         call.broker
             .commit_transaction_offsets(&call.ctx, offsets)
@@ -139,8 +150,14 @@ pub(crate) async fn end(call: Call, request: EndTxnRequest) -> EndTxnResponse {
             producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
             decision: if request.commit { Decision::Commit } else { Decision::Abort },
             wait_for_markers: false,
+            flow: flow(&call),
         };
         call.broker.end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))
     };
-    EndTxnResponse { error: result.await.err().unwrap_or_default(), ..Default::default() }
+    match result.await {
+        Ok(Producer { id, epoch }) => {
+            EndTxnResponse { producer_id: id, producer_epoch: epoch, ..Default::default() }
+        }
+        Err(error) => EndTxnResponse { error, ..Default::default() },
+    }
 }

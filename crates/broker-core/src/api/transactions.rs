@@ -37,6 +37,8 @@ pub struct EndTransaction {
     pub decision: Decision,
     /// Also wait, for a few seconds at most, until consumers can see the result. It is final either way.
     pub wait_for_markers: bool,
+    /// The flow of the request. Only the implicit one starts a new epoch.
+    pub flow: Flow,
 }
 
 /// Offsets that are committed if and when a transaction commits.
@@ -48,10 +50,14 @@ pub struct TransactionOffsets {
     pub producer: Producer,
     /// The consumer group.
     pub group: GroupName,
-    /// The member that read the records, and its epoch. The implicit flow accepts `None` only for a group without members.
+    /// The member that read the records, and its epoch.
     pub member: Option<(MemberId, u64)>,
+    /// Accept offsets without a member even if the group has members, as Kafka does.
+    pub member_optional: bool,
     /// All of them are accepted, or none.
     pub offsets: Vec<(PartitionRef, Committed)>,
+    /// The flow of the request. In the explicit one, the group must have been added to the transaction.
+    pub flow: Flow,
 }
 
 /// A transactional id and its current transaction.

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use tidemill_group::Committed;
+use tidemill_types::ErrorCode;
 
 use super::{forward, token::Token};
 use crate::{
-    api::{Decision, EndTransaction, Producer, TransactionOffsets, TransactionOutcome},
+    api::{Decision, EndTransaction, Flow, Producer, TransactionOffsets, TransactionOutcome},
     broker::Broker,
     context::RequestContext,
     error::RequestError,
@@ -17,7 +18,8 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Broker::end_transaction`]. `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
-    /// If the group refuses the offsets, the transaction is aborted, because another member processes the same records.
+    /// If the group refuses the offsets, or the stream has lost a partition with uncommitted records, the transaction is
+    /// aborted, because another member processes the same records.
     pub async fn end_transaction_with_token(
         self: &Arc<Self>,
         ctx: &RequestContext,
@@ -25,6 +27,12 @@ impl Broker {
         token: &[u8],
     ) -> Result<Producer, RequestError> {
         let token = Token::decode(token, self.cluster)?;
+        if token.incomplete {
+            let why = "its stream has lost a partition whose records were delivered and not committed";
+            let allowed = "a token of a new stream, after aborting the transaction";
+            let refusal = RequestError::field(ErrorCode::FencedMember, "token", why, allowed);
+            return self.abort_instead(ctx, end, refusal).await;
+        }
         let named = forward::name_all(self, ctx, token.offsets.iter().map(|(id, _)| *id).collect()).await?;
         // A deleted topic has no offsets to commit.
         let offsets: Vec<_> = named
@@ -43,13 +51,24 @@ impl Broker {
             producer: end.producer,
             group: token.group,
             member,
+            member_optional: false,
             offsets,
+            flow: Flow::Implicit,
         };
-        let refusal = match self.commit_transaction_offsets(ctx, offsets).await {
-            Ok(()) => return self.end_transaction(ctx, end).await,
-            Err(e) if e.code().retryable() => return Err(e),
-            Err(e) => e,
-        };
+        match self.commit_transaction_offsets(ctx, offsets).await {
+            Ok(()) => self.end_transaction(ctx, end).await,
+            Err(e) if e.code().retryable() => Err(e),
+            Err(refusal) => self.abort_instead(ctx, end, refusal).await,
+        }
+    }
+
+    /// Aborts a transaction whose offsets cannot be committed, and returns `refusal`.
+    async fn abort_instead(
+        &self,
+        ctx: &RequestContext,
+        end: EndTransaction,
+        refusal: RequestError,
+    ) -> Result<Producer, RequestError> {
         let abort = EndTransaction { decision: Decision::Abort, wait_for_markers: false, ..end.clone() };
         if let Err(e) = self.end_transaction(ctx, abort).await
             && e.code().retryable()

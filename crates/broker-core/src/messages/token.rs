@@ -26,6 +26,8 @@ pub(super) struct Token {
     /// Counts the stream's responses, so that an old token cannot undo a newer one.
     pub(super) number: u64,
     pub(super) offsets: Vec<(PartitionId, Offset)>,
+    /// The stream has given up a partition with uncommitted deliveries, so `offsets` does not cover all earlier responses.
+    pub(super) incomplete: bool,
 }
 
 impl Token {
@@ -73,7 +75,8 @@ mod tests {
     fn token(partitions: usize) -> Token {
         let largest = (PartitionId { topic: TopicId(u64::MAX), index: 99_999 }, Offset(i64::MAX));
         let group = GroupName::new(&"g".repeat(249)).unwrap();
-        Token { group, member: "m".repeat(249), epoch: 3, number: 4, offsets: vec![largest; partitions] }
+        let offsets = vec![largest; partitions];
+        Token { group, member: "m".repeat(249), epoch: 3, number: 4, offsets, incomplete: true }
     }
 
     #[test]

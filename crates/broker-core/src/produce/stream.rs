@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     access::{Permission, Resource, authorize},
-    api::{Credit, Payload, ProduceEvent, ProduceFrame},
+    api::{Credit, Flow, Payload, ProduceEvent, ProduceFrame},
     broker::Broker,
     context::RequestContext,
     error::RequestError,
@@ -249,7 +249,8 @@ impl Session {
             Held::Unchecked(frame) => match frame.append.transaction().filter(|p| !frame.log.admits(*p)) {
                 Some(producer) => {
                     let (broker, ctx, log) = (self.broker.clone(), self.ctx.clone(), frame.log.clone());
-                    let enrol = async move { broker.enrol_partition(&ctx, &log, producer).await };
+                    let enrol =
+                        async move { broker.enrol_partition(&ctx, &log, producer, Flow::Implicit).await };
                     self.enrolling.start(id, Held::Unchecked(frame), enrol);
                 }
                 None => self.admit(frame),

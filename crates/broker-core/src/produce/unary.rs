@@ -12,7 +12,7 @@ use tidemill_types::{Epoch, PartitionId};
 use super::append::{Append, InFlight, Usage};
 use crate::{
     access::{Permission, Resource, authorize},
-    api::{Payload, ProduceRequest, Produced},
+    api::{Flow, Payload, ProduceRequest, Produced},
     broker::Broker,
     context::RequestContext,
     deadline::Deadline,
@@ -47,11 +47,12 @@ impl Broker {
         ctx: &RequestContext,
         request: ProduceRequest,
     ) -> Result<Produced, RequestError> {
-        self.finish_produce(self.submit_produce(ctx, request).await?).await
+        self.finish_produce(self.submit_produce(ctx, request, Flow::Implicit).await?).await
     }
 
     /// The first half of [`Self::produce`]. It returns once the write has its place in the partition's order, so that a
-    /// caller can keep several in flight. The write continues even if the result is dropped.
+    /// caller can keep several in flight. The write continues even if the result is dropped. `flow` decides whether a
+    /// transactional write adds its partition to the transaction.
     ///
     /// # Errors
     /// As [`Self::produce`]. Nothing was written.
@@ -59,8 +60,9 @@ impl Broker {
         &self,
         ctx: &RequestContext,
         request: ProduceRequest,
+        flow: Flow,
     ) -> Result<PendingWrite, RequestError> {
-        self.write(ctx, request).await.inspect_err(|_| self.count_append(None))
+        self.write(ctx, request, flow).await.inspect_err(|_| self.count_append(None))
     }
 
     /// Waits until a submitted write is durable.
@@ -81,6 +83,7 @@ impl Broker {
         &self,
         ctx: &RequestContext,
         request: ProduceRequest,
+        flow: Flow,
     ) -> Result<PendingWrite, RequestError> {
         let (arrived, deadline) = (Instant::now(), ctx.deadline);
         authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
@@ -99,7 +102,7 @@ impl Broker {
         }
         let log = self.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
         if let Some(producer) = append.transaction().filter(|producer| !log.admits(*producer)) {
-            Box::pin(self.enrol_partition(ctx, &log, producer)).await?;
+            Box::pin(self.enrol_partition(ctx, &log, producer, flow)).await?;
         }
         let room =
             deadline.bound(append.reserve(&log)).await.map_err(|_| RequestError::deadline_not_written())?;

@@ -97,7 +97,7 @@ impl Broker {
         ctx: &RequestContext,
         request: TransactionOffsets,
     ) -> Result<(), RequestError> {
-        let TransactionOffsets { id, producer, group, member, offsets } = request;
+        let TransactionOffsets { id, producer, group, member, member_optional, offsets, flow } = request;
         authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
         authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
         RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
@@ -114,8 +114,8 @@ impl Broker {
         };
         let (_, partition) = self.offsets_partition(&group, ctx.deadline).await?;
         let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
-        Box::pin(call(self, ctx, partition, Request::Stage(Stage { id, producer, group, member, offsets })))
-            .await
+        let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
+        Box::pin(call(self, ctx, partition, Request::Stage(stage))).await
     }
 
     /// Commits or aborts a transaction, and returns the producer for the next one. Success is final.
@@ -242,12 +242,13 @@ impl Broker {
         ctx: &RequestContext,
         log: &PartitionLog,
         producer: Producer,
+        flow: Flow,
     ) -> Result<(), RequestError> {
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(ENROL_TIMEOUT));
         let enrolled = async {
             let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
-            let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()));
-            let (number, _): (u64, Flow) = ask(self, ctx, partition, enrol).await?;
+            let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()), flow);
+            let number: u64 = ask(self, ctx, partition, enrol).await?;
             let granted = ctx
                 .deadline
                 .bound(log.grant(producer, number))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_group::{Commit, Enrolment};
-use tidemill_transaction::{AbortReason, Coordinator, Entry, Flow, Init, Now, Participant, TransactionError};
+use tidemill_transaction::{AbortReason, Coordinator, Entry, Init, Now, Participant, TransactionError};
 use tidemill_types::{Epoch, PartitionId};
 
 use super::{
@@ -121,17 +121,20 @@ impl Broker {
             Operation::Add(id, producer, participants) => encode(
                 &local.run(Ok(id), move |c, id, _, now| c.add(id, producer, &participants, now)).await?,
             ),
-            Operation::Enrol(id, producer, participant) => {
+            Operation::Enrol(id, producer, participant, flow) => {
                 let enrolled = local.run(id.ok_or(producer.id), move |c, id, _, now| {
-                    Ok((c.enrol(id, producer, participant.clone(), now)?, c.entry(id)?.flow))
+                    c.use_flow(id, producer, flow, now);
+                    c.enrol(id, producer, participant.clone(), now)
                 });
                 encode(&enrolled.await?)
             }
             Operation::End(r) => {
-                let (producer, decision) = (r.producer, r.decision);
-                let next = local
-                    .run(Ok(r.id.clone()), move |c, id, fresh, now| c.end(id, producer, decision, fresh, now))
-                    .await?;
+                let (producer, decision, flow) = (r.producer, r.decision, r.flow);
+                let next = local.run(Ok(r.id.clone()), move |c, id, fresh, now| {
+                    c.use_flow(id, producer, flow, now);
+                    c.end(id, producer, decision, fresh, now)
+                });
+                let next = next.await?;
                 if r.wait_for_markers {
                     local.markers_confirmed(&r.id).await;
                 }
@@ -223,18 +226,18 @@ impl Broker {
 
     /// Takes a guard, enrols the group, and stages the offsets unless a marker has voided the guard meanwhile (T8).
     async fn stage(&self, ctx: &RequestContext, stage: Stage) -> Result<(), RequestError> {
-        let Stage { id, producer, group, member, offsets } = stage;
+        let Stage { id, producer, group, member, member_optional, offsets, flow } = stage;
         let commit = Commit { group: group.clone(), member, number: 0, offsets };
         let staging = self.begin_staging(ctx, commit, producer.id).await?;
         let partition = topic::partition_of_id(&topic::existing(self, ctx).await?, &id);
-        let enrol = Operation::Enrol(Some(id), producer, Participant::Group(group));
-        let (number, flow): (u64, Flow) = ask(self, ctx, partition, enrol).await?;
+        let enrol = Operation::Enrol(Some(id), producer, Participant::Group(group), flow);
+        let number: u64 = ask(self, ctx, partition, enrol).await?;
         let enrolment = Enrolment {
             producer_id: producer.id,
             producer_epoch: producer.epoch,
             number,
             guard: staging.guard,
-            member_optional: flow == Flow::Explicit,
+            member_optional,
         };
         staging.finish(ctx, enrolment).await
     }

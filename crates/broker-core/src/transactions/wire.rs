@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tidemill_group::{Committed, MemberId};
-use tidemill_transaction::{Marker, Participant, Producer, TransactionalId, log};
+use tidemill_transaction::{Flow, Marker, Participant, Producer, TransactionalId, log};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use crate::{
@@ -33,8 +33,8 @@ pub(super) enum Operation {
     Init(InitTransactions),
     /// `u64`, the transaction's number.
     Add(TransactionalId, Producer, Vec<Participant>),
-    /// `(u64, Flow)`. A partition knows only the producer id.
-    Enrol(Option<TransactionalId>, Producer, Participant),
+    /// `u64`, the transaction's number. A partition knows only the producer id.
+    Enrol(Option<TransactionalId>, Producer, Participant, Flow),
     /// `Producer`.
     End(EndTransaction),
     /// `TransactionOutcome`.
@@ -54,7 +54,9 @@ pub(super) struct Stage {
     pub(super) producer: Producer,
     pub(super) group: GroupName,
     pub(super) member: Option<(MemberId, u64)>,
+    pub(super) member_optional: bool,
     pub(super) offsets: Vec<(PartitionId, Committed)>,
+    pub(super) flow: Flow,
 }
 
 pub(super) fn encode(message: &impl Serialize) -> Result<Bytes, RequestError> {

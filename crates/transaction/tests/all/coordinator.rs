@@ -263,6 +263,22 @@ fn the_explicit_flow_keeps_its_epoch_and_needs_partitions_to_be_added() {
 }
 
 #[test]
+fn only_the_current_producer_changes_the_flow() {
+    let use_flow = |w: &mut World, producer, flow| {
+        let changed = w.run(|c, _, now| {
+            c.use_flow(&id(), producer, flow, now);
+            Ok(c.entry(&id())?.flow)
+        });
+        changed.unwrap()
+    };
+    let (mut w, first) = World::start(Flow::Explicit);
+    assert_eq!((use_flow(&mut w, first, Flow::Implicit), w.write(first, 0)), (Flow::Implicit, Ok(1)));
+    let second = w.end(first, Commit).unwrap();
+    assert_eq!((second.epoch, use_flow(&mut w, first, Flow::Explicit)), (1, Flow::Implicit));
+    assert_eq!((w.end(first, Commit), w.completions.len()), (Ok(second), 1));
+}
+
+#[test]
 fn only_idle_ids_expire() {
     let (mut w, producer) = World::start(Flow::Implicit);
     let expire = |w: &mut World, after_ms: i64| {

@@ -66,6 +66,12 @@ async fn a_producer_that_is_fenced_late_or_confused_commits_nothing() {
     refused(commit_with(c, &written, &[]).await);
     assert_eq!(outcome(c, &written).await, v1::TransactionOutcome::Aborted);
 
+    // Records without a key would otherwise go to the next partition, which cannot tell that they are repeated.
+    let reused = init(a, "reused", 0).await.unwrap();
+    let keyless = || vec![v1::Record { key: None, ..record("", "500") }];
+    publish_in(a, &reused, TOPIC, keyless()).await.unwrap();
+    assert_eq!(refused(publish_in(a, &reused, TOPIC, keyless()).await), ErrorCode::OutOfOrderSequence);
+
     assert_eq!(committed(a, TOPIC).await, Vec::from_iter(0..50));
     t.stop().await;
 }
@@ -95,6 +101,28 @@ async fn offsets_of_a_stale_member_abort_the_transaction() {
     commit_with(b, &second, &fresh).await.unwrap();
     assert_eq!(committed(c, "out").await, Vec::from_iter(0..50));
     group_when(a, |g| g.offsets.iter().all(|o| o.lag == 0)).await;
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_token_does_not_commit_the_output_of_a_lost_partition() {
+    let t = start().await;
+    let [a, b, c] = &t.brokers[..] else { unreachable!() };
+    a.create("out", 1, &[]).await;
+    publish(a, numbered(0..50)).await;
+    let mut slow = consume(a, v1::ConsumeRequest { revoke_timeout_ms: 1, ..in_group() }).await;
+    receive(&mut slow, 50).await;
+    let open = init(a, "worker", 0).await.unwrap();
+    let open = publish_in(a, &open, "out", numbered(0..50)).await.unwrap();
+
+    let mut other = consume(b, in_group()).await;
+    assert_eq!(next(&mut other).await.records[0].offset, 0, "it processes some of the same records");
+    stable_with(a, 2).await;
+    publish(a, numbered(50..100)).await;
+    let later = next(&mut slow).await.token;
+    assert_eq!(refused(commit_with(c, &open, &later).await), ErrorCode::FencedMember);
+    assert_eq!(outcome(c, &open).await, v1::TransactionOutcome::Aborted);
+    assert_eq!(commit(c, later).await, [], "an ordinary commit is at least once, and succeeds");
     t.stop().await;
 }
 

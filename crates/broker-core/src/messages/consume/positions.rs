@@ -11,6 +11,7 @@ pub(super) type Grant = (PartitionId, u64);
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     partitions: BTreeMap<PartitionId, Position>,
+    abandoned: bool,
 }
 
 #[derive(Debug, Default)]
@@ -29,7 +30,10 @@ impl Positions {
     /// Applies an assignment. Newly revoked partitions stop being read and are held until `release_at` at the latest.
     pub(super) fn assign(&mut self, assigned: &[Grant], revoking: &[Grant], release_at: Instant) {
         let mut before = std::mem::take(&mut self.partitions);
-        let mut take = |(id, epoch): &Grant| before.remove(id).filter(|p| p.epoch == *epoch);
+        let mut take = |(id, epoch): &Grant| {
+            before.get(id).filter(|p| p.epoch == *epoch)?;
+            before.remove(id)
+        };
         for grant in assigned {
             let position = take(grant).unwrap_or_else(|| Position { epoch: grant.1, ..Position::default() });
             self.partitions.insert(grant.0, position);
@@ -40,13 +44,23 @@ impl Positions {
                 self.partitions.insert(grant.0, position);
             }
         }
+        self.abandoned |= before.values().any(|p| !p.uncommitted.is_empty());
     }
 
     /// Releases the revoked partitions that are fully committed or have waited long enough. Returns whether there were any.
     pub(super) fn release(&mut self, now: Instant) -> bool {
         let before = self.partitions.len();
-        self.partitions.retain(|_, p| p.release_at.is_none_or(|at| at > now && !p.uncommitted.is_empty()));
+        self.partitions.retain(|_, p| {
+            let keep = p.release_at.is_none_or(|at| at > now && !p.uncommitted.is_empty());
+            self.abandoned |= !keep && !p.uncommitted.is_empty();
+            keep
+        });
         self.partitions.len() < before
+    }
+
+    /// Whether a partition was ever given up with uncommitted deliveries, which its next holder receives again.
+    pub(super) fn has_abandoned_deliveries(&self) -> bool {
+        self.abandoned
     }
 
     pub(super) fn held(&self) -> BTreeSet<PartitionId> {
@@ -153,6 +167,7 @@ mod tests {
         // The coordinator repeats the revocation until it is confirmed.
         p.assign(&[(A, 1)], &[(B, 1)], now + WAIT);
         assert_eq!(p.held(), BTreeSet::from([A]));
+        assert!(!p.has_abandoned_deliveries());
     }
 
     #[test]
@@ -162,14 +177,16 @@ mod tests {
         p.assign(&[(A, 1)], &[(B, 1)], now + WAIT);
         p.assign(&[(A, 1)], &[(B, 1)], now + 2 * WAIT);
         assert!(p.release(now + WAIT));
-        assert_eq!(p.uncommitted_bytes(), 100);
+        assert_eq!((p.uncommitted_bytes(), p.has_abandoned_deliveries()), (100, true));
     }
 
     #[test]
     fn a_new_assignment_of_a_partition_starts_from_scratch() {
         let now = Instant::now();
         let mut p = delivered(now);
-        p.assign(&[(A, 3)], &[], now);
+        p.assign(&[(A, 3), (B, 1)], &[], now);
+        p.committed(B, Offset(5));
+        assert!(p.has_abandoned_deliveries());
         p.start((A, 1), Offset(0));
         assert_eq!((p.unstarted(), p.uncommitted_bytes()), (vec![(A, 3)], 0));
     }

@@ -162,7 +162,7 @@ impl Reader {
 
     fn on_assignment(&mut self, membership: Membership) -> Result<(), RequestError> {
         if membership.generation != self.membership.generation {
-            self.positions = Positions::default();
+            self.positions.assign(&[], &[], Instant::now());
         }
         if let Some(a) = &membership.assignment {
             check_partitions(a.assigned.len() + a.revoking.len())?;
@@ -348,7 +348,8 @@ impl Reader {
         if let Some(a) = &self.membership.assignment {
             let (group, member, offsets) =
                 (a.group.clone(), a.member.to_string(), self.positions.uncommitted());
-            let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets };
+            let incomplete = self.positions.has_abandoned_deliveries();
+            let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets, incomplete };
             response.token = token.encode(self.broker.cluster)?;
         }
         self.sent_at = Instant::now();

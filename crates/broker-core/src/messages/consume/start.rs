@@ -64,6 +64,7 @@ pub(super) async fn find(
             epoch: a.epoch,
             number: 0,
             offsets,
+            incomplete: false,
         };
         let errors = forward::commit(broker, &ctx, &token).await?;
         found.extend(

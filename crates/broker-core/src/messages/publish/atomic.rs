@@ -59,7 +59,7 @@ impl Broker {
         topic: &str,
         records: Vec<Record>,
     ) -> Result<Vec<Published>, RequestError> {
-        let routed = self.route_records(ctx, topic, records).await?;
+        let routed = self.route_records(ctx, topic, records, None).await?;
         let busy =
             || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
         let producers = &self.messages.atomic;
@@ -111,7 +111,13 @@ async fn transact(
             return Err(not_written(cause));
         }
     };
-    let end = EndTransaction { id, producer, decision: Decision::Commit, wait_for_markers: true };
+    let end = EndTransaction {
+        id,
+        producer,
+        decision: Decision::Commit,
+        wait_for_markers: true,
+        flow: Flow::Implicit,
+    };
     match retried(broker, &ctx, || broker.end_transaction(&ctx, end.clone())).await {
         Ok(next) => {
             slot.next = Some((next, Instant::now()));

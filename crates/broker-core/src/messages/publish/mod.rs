@@ -55,7 +55,7 @@ impl Broker {
         topic: &str,
         records: Vec<Record>,
     ) -> Result<Vec<Published>, RequestError> {
-        let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records).await?;
+        let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records, None).await?;
         let submitted = Submitted(parts);
         for (&index, submission) in &submitted.0 {
             sender::submit(self, &ctx, PartitionId { topic: topic.id, index }, submission.clone());
@@ -71,12 +71,14 @@ impl Broker {
         total_failure(&results).map_or(Ok(results), Err)
     }
 
-    /// Authorizes and validates a request, reserves its memory, and splits it by partition.
+    /// Authorizes and validates a request, reserves its memory, and splits it by partition. Records without a key go to the
+    /// partition of `default_key`, or else to the next one in turn.
     async fn route_records(
         &self,
         ctx: &RequestContext,
         topic: &str,
         mut records: Vec<Record>,
+        default_key: Option<&[u8]>,
     ) -> Result<Routed, RequestError> {
         authorize(ctx, Permission::Write, Resource::Topic(topic))?;
         user_topic_name("topic", topic)?;
@@ -91,7 +93,10 @@ impl Broker {
             )
         })?;
 
-        let keyless = self.messages.queues.turn.fetch_add(1, Ordering::Relaxed) % topic.count;
+        let keyless = match default_key {
+            Some(key) => partition_for_key(key, topic.count),
+            None => self.messages.queues.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
+        };
         let mut routes = Vec::with_capacity(records.len());
         let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();
         for record in records {

@@ -13,7 +13,7 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{Routed, results};
 use crate::{
-    api::{Decision, EndTransaction, OpenTransaction, Published, Record},
+    api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
     broker::Broker,
     context::RequestContext,
     deadline::Deadline,
@@ -45,7 +45,7 @@ impl Broker {
         records: Vec<Record>,
         mut transaction: OpenTransaction,
     ) -> Result<(Vec<Published>, OpenTransaction), RequestError> {
-        let routed = self.route_records(ctx, topic, records).await?;
+        let routed = self.route_records(ctx, topic, records, Some(&default_key(&transaction))).await?;
         let cause = match write_all(self, routed, &mut transaction).await {
             Ok(results) => return Ok((results, transaction)),
             Err(cause) => cause,
@@ -68,6 +68,13 @@ impl Broker {
     }
 }
 
+/// Chooses the partition of records without a key. It changes with every request, and a repeated request goes to the same
+/// partition, whose sequence numbers then reveal it.
+fn default_key(transaction: &OpenTransaction) -> Vec<u8> {
+    let written: i64 = transaction.sequences.values().copied().map(i64::from).sum();
+    [transaction.producer.id, transaction.producer.epoch.into(), written].map(i64::to_be_bytes).concat()
+}
+
 /// Has its own deadline, because that of the request has often just passed.
 pub(super) async fn abort(
     broker: &Arc<Broker>,
@@ -75,7 +82,13 @@ pub(super) async fn abort(
     transaction: &OpenTransaction,
 ) -> Result<(), RequestError> {
     let (id, producer) = (transaction.id.clone(), transaction.producer);
-    let end = EndTransaction { id, producer, decision: Decision::Abort, wait_for_markers: false };
+    let end = EndTransaction {
+        id,
+        producer,
+        decision: Decision::Abort,
+        wait_for_markers: false,
+        flow: Flow::Implicit,
+    };
     broker.end_transaction(&ctx.with_deadline(Deadline::within(ABORT_TIMEOUT)), end).await.map(drop)
 }
 
