@@ -57,7 +57,7 @@ fn measure(args: &Args, system: &dyn System) -> anyhow::Result<Figures> {
     let running = system.start(Owners::Usual)?;
     let load = TransactionLoad {
         rounds: args.rounds(),
-        records: if args.quick { 1_000_000 } else { 5_000_000 },
+        records: args.records.unwrap_or(if args.quick { 1_000_000 } else { 5_000_000 }),
         warmup: if system.compiles_as_it_runs() { args.run_in() } else { Duration::from_secs(1) },
     };
     let client = system.transactions_client(&running, load)?.context("it has no client for transactions")?;
