@@ -13,7 +13,7 @@ use futures::{StreamExt, stream::BoxStream};
 
 use crate::{
     Location, StoreError,
-    backend::{Backend, Fetched, Item},
+    backend::{Backend, Chunks, Fetched, Item},
 };
 
 /// A kind of request.
@@ -103,6 +103,21 @@ impl Bucket {
         let fetched = self.stats.count(Operation::Get, self.backend.get(key, range).await)?;
         self.stats.downloaded.fetch_add(fetched.bytes.len() as u64, Relaxed);
         Ok(fetched)
+    }
+
+    pub(crate) async fn stream<'a>(
+        &'a self,
+        key: &'a str,
+        range: Range<u64>,
+    ) -> Result<Chunks<'a>, StoreError> {
+        let chunks = self.stats.count(Operation::Get, self.backend.stream(key, range).await)?;
+        let counted = chunks.inspect(|chunk| {
+            match chunk {
+                Ok(bytes) => self.stats.downloaded.fetch_add(bytes.len() as u64, Relaxed),
+                Err(_) => self.stats.errors[Operation::Get as usize].fetch_add(1, Relaxed),
+            };
+        });
+        Ok(counted.boxed())
     }
 
     pub(crate) async fn put(&self, key: &str, parts: Vec<Bytes>) -> Result<(), StoreError> {

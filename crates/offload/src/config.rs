@@ -43,7 +43,7 @@ pub struct StoreConfig {
     pub credentials: CredentialSource,
     /// The environment variables to take credentials from. See [`StoreConfig::process_env`].
     pub env: BTreeMap<String, String>,
-    /// Limit on ledger uploads in bytes per second. 0 means no limit.
+    /// Limit on ledger uploads in bytes per second. 0 means no limit. Reading objects back to verify them may use twice as much.
     pub upload_bytes_per_second: u64,
 }
 

@@ -25,6 +25,18 @@ pub enum StoreError {
         /// The other cluster's id.
         owner: String,
     },
+    /// The cluster has offloaded ledgers, but not to this prefix.
+    #[error(
+        "{0} does not hold the ledgers that this cluster has offloaded; use the cluster's previous offload URL, or copy \
+         everything from there"
+    )]
+    WrongPrefix(String),
+    /// The prefix was written by a later state of this cluster than the one that runs.
+    #[error(
+        "{0} has a newer catalog than this cluster's metadata, so the cluster runs on a copy or an old snapshot of its \
+         disks; start a new cluster with restore-from instead"
+    )]
+    Diverged(String),
     /// The store was opened for reading only.
     #[error("the cluster has no bucket to write to")]
     ReadOnly,
@@ -53,9 +65,9 @@ impl StoreError {
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::NoBucket(_) => "BucketNotFound",
+            Self::NoBucket(_) | Self::WrongPrefix(_) => "BucketNotFound",
             Self::Denied(_) => "AccessDenied",
-            Self::PrefixInUse { .. } => "PrefixInUse",
+            Self::PrefixInUse { .. } | Self::Diverged(_) => "PrefixInUse",
             _ => "Unreachable",
         }
     }
@@ -67,7 +79,7 @@ impl StoreError {
             Self::Config(_) | Self::NoBucket(_) | Self::Denied(_) | Self::NotFound(_) => {
                 ErrorCode::InvalidArgument
             }
-            Self::PrefixInUse { .. } => ErrorCode::WrongCluster,
+            Self::PrefixInUse { .. } | Self::WrongPrefix(_) | Self::Diverged(_) => ErrorCode::WrongCluster,
             Self::ReadOnly => ErrorCode::WrongState,
             Self::Corrupt { .. } => ErrorCode::Corrupt,
             Self::Invalid(_) => ErrorCode::Internal,

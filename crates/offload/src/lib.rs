@@ -14,6 +14,7 @@ mod format;
 mod key;
 mod location;
 mod store;
+mod verify;
 mod writer;
 
 #[cfg(feature = "test-util")]
@@ -26,5 +27,5 @@ pub use error::StoreError;
 pub use format::{LedgerInfo, ObjectInfo, ObjectRef};
 pub use key::{Listed, ObjectKey};
 pub use location::Location;
-pub use store::{Source, Store};
+pub use store::{Guard, Source, Store};
 pub use writer::LedgerWriter;

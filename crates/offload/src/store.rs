@@ -3,13 +3,17 @@
 use std::{
     fmt,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
 };
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, future::ready, stream::BoxStream};
+use futures::{
+    StreamExt, TryStreamExt,
+    future::{BoxFuture, ready},
+    stream::BoxStream,
+};
 use tidemill_runtime::Pace;
 use tidemill_types::{ClusterId, LedgerId, PartitionId};
 use uuid::Uuid;
@@ -35,6 +39,12 @@ pub struct Source {
     pub next_ledger: LedgerId,
 }
 
+/// Compares a prefix with the cluster's metadata, before the store first writes to it.
+pub trait Guard: Send + Sync {
+    /// Fails if the cluster must not write to the prefix. `is_claimed` is false if the prefix has no owner yet.
+    fn check<'a>(&'a self, store: &'a Store, is_claimed: bool) -> BoxFuture<'a, Result<(), StoreError>>;
+}
+
 /// A cluster's objects. Clones share their connections, counters and rate limit.
 #[derive(Clone)]
 pub struct Store(Arc<Inner>);
@@ -47,7 +57,9 @@ struct Inner {
     sources: Vec<(Bucket, LedgerId)>,
     /// The latest successful check found this cluster as the owner.
     claimed: AtomicBool,
-    pace: Option<Pace>,
+    guard: OnceLock<Box<dyn Guard>>,
+    /// The rate limits of uploads and of verifications.
+    pace: Option<(Pace, Pace)>,
     stats: Arc<StoreStats>,
 }
 
@@ -96,16 +108,33 @@ impl Store {
         let sources = sources.iter().map(|s| Ok((bucket(&s.location, false)?, s.next_ledger)));
         let sources = sources.collect::<Result<_, StoreError>>()?;
         let own = own.map(|location| bucket(location, cluster.is_some())).transpose()?;
-        let pace = (config.upload_bytes_per_second > 0).then(|| Pace::new(config.upload_bytes_per_second));
-        Ok(Self(Arc::new(Inner { own, cluster, sources, claimed: AtomicBool::new(false), pace, stats })))
+        let rate = config.upload_bytes_per_second;
+        let pace = (rate > 0).then(|| (Pace::new(rate), Pace::new(rate.saturating_mul(2))));
+        let (claimed, guard) = (AtomicBool::new(false), OnceLock::new());
+        Ok(Self(Arc::new(Inner { own, cluster, sources, claimed, guard, pace, stats })))
+    }
+
+    /// Sets the guard, unless the store has one.
+    #[must_use]
+    pub fn guarded_by(self, guard: impl Guard + 'static) -> Self {
+        self.0.guard.get_or_init(|| Box::new(guard));
+        self
     }
 
     #[cfg(feature = "test-util")]
     pub(crate) fn on(location: Location, backend: Arc<dyn backend::Backend>, cluster: ClusterId) -> Self {
         let stats = Arc::<StoreStats>::default();
         let own = Some(Bucket { location, backend, stats: stats.clone() });
-        let claimed = AtomicBool::new(false);
-        Self(Arc::new(Inner { own, cluster: Some(cluster), sources: Vec::new(), claimed, pace: None, stats }))
+        let (claimed, guard) = (AtomicBool::new(false), OnceLock::new());
+        Self(Arc::new(Inner {
+            own,
+            cluster: Some(cluster),
+            sources: Vec::new(),
+            claimed,
+            guard,
+            pace: None,
+            stats,
+        }))
     }
 
     /// False for a restored cluster that has no prefix of its own.
@@ -141,13 +170,22 @@ impl Store {
     /// prefix of its own, it checks the newest source.
     ///
     /// # Errors
-    /// The store's error, or [`StoreError::PrefixInUse`].
+    /// The store's error, [`StoreError::PrefixInUse`], or the error of the [`Guard`].
     pub async fn probe(&self) -> Result<(), StoreError> {
         let (Some(bucket), Some(cluster)) = (self.own(), self.0.cluster) else {
             let Some(bucket) = self.all_buckets().next() else { return Ok(()) };
             return owner_of(bucket).await?.map(drop).ok_or_else(|| StoreError::NotFound(OWNER.to_owned()));
         };
         let mut owner = owner_of(bucket).await?;
+        if owner != Some(cluster) {
+            self.0.claimed.store(false, Relaxed);
+        }
+        if let Some(guard) = self.0.guard.get()
+            && owner.is_none_or(|owner| owner == cluster)
+            && !self.0.claimed.load(Relaxed)
+        {
+            guard.check(self, owner.is_some()).await?;
+        }
         if owner.is_none() {
             let text = Bytes::from(format!("{OWNER_TEXT}{cluster}\n"));
             self.0.stats.count(Operation::Put, bucket.backend.create(OWNER, text).await)?;
@@ -290,7 +328,13 @@ impl Store {
     }
 
     pub(crate) async fn throttle(&self, bytes: usize) {
-        if let Some(pace) = &self.0.pace {
+        if let Some((pace, _)) = &self.0.pace {
+            pace.wait(bytes).await;
+        }
+    }
+
+    pub(crate) async fn throttle_verification(&self, bytes: usize) {
+        if let Some((_, pace)) = &self.0.pace {
             pace.wait(bytes).await;
         }
     }

@@ -1,10 +1,12 @@
 //! Writes the catalog: a snapshot of the quorum, and the committed offsets of all groups.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
+use tidemill_metadata::State;
 use tidemill_offload::{Catalog, CatalogKey, StoreError};
+use tidemill_partition_log::tier;
 use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC,
     meta::{Answer, Query},
@@ -21,8 +23,19 @@ use crate::{
 const CONCURRENCY: usize = 8;
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// What a catalog may lack.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Allow {
+    /// An unavailable coordinator does not hold the catalog up: it gets the previous one's offsets.
+    pub(super) old_offsets: bool,
+    /// It is written even if the output of a compaction is not uploaded yet.
+    pub(super) pending_compaction: bool,
+}
+
 /// Why no catalog was written.
 pub(super) enum CatalogError {
+    /// O7: the compacted ledgers of this partition are not uploaded yet.
+    Deferred(String),
     Store(StoreError),
     Cluster(RequestError),
 }
@@ -43,11 +56,17 @@ impl Broker {
     /// Writes a catalog now, so that a restore includes everything that was offloaded and committed before the call.
     ///
     /// # Errors
-    /// `UNSUPPORTED` without a bucket, `FEATURE_LEVEL_TOO_LOW`, the store's error, or a coordinator is unavailable.
+    /// `UNSUPPORTED` without a bucket, `FEATURE_LEVEL_TOO_LOW`, the store's error, or `NOT_READY` while a coordinator is unavailable
+    /// or the output of a compaction is being uploaded.
     pub async fn write_catalog(&self, ctx: &RequestContext) -> Result<CatalogKey, RequestError> {
         self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let written = ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, false)).await;
+        let written =
+            ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, Allow::default())).await;
         written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
+            CatalogError::Deferred(partition) => RequestError::new(
+                ErrorCode::NotReady,
+                format!("the catalog waits until the compacted ledgers of {partition} are uploaded"),
+            ),
             CatalogError::Store(e) => RequestError::new(e.code(), format!("cannot write the catalog: {e}")),
             CatalogError::Cluster(e) => e,
         })
@@ -80,17 +99,16 @@ impl Broker {
         }
     }
 
-    /// With `allow_old_offsets`, an unavailable coordinator does not hold the catalog up: it gets the previous one's offsets.
     pub(super) async fn upload_catalog(
         &self,
         bucket: &Bucket,
-        allow_old_offsets: bool,
+        allow: Allow,
     ) -> Result<CatalogKey, CatalogError> {
         let _writing = bucket.writing.lock().await;
         self.check_offload_level().await?;
         let offsets = match self.all_offsets(bucket).await {
             Ok(offsets) => offsets,
-            Err(error) => match bucket.store.latest_catalog().await?.filter(|_| allow_old_offsets) {
+            Err(error) => match bucket.store.latest_catalog().await?.filter(|_| allow.old_offsets) {
                 Some(previous) => {
                     tracing::warn!(%error, "cannot read all committed offsets; the catalog keeps the previous ones");
                     bucket.store.get_catalog(previous).await?.offsets
@@ -100,6 +118,21 @@ impl Broker {
         };
         let export =
             self.client.export().await.map_err(|e| RequestError::quorum("export the metadata", &e))?;
+        let state = State::decode(&export.bytes)
+            .map_err(|e| RequestError::internal("decode the exported metadata", &e.to_string()))?;
+        let pending = pending_compaction(&state);
+        drop(state);
+        self.logs.tier.hold_compaction(pending.is_some() && !allow.pending_compaction);
+        match pending {
+            Some(partition) if allow.pending_compaction => {
+                tracing::warn!(
+                    partition,
+                    "compacted ledgers are still not uploaded; a restore from this catalog would lack their records"
+                );
+            }
+            Some(partition) => return Err(CatalogError::Deferred(partition)),
+            None => {}
+        }
         let key = CatalogKey { created_ms: export.wall_ms, revision: export.revision };
         bucket.store.put_catalog(key, Catalog { snapshot: export.bytes.into(), offsets }).await?;
         let mut health = bucket.health.lock();
@@ -122,4 +155,22 @@ impl Broker {
             .map(Bytes::from)
             .map_err(|e| RequestError::internal("encode committed offsets", &e.to_string()))
     }
+}
+
+/// O7: a partition whose offloaded ledgers were replaced by a compaction, and whose new ledgers are not uploaded yet. A restore
+/// would end it before them. The previous catalog still names the old objects, and they are not deleted while it is the newest.
+fn pending_compaction(state: &State) -> Option<String> {
+    // An abandoned upload has no size.
+    let with_garbage: BTreeSet<_> =
+        state.garbage().filter(|g| g.bytes > 0).map(|g| g.key.partition).collect();
+    with_garbage.into_iter().find_map(|id| {
+        let topic = state.topic(id.topic).filter(|topic| tier::is_enabled(&topic.config))?;
+        let (chain, objects) = (&state.partition(id)?.chain, state.tier_record(id));
+        let first = chain.iter().position(|e| {
+            objects.segment(e.ledger).is_none() && state.ledger(e.ledger).is_some_and(|l| l.records > Some(0))
+        })?;
+        // Only a ledger that was rewritten is newer than one after it.
+        let is_output = chain[first..].iter().any(|later| later.ledger < chain[first].ledger);
+        is_output.then(|| format!("{}/{}", topic.name, id.index))
+    })
 }

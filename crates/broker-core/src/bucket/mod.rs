@@ -4,6 +4,7 @@
 mod catalog;
 pub(crate) mod cleaner;
 pub(crate) mod config;
+mod guard;
 mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod open;

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use tidemill_types::{ErrorCode, MemberRole};
 use tokio::time::Instant;
 
-use super::{Bucket, Problem, catalog::CatalogError};
+use super::{
+    Bucket, Problem,
+    catalog::{Allow, CatalogError},
+};
 use crate::{
     Broker, RequestContext, RequestError,
     access::{Permission, Resource, authorize},
@@ -22,6 +25,8 @@ const OVERDUE: Duration = Duration::from_secs(60);
 
 /// Coordinators are briefly unavailable at every restart, so a catalog reuses old offsets only after this many failures.
 const ATTEMPTS_WITH_NEW_OFFSETS: u32 = 5;
+/// The longest that one partition holds up the catalog of all others (O7).
+const MAX_DEFERRAL: Duration = Duration::from_hours(1);
 
 /// Runs until the broker stops.
 pub(crate) async fn run(broker: Arc<Broker>) {
@@ -29,14 +34,27 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     broker.metrics.bucket.observe(bucket);
     let interval = Duration::from_millis(broker.config.offload_catalog_ms);
     let (mut catalog_due, mut failures) = (Instant::now(), 0u32);
+    let mut deferred_since: Option<Instant> = None;
     loop {
-        let allow_old_offsets = failures >= ATTEMPTS_WITH_NEW_OFFSETS;
-        let checking = check(&broker, bucket, interval, &mut catalog_due, allow_old_offsets);
+        let allow = Allow {
+            old_offsets: failures >= ATTEMPTS_WITH_NEW_OFFSETS,
+            pending_compaction: deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
+        };
+        let checking = check(&broker, bucket, interval, &mut catalog_due, allow);
         let checked = tokio::time::timeout(CHECK_TIMEOUT, checking).await;
         let failed = !matches!(checked, Ok(Ok(())));
-        failures = if failed { failures.saturating_add(1) } else { 0 };
+        if let Ok(Err(CatalogError::Deferred(partition))) = &checked {
+            deferred_since.get_or_insert_with(|| {
+                tracing::info!(partition, "the catalog waits until compacted ledgers are uploaded");
+                Instant::now()
+            });
+        } else {
+            failures = if failed { failures.saturating_add(1) } else { 0 };
+            deferred_since = None;
+            broker.logs.tier.hold_compaction(false);
+        }
         let problem = match checked {
-            Ok(Ok(())) => None,
+            Ok(Ok(()) | Err(CatalogError::Deferred(_))) => None,
             Ok(Err(CatalogError::Store(e))) => Some(Problem { reason: e.reason(), message: e.to_string() }),
             Ok(Err(CatalogError::Cluster(e))) if e.code() == ErrorCode::FeatureLevelTooLow => {
                 Some(Problem { reason: "FeatureLevelTooLow", message: e.to_string() })
@@ -61,7 +79,7 @@ async fn check(
     bucket: &Bucket,
     interval: Duration,
     due: &mut Instant,
-    allow_old_offsets: bool,
+    allow: Allow,
 ) -> Result<(), CatalogError> {
     bucket.store.probe().await?;
     if !bucket.store.is_writable() {
@@ -80,7 +98,7 @@ async fn check(
     let overdue = latest.is_none_or(|key| age(key.created_ms) > interval + OVERDUE);
     if Instant::now() >= *due && (is_first || overdue) {
         let started = Instant::now();
-        broker.upload_catalog(bucket, allow_old_offsets).await?;
+        broker.upload_catalog(bucket, allow).await?;
         *due = started + interval;
     }
     Ok(())

@@ -5,7 +5,7 @@ use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_offload::{BlockCache, Source, Store, StoreError};
 use tidemill_types::ClusterId;
 
-use super::{Bucket, restore};
+use super::{Bucket, guard::PrefixGuard, restore};
 use crate::{BrokerConfig, ConfigError};
 
 /// Why the bucket was not opened.
@@ -56,8 +56,9 @@ pub(crate) async fn open(
         sources.push(Source { location: source.location.parse()?, next_ledger: source.next_ledger });
     }
     let pending = if sources.is_empty() { Vec::new() } else { client.pending_offsets().await? };
+    let guard = PrefixGuard::new(client.clone(), record.clone());
     Ok(Some(Bucket {
-        store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?,
+        store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard),
         cache: BlockCache::new(config.block_cache_bytes()),
         record,
         pending_groups: Mutex::new(pending.into_iter().map(|g| g.group).collect()),

@@ -20,6 +20,7 @@ pub(crate) struct TierMetrics {
     uploaded: Counter,
     dropped: Counter,
     failures: Counter,
+    read_failures: Counter,
     deleted: Counter,
     orphans: Counter,
     leftover_objects: Amount,
@@ -65,6 +66,7 @@ impl TierMetrics {
             ("offload_ledgers_uploaded", "Ledgers uploaded and verified", &self.uploaded),
             ("offload_ledgers_dropped", "Offloaded ledgers dropped from the bookies", &self.dropped),
             ("offload_failures", "Offload attempts that failed and will be retried", &self.failures),
+            ("offload_read_failures", "Reads of offloaded ledgers that failed", &self.read_failures),
             ("offload_objects_deleted", "Objects deleted because they were no longer needed", &self.deleted),
             ("offload_orphans_deleted", "Objects deleted because no metadata named them", &self.orphans),
         ] {
@@ -78,6 +80,7 @@ impl TierMetrics {
             (&self.uploaded, &counted.uploaded_ledgers),
             (&self.dropped, &counted.dropped_ledgers),
             (&self.failures, &counted.failures),
+            (&self.read_failures, &counted.read_failures),
             (&self.deleted, &counted.deleted_objects),
             (&self.orphans, &counted.deleted_orphans),
         ] {

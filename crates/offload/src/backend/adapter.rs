@@ -5,14 +5,17 @@ use std::{error::Error as _, ops::Range, sync::Arc};
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use object_store::{
-    Error, GetOptions, GetRange, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode, path::Path,
+    Error, GetOptions, GetRange, GetResultPayload, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode,
+    path::Path,
 };
 
-use super::{Backend, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload};
+use super::{Backend, Chunks, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload};
 use crate::StoreError;
 
 /// Longest error text that is kept. A proxy may respond with a whole web page.
 const MAX_MESSAGE_CHARS: usize = 600;
+/// The library streams a file in pieces of 8 KiB, each on another thread. One read of this size is much faster.
+const FILE_CHUNK_BYTES: u64 = 4 << 20;
 
 pub(super) struct Adapter {
     store: Arc<dyn ObjectStore>,
@@ -68,6 +71,21 @@ impl Backend for Adapter {
             }
             let size = result.meta.size;
             Ok(Fetched { bytes: result.bytes().await.map_err(|e| convert(&e))?, size })
+        }
+        .boxed()
+    }
+
+    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>) -> Response<'a, Chunks<'a>> {
+        async move {
+            let options = GetOptions { range: Some(GetRange::Bounded(range)), ..GetOptions::default() };
+            let mut result = self.store.get_opts(&self.path(key), options).await.map_err(|e| convert(&e))?;
+            let chunks = if matches!(result.payload, GetResultPayload::Stream(_)) {
+                result.into_stream()
+            } else {
+                result.range.end = result.range.end.min(result.range.start + FILE_CHUNK_BYTES);
+                result.bytes().into_stream().boxed()
+            };
+            Ok(chunks.map(|chunk| chunk.map_err(|e| convert(&e))).boxed())
         }
         .boxed()
     }

@@ -8,12 +8,14 @@ pub(crate) mod memory;
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::{future::BoxFuture, stream::BoxStream};
+use futures::{FutureExt, StreamExt, TryFutureExt, future::BoxFuture, stream::BoxStream};
 
 pub(crate) use self::connect::connect;
 use crate::StoreError;
 
 pub(crate) type Response<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+pub(crate) type Chunks<'a> = BoxStream<'a, Result<Bytes, StoreError>>;
 
 /// The largest object that is read whole.
 pub(crate) const MAX_WHOLE_OBJECT: u64 = 2 << 30;
@@ -39,6 +41,11 @@ pub(crate) trait Backend: Send + Sync {
     fn start_upload<'a>(&'a self, key: &'a str) -> Response<'a, Box<dyn Upload>>;
 
     fn get<'a>(&'a self, key: &'a str, range: Option<Range<u64>>) -> Response<'a, Fetched>;
+
+    /// The bytes of a range as they arrive. They may end before the range does.
+    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>) -> Response<'a, Chunks<'a>> {
+        self.get(key, Some(range)).map_ok(|got| futures::stream::iter([Ok(got.bytes)]).boxed()).boxed()
+    }
 
     /// Everything under a folder, in any order.
     fn list(&self, folder: &str) -> BoxStream<'static, Result<Item, StoreError>>;

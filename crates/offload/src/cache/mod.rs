@@ -52,7 +52,9 @@ struct Object<'a> {
     footer: &'a Arc<Footer>,
 }
 
-async fn within_timeout<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+pub(crate) async fn within_timeout<T>(
+    work: impl Future<Output = Result<T, StoreError>>,
+) -> Result<T, StoreError> {
     let late = |_| StoreError::Unavailable(format!("a read took more than {} seconds", TIMEOUT.as_secs()));
     tokio::time::timeout(TIMEOUT, work).await.map_err(late)?
 }

@@ -96,12 +96,13 @@ impl ObjectReader {
         Ok(found.iter().map(|entry| (entry.header, envelope(entry))).collect())
     }
 
-    /// Checks that the object still exists with its size and footer. The cache is not used.
+    /// Downloads the whole object and checks its size and all of its checksums. The cache is not used. It takes as long as the rate
+    /// limit requires, and fails if no byte arrives for 30 seconds.
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Corrupt`].
     pub async fn check(&self) -> Result<(), StoreError> {
-        within_timeout(self.store.footer(self.key, self.object)).await.map(drop)
+        self.store.verify(self.key, self.object).await
     }
 
     /// Whether the read-ahead from `entry` reaches the end of the object, so that the next ledger should be prefetched.

@@ -65,6 +65,7 @@ async fn a_folder_stores_lists_describes_and_deletes() {
             (described.ledger, described.last_entry, found),
             (info(ledger), EntryId(count - 1), object)
         );
+        assert_eq!(BlockCache::new(0).open(&store, key, object).check().await, Ok(()));
         if count > 0 {
             read_back(&BlockCache::new(64 << 20).open(&store, key, object), &all).await;
         }
@@ -101,7 +102,23 @@ async fn every_damaged_byte_is_found() {
         let read =
             BlockCache::new(1 << 20).open(&store, key, object).read_range(EntryId(0), EntryId(1), MIB).await;
         assert!(matches!(read, Err(StoreError::Corrupt { .. })), "{read:?}");
+        let checked = BlockCache::new(0).open(&store, key, object).check().await;
+        assert!(matches!(checked, Err(StoreError::Corrupt { .. })), "{checked:?}");
     }
+}
+
+#[tokio::test]
+async fn a_check_reads_every_block_with_one_request() {
+    let bucket = MemoryStore::named("check");
+    let store = bucket.store(CLUSTER);
+    let (key, object) = upload(&store, 1, &entries(1, 40, 100 << 10)).await.unwrap();
+    let (reader, gets) = (BlockCache::new(0).open(&store, key, object), bucket.requests(Operation::Get));
+    assert_eq!(reader.check().await, Ok(()));
+    assert_eq!(bucket.requests(Operation::Get) - gets, 2, "the footer and the blocks");
+    let mut bytes = bucket.objects()[&key.to_string()].to_vec();
+    bytes[7 * MIB / 2] ^= 1;
+    bucket.replace(&key.to_string(), bytes.into());
+    assert!(reader.check().await.unwrap_err().to_string().contains("block 3"));
 }
 
 #[tokio::test]

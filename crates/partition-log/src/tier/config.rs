@@ -87,7 +87,7 @@ impl Policy {
         let roll_age = topic.roll_ms.and_then(|ms| u64::try_from(ms).ok()).map(Duration::from_millis);
         let for_retention = local_bytes.map_or(u64::MAX, |bytes| (bytes / 4).max(LEAST_SEAL_BYTES));
         Self {
-            enabled: settings.parse("offload.enabled").unwrap_or(true),
+            enabled: is_enabled(topic),
             local_time: match settings.parse::<i64>("local.retention.ms") {
                 None => LocalTime::AfterUpload(millis(config.deletion_lag)),
                 Some(ms) if ms < 0 => LocalTime::Unlimited,
@@ -106,6 +106,12 @@ impl Policy {
         let limit = if short_of_space { self.seal_bytes.min(SEAL_BYTES_WHEN_FULL) } else { self.seal_bytes };
         self.enabled && backlog < MAX_SEALED_BACKLOG && (bytes >= limit || waited >= self.seal_after)
     }
+}
+
+/// False if the topic has opted out of offloading.
+#[must_use]
+pub fn is_enabled(topic: &TopicConfig) -> bool {
+    topic.settings.parse("offload.enabled").unwrap_or(true)
 }
 
 pub(crate) fn millis(duration: Duration) -> i64 {

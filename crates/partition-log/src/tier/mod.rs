@@ -1,5 +1,5 @@
 //! Tiered storage: what all partitions of a broker share. The protocol is in `docs/protocol/offload.md`, whose rules are named
-//! O1 to O6 here. The part that runs for each partition is `partition::offloader`.
+//! O1 to O8 here. The part that runs for each partition is `partition::offloader`.
 
 mod cleaner;
 mod config;
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tidemill_ledger::MetaError;
 use tidemill_offload::{BlockCache, ObjectKey, ObjectReader, ObjectRef, Store, StoreError};
 use tidemill_types::{
-    BookieId, PartitionId,
+    BookieId, PartitionId, TopicConfig,
     meta::{Answer, PartitionView, Query, TierAnswer, TierQuery},
     tier::{TIER_LEVEL, TierKey, TierRecord, TierSegment},
 };
@@ -28,7 +28,7 @@ use tokio::sync::Semaphore;
 pub(crate) use self::source::TieredSource;
 pub use self::{
     cleaner::Leftover,
-    config::{LocalTime, Policy, TierConfig},
+    config::{LocalTime, Policy, TierConfig, is_enabled},
     status::{OffloadError, TierCounters, TierStatus},
 };
 use self::{lookup::Manifests, space::Space};
@@ -94,18 +94,23 @@ pub struct Tier {
     bucket: Option<Bucket>,
     /// The cluster is known to have the feature level, which is never lowered.
     supported: AtomicBool,
+    compaction_held: AtomicBool,
     manifests: Manifests,
     space: Mutex<Space>,
     counters: TierCounters,
     pub(crate) checks: Semaphore,
     pub(crate) uploads: Semaphore,
+    pub(crate) verifications: Semaphore,
 }
 
 impl Tier {
     pub(crate) fn new(meta: Arc<dyn PartitionMeta>, bucket: Option<Bucket>) -> Arc<Self> {
+        let uploads = bucket.as_ref().map_or(1, |b| b.config.uploads.max(1));
         Arc::new(Self {
             meta,
-            uploads: Semaphore::new(bucket.as_ref().map_or(1, |b| b.config.uploads.max(1))),
+            uploads: Semaphore::new(uploads),
+            verifications: Semaphore::new(uploads),
+            compaction_held: AtomicBool::new(false),
             bucket,
             supported: AtomicBool::new(false),
             manifests: Manifests::default(),
@@ -119,6 +124,15 @@ impl Tier {
     #[must_use]
     pub fn counters(&self) -> &TierCounters {
         &self.counters
+    }
+
+    /// O7: while a catalog waits for the output of compactions to be uploaded, offloaded topics start no further ones.
+    pub fn hold_compaction(&self, held: bool) {
+        self.compaction_held.store(held, Ordering::Relaxed);
+    }
+
+    pub(crate) fn holds_compaction_of(&self, topic: &TopicConfig) -> bool {
+        self.compaction_held.load(Ordering::Relaxed) && is_enabled(topic)
     }
 
     pub(crate) fn bucket(&self) -> Result<&Bucket, TierError> {

@@ -32,6 +32,7 @@ impl LedgerSource for TieredSource {
             tier_only: AtomicBool::new(record.is_tier_only()),
             bookies: self.bookies.0.reader_up_to(record, last),
             object: Mutex::default(),
+            failure_logged: AtomicBool::new(false),
         })
     }
 }
@@ -45,6 +46,8 @@ struct Handle {
     /// The bookies are known not to have it. This never changes back.
     tier_only: AtomicBool,
     object: Mutex<Option<Arc<Object>>>,
+    /// Consumers retry, so only the first failed read of the object is logged.
+    failure_logged: AtomicBool,
 }
 
 struct Object {
@@ -93,7 +96,13 @@ impl Handle {
         result.map_err(|error| match error {
             TierError::Changed => ReadError::Deleted(ledger),
             TierError::Meta(error) => ReadError::Meta(error),
-            error => ReadError::Store { ledger, why: error.to_string() },
+            error => {
+                self.tier.counters.read_failures.fetch_add(1, Ordering::Relaxed);
+                if !self.failure_logged.swap(true, Ordering::Relaxed) {
+                    tracing::warn!(partition = %self.partition, %ledger, %error, "cannot read an offloaded ledger");
+                }
+                ReadError::Store { ledger, why: error.to_string() }
+            }
         })
     }
 

@@ -69,6 +69,8 @@ pub struct TierCounters {
     pub dropped_ledgers: AtomicU64,
     /// Runs that failed and are retried.
     pub failures: AtomicU64,
+    /// Reads of offloaded ledgers that failed.
+    pub read_failures: AtomicU64,
     /// Objects that were deleted because they were no longer needed.
     pub deleted_objects: AtomicU64,
     /// Objects that were deleted because no metadata named them.

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::Result;
 use serde_json::Value;
-use tidemill_e2e::tidemill;
+use tidemill_e2e::{Cluster, tidemill};
 
 use super::{
     LIMIT, attempt, cli, json, move_to_bucket, produce, records, refused_start, start, text, wait_until,
@@ -25,6 +25,12 @@ fn files(folder: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
         }
     }
     Ok(all)
+}
+
+fn wait_for_bucket_error(cluster: &Cluster, words: &str) -> Result<()> {
+    wait_until(cluster, &format!("the bucket's error has {words:?}"), || {
+        Ok(json(cluster, "cluster status")?["offload"]["error"].as_str().is_some_and(|e| e.contains(words)))
+    })
 }
 
 fn inspect(folder: &Path, flags: &[&str]) -> Result<String> {
@@ -111,4 +117,66 @@ fn an_existing_cluster_offloads_its_old_ledgers_and_a_deleted_topic_leaves_the_f
     assert_ne!(inspect(dir.path(), &["-o", "name"])?, "");
     cli(&cluster, "topic delete orders --yes")?;
     wait_until(&cluster, "the objects are deleted", || Ok(inspect(dir.path(), &["-o", "name"])?.is_empty()))
+}
+
+#[test]
+fn a_restore_right_after_a_compaction_has_every_key() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    // The first upload uses up the rate limit for minutes, so the output of the compaction stays on the bookies.
+    let flags = ["--offload", text(dir.path()), "--set", "broker.offload-bytes-per-second=1024"];
+    let mut old = start(1, &flags, &[])?;
+    cli(&old, "topic create table")?;
+    cli(&old, "topic create empty")?;
+    produce(&old, "table", 0..500, 1_000)?;
+    let written = records(&old, "table")?;
+    cli(&old, "topic offload table --wait")?;
+    cli(&old, "topic alter table --config cleanup.policy=compact")?;
+    wait_until(&old, "the compaction", || {
+        Ok(json(&old, "topic describe table")?["tiers"][0]["offloadedEnd"] == 0)
+    })?;
+    let deferred = attempt(&old, "topic offload empty --wait --timeout 2s", "")?;
+    assert!(deferred.stderr.contains("compacted ledgers of table/0"), "{deferred:?}");
+    old.kill_all()?;
+
+    let new = start(1, &["--restore-from", text(dir.path())], &[])?;
+    let restored = records(&new, "table")?;
+    let newest = ["0/493/", "0/496/", "0/499/"].map(|at| written.iter().find(|r| r.starts_with(at)));
+    assert!(newest.iter().all(|r| r.is_some_and(|r| restored.contains(r))), "{} records", restored.len());
+    Ok(())
+}
+
+#[test]
+fn a_cluster_writes_neither_to_another_prefix_nor_over_a_newer_state_of_itself() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let (right, wrong) = (dir.path().join("right"), dir.path().join("wrong"));
+    let mut cluster = start(1, &["--offload", text(&right)], &[])?;
+    cli(&cluster, "topic create orders --config local.retention.ms=0")?;
+    produce(&cluster, "orders", 0..10, 8)?;
+    move_to_bucket(&cluster, "orders")?;
+    cluster.stop()?;
+
+    cluster.set_args(&["--offload", text(&wrong)]);
+    cluster.up()?;
+    wait_for_bucket_error(&cluster, "does not hold the ledgers")?;
+    produce(&cluster, "orders", 10..20, 8)?;
+    assert_ne!(attempt(&cluster, "topic offload orders --wait --timeout 1s", "")?.code, Some(0));
+    assert!(files(&wrong)?.is_empty());
+    // A prefix can be moved.
+    fs::remove_dir(&wrong)?;
+    fs::rename(&right, &wrong)?;
+    move_to_bucket(&cluster, "orders")?;
+    assert_eq!(records(&cluster, "orders")?.len(), 20);
+    cluster.stop()?;
+
+    // The catalog of a copy that has run for much longer than these disks.
+    let (_, newest) = files(&wrong.join("catalog"))?.pop_last().unwrap_or_default();
+    let name = format!("catalog/{:020}-{:020}.catalog", i64::MAX, 1u64 << 40);
+    fs::write(wrong.join(name), newest)?;
+    let before = files(&wrong)?;
+    cluster.up()?;
+    wait_for_bucket_error(&cluster, "an old snapshot")?;
+    assert_eq!(records(&cluster, "orders")?.len(), 20);
+    assert_ne!(attempt(&cluster, "topic offload orders --wait --timeout 1s", "")?.code, Some(0));
+    assert!(files(&wrong)? == before);
+    Ok(())
 }

@@ -155,6 +155,9 @@ impl<'a> Compactor<'a> {
     async fn run_once(&self) -> Result<Outcome, RewriteError> {
         let ctx = &self.owner.ctx;
         let Ok(_permit) = ctx.compactions.acquire().await else { return Ok(Outcome::NotYet) };
+        if ctx.tier.holds_compaction_of(&self.appender.config()) {
+            return Ok(Outcome::NotYet);
+        }
         self.discard_orphans().await?;
         let view = self.appender.refresh().await?;
         let cleanup = self.appender.config().cleanup;

@@ -168,7 +168,7 @@ impl Offloader<'_> {
         }
     }
 
-    /// O1: hours may have passed since the upload, so the object is checked again. One that is lost is uploaded again.
+    /// O1: hours may have passed since the upload, so the whole object is read back. One that is lost is uploaded again.
     pub(super) async fn drop_local(
         &self,
         bucket: &Bucket,
@@ -176,7 +176,11 @@ impl Offloader<'_> {
         segment: TierSegment,
     ) -> Result<(), StepError> {
         let (partition, ledger) = (self.owner.id, segment.ledger);
-        match bucket.reader(partition, &segment).check().await {
+        let checking = async {
+            let _permit = self.owner.ctx.tier.verifications.acquire().await;
+            Ok(bucket.reader(partition, &segment).check().await)
+        };
+        match self.while_serving(checking).await? {
             Ok(()) => {}
             Err(error) if is_lost(&error) => {
                 tracing::warn!(%partition, %ledger, %error, "an offloaded ledger is missing or damaged; uploading it again");

@@ -13,7 +13,12 @@ async fn recovers(t: &Tiered, ledgers: usize) {
     t.drain(&b, &log).await;
     idle(&b, &log, 100).await;
     t.clean(&b).await;
-    assert_eq!(t.objects(), (ledgers, 1));
+    // A second upload of a ledger can fail before its first object passes a check after all. The metadata then still names the
+    // second one, until the partition's next upload makes it garbage.
+    let record = t.record();
+    let second = record.upload.filter(|key| key.ledger.is_some_and(|l| record.segment(l).is_some()));
+    let is_second = |key: &ObjectKey| matches!(key, ObjectKey::Ledger { attempt, .. } if second.is_some_and(|s| s.id == *attempt));
+    assert_eq!(t.objects(), (ledgers + t.store.keys().into_iter().filter(is_second).count(), 1));
     assert_eq!(t.cluster.dump(&log).await, expected(0..PER_LEDGER * i64::try_from(ledgers).unwrap()));
 }
 
@@ -114,8 +119,17 @@ async fn an_object_that_was_damaged_since_its_upload_is_replaced_before_the_book
     t.fill(&log, 4).await;
     idle(&b, &log, 3).await;
     let old = t.record().segments;
-    for (name, bytes) in t.store.objects().into_iter().filter(|(name, _)| name.starts_with("data/")) {
-        t.store.replace(&name, bytes.slice(..bytes.len() - 1));
+    let objects = t.store.objects().into_iter().filter(|(name, _)| name.starts_with("data/"));
+    for (n, (name, bytes)) in objects.enumerate() {
+        // Half are truncated. The others have an intact footer and a flipped bit in a record.
+        let mut bytes = bytes.to_vec();
+        if n % 2 == 0 {
+            bytes.pop();
+        } else {
+            let middle = bytes.len() / 2;
+            bytes[middle] ^= 1;
+        }
+        t.store.replace(&name, bytes.into());
     }
     log.set_config(Arc::new(topic(&[])));
     tick_until(&b, &log, "new uploads", || failures(&b) > 0).await;

@@ -57,6 +57,7 @@ async fn takeovers_writes_and_hot_reads_do_not_need_the_bucket() {
             "{error}"
         );
     }
+    assert!(b.ctx.tier.counters().read_failures.load(Ordering::Relaxed) > 0);
     assert!(log.tier_status().await.unwrap().error.is_some());
     assert_eq!(t.local(), 2);
 
@@ -159,6 +160,10 @@ async fn pulsar_11211_compaction_rewrites_manifests_and_objects_and_keeps_every_
     let mut compacted = topic(&[]);
     compacted.cleanup.policy = CleanupPolicy::Compact;
     log.set_config(Arc::new(compacted.clone()));
+    b.ctx.tier.hold_compaction(true);
+    idle(&b, &log, 5).await;
+    assert!(t.has_manifest(), "compaction waits for a catalog");
+    b.ctx.tier.hold_compaction(false);
     passes(&b, &log, 1).await;
     t.drain(&b, &log).await;
     t.clean(&b).await;
