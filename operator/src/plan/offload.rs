@@ -5,6 +5,7 @@ use tidemill_crd::{ClusterSpec, ConditionChange, cluster::OffloadProvider, find}
 use super::{Draft, Input};
 
 const CONDITION: &str = "OffloadReady";
+const PLAIN: &str = "must consist of letters, digits, '.', '_', '-' and '=', and must not be '.' or '..'";
 
 /// Returns the first problem, which starts with its field.
 pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
@@ -25,10 +26,25 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
             "spec.offload.storageAccount: must be set for the provider Azure, and only for it".to_owned()
         );
     }
-    if spec.restore_from.as_ref().is_some_and(|source| source.trim_end_matches('/') == offload.url()) {
-        return Err("spec.restoreFrom: must differ from the bucket and prefix of spec.offload, because the source is never changed".to_owned());
+    // Brokers refuse all of the following, and would restart for ever.
+    if !is_plain(&offload.bucket) {
+        return Err(format!("spec.offload.bucket: {PLAIN}"));
+    }
+    let prefix = offload.prefix.as_deref().unwrap_or_default().trim_matches('/');
+    if !prefix.is_empty() && !prefix.split('/').all(is_plain) {
+        return Err(format!("spec.offload.prefix: each part between slashes {PLAIN}"));
+    }
+    let Some(source) = &spec.restore_from else { return Ok(()) };
+    let (source, own) = (format!("{}/", source.trim_end_matches('/')), format!("{}/", offload.url()));
+    if source.starts_with(&own) || own.starts_with(&source) {
+        return Err("spec.restoreFrom: must differ from the bucket and prefix of spec.offload, and neither may be inside the other, because the source is never changed".to_owned());
     }
     Ok(())
+}
+
+fn is_plain(part: &str) -> bool {
+    !matches!(part, "" | "." | "..")
+        && part.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-=".contains(&b))
 }
 
 /// Once brokers have used a bucket, it may hold the only copy of records. Before that, a mistyped one can be removed.

@@ -58,8 +58,14 @@ fn the_credential_source_is_explicit_and_the_restore_source_is_another_prefix() 
         assert!(with(&credentials).stalled().1.starts_with("spec.offload.credentials"));
     }
     let mut w = with_secret();
-    w.cluster.spec.restore_from = Some("s3://logs/prod/".into());
-    assert!(w.stalled().1.starts_with("spec.restoreFrom: must differ"));
+    for source in ["s3://logs/prod/", "s3://logs", "s3://logs/prod/old"] {
+        w.cluster.spec.restore_from = Some(source.into());
+        assert!(w.stalled().1.starts_with("spec.restoreFrom: must differ"), "{source}");
+    }
+    w.cluster.spec.offload.as_mut().unwrap().prefix = Some("my logs".into());
+    assert!(w.stalled().1.starts_with("spec.offload.prefix"));
+    w.cluster.spec.offload.as_mut().unwrap().bucket = "s3://logs".into();
+    assert!(w.stalled().1.starts_with("spec.offload.bucket"));
     w.cluster.spec.offload = None;
     assert!(w.stalled().1.starts_with("spec.restoreFrom: requires"));
 }
