@@ -68,7 +68,10 @@ impl Job {
     }
 
     /// Creates the pod and waits until it runs.
-    pub(super) fn run_pod(namespace: &str, name: &str, object: &Value) -> Result<Self> {
+    ///
+    /// # Errors
+    /// The pod is refused or does not start.
+    pub fn run_pod(namespace: &str, name: &str, object: &Value) -> Result<Self> {
         apply(namespace, &object.to_string())?;
         let job = Self { namespace: namespace.to_owned(), name: name.to_owned() };
         until(&format!("{name} to run"), START, || Ok(job.runs()?.then_some(())))?;

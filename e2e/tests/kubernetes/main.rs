@@ -14,6 +14,7 @@ mod groups;
 mod growth;
 mod helm;
 mod image;
+mod java_client;
 mod kills;
 mod listeners;
 mod manifests;
