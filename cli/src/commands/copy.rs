@@ -18,8 +18,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     connect::{self, failed},
-    consume::{gap_text, offsets, partitions, trouble},
-    produce::ProducerArgs,
+    consume::{gap_text, offsets, partitions, refuse_recreated, trouble},
+    produce::{ProducerArgs, warn_of_recreation},
     transaction::{parse_timeout, transaction_failed},
 };
 use crate::{
@@ -112,7 +112,7 @@ struct Copier<'a> {
     what: String,
     pipeline: Pipeline,
     target: TopicHandle,
-    same_partitions: bool,
+    warned_of_recreation: bool,
     /// With `--until-end`, the end of each source partition that has records.
     ends: Option<BTreeMap<TopicPartition, i64>>,
     /// Records in the open transaction.
@@ -125,7 +125,7 @@ impl<'a> Copier<'a> {
     async fn start(client: &'a Client, args: &'a CopyArgs) -> Result<Self, CliError> {
         // Before the takeover, so that a mistyped topic does not stop a running copy.
         let sources = partitions(client, &args.source).await?;
-        let same_partitions = partitions(client, &args.target).await?.len() == sources.len();
+        partitions(client, &args.target).await?;
         let ends = if args.until_end { Some(ends(client, sources).await?) } else { None };
         let group = GroupConsumerConfig {
             client: format!("tidemill copy {}", std::process::id()),
@@ -144,7 +144,7 @@ impl<'a> Copier<'a> {
             what,
             pipeline,
             target,
-            same_partitions,
+            warned_of_recreation: false,
             ends,
             pending: 0,
             copied: Arc::default(),
@@ -176,9 +176,15 @@ impl<'a> Copier<'a> {
     }
 
     async fn handle(&mut self, event: PipelineEvent) -> Result<(), CliError> {
+        if let (Some(_), PipelineEvent::Read(event)) = (&self.ends, &event) {
+            refuse_recreated(event)?;
+        }
+        warn_of_recreation(&self.target, &mut self.warned_of_recreation);
         match event {
             PipelineEvent::Read(Event::Batch(batch)) => {
-                self.send(&batch).await.map_err(|e| self.failed(&e))?;
+                // Either topic may have grown. Both counts are cached.
+                let sources = self.client.partitions(&self.args.source).await.map_err(|e| failed(&e))?;
+                self.send(&batch, sources == self.target.partitions()).await.map_err(|e| self.failed(&e))?;
             }
             PipelineEvent::Read(Event::Gap(gap)) if gap.kind != GapKind::Compacted => {
                 self.lost |= gap.kind == GapKind::DataLoss;
@@ -202,7 +208,7 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    async fn send(&mut self, batch: &ConsumedBatch) -> Result<(), TransactionError> {
+    async fn send(&mut self, batch: &ConsumedBatch, same_partitions: bool) -> Result<(), TransactionError> {
         // Records without a key stay in order by staying together.
         let by_source = batch.source.partition % self.target.partitions().max(1);
         for record in batch.records.iter() {
@@ -213,7 +219,7 @@ impl<'a> Copier<'a> {
                 .map(|(key, h)| HeaderRef { key, value: h.value.as_deref() })
                 .collect();
             let copy = SendRecord {
-                partition: (self.same_partitions || record.key.is_none()).then_some(by_source),
+                partition: (same_partitions || record.key.is_none()).then_some(by_source),
                 key: record.key,
                 value: record.value,
                 headers: &headers,

@@ -58,8 +58,14 @@ impl GroupConsumer {
             for (p, topic_id) in &new {
                 let held = Held { topic_id: *topic_id, question: self.questions, reading: false };
                 self.held.insert(p.clone(), held);
+                events.extend(self.topics.note(p, *topic_id).map(GroupEvent::Read));
             }
-            self.find_starts(new, &a);
+            let configured = a.start_at.as_ref().and_then(start).unwrap_or(self.config.start);
+            // Everything in a re-created topic is new to this member, wherever it was told to begin in the old one.
+            let from_zero = if configured == Start::Earliest { configured } else { Start::Offset(0) };
+            let (recreated, others) = new.into_iter().partition(|(p, id)| self.topics.is_recreated(p, *id));
+            self.find_starts(recreated, from_zero, a.epoch);
+            self.find_starts(others, configured, a.epoch);
         }
         if self.leaving.is_empty() {
             self.confirm(a.revision);
@@ -73,11 +79,13 @@ impl GroupConsumer {
         self.numbers
     }
 
-    fn find_starts(&mut self, new: Vec<(TopicPartition, u64)>, a: &v1::GroupAssignment) {
-        let start = a.start_at.as_ref().and_then(start).unwrap_or(self.config.start);
+    fn find_starts(&mut self, new: Vec<(TopicPartition, u64)>, start: Start, epoch: u64) {
+        if new.is_empty() {
+            return;
+        }
         let (client, group) = (self.client.clone(), self.config.group.clone());
         let (life, question) = (self.life, self.questions);
-        let (member, epoch, number) = (self.member.id().to_owned(), a.epoch, self.number());
+        let (member, number) = (self.member.id().to_owned(), self.number());
         self.starts.spawn(async move {
             let offsets =
                 begin::find(&client, &group, By { member: &member, epoch, number }, &new, start).await;

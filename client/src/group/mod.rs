@@ -11,6 +11,7 @@ mod coordinator;
 mod follow;
 mod member;
 mod offsets;
+mod recreated;
 mod transactional;
 
 use std::{
@@ -82,6 +83,7 @@ pub struct GroupConsumer {
     commits: JoinSet<Commit>,
     /// Commits that were sent so far, in all lives.
     numbers: u64,
+    topics: recreated::KnownTopics,
 }
 
 /// A commit that has ended: of which life of the member, what, and the verdicts.
@@ -130,6 +132,7 @@ impl Client {
             commit_at: Instant::now(),
             commits: JoinSet::new(),
             numbers: 0,
+            topics: recreated::KnownTopics::default(),
             config,
         };
         group.member.joined(self.deadline()).await?;

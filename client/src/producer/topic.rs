@@ -27,6 +27,12 @@ impl TopicHandle {
     pub fn partitions(&self) -> u32 {
         u32::try_from(self.state.partitions.load().len()).unwrap_or(u32::MAX)
     }
+
+    /// Whether the producer has seen the topic deleted and created again. Records that it wrote before that are gone.
+    #[must_use]
+    pub fn was_recreated(&self) -> bool {
+        self.state.recreated.load(Ordering::Relaxed)
+    }
 }
 
 #[derive(Debug)]

@@ -38,11 +38,14 @@ fn windows_text_is_read_as_meant_unless_raw() -> Result<()> {
         ("bom", text.as_bytes(), "--key-separator=:", "a=größe\nb=2\n"),
         ("utf16", &utf16, "--key-separator=:", "a=größe\nb=2\n"),
         ("raw", text.as_bytes(), "--raw", "=\u{feff}a:größe\r\n=\r\n=b:2\r\n"),
+        ("paragraphs", b"a\r\nb\r\n\r\nc\r\n", "--delimiter=\\n\\n", "=a\nb\n=c\n"),
+        ("cr", b"a\rb\r", "--delimiter=\\r", "=a\n=b\n"),
         ("tab", b"a\tb\n", "--key-separator=\\t", "a=b\n"),
         ("json", "\u{feff}{\"value\":\"x\"}\r\n\r\n".as_bytes(), "--json", "=x\n"),
     ] {
         stdout(&cluster, &format!("topic create {topic}"))?;
-        cli(&cluster, &format!("produce {topic} {flags}"), input)?.ok()?;
+        let produced = cli(&cluster, &format!("produce {topic} {flags}"), input)?.ok()?;
+        ensure!(!produced.stderr.contains("warning"), "{produced:?}");
         assert_eq!(stdout(&cluster, &format!("consume {topic} --until-end -o %k=%v"))?, stored, "{topic}");
     }
     cluster.stop()

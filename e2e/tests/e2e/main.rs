@@ -1,5 +1,6 @@
 //! Tests that start clusters of real `tidemill` processes on this machine.
 
+mod changed_topics;
 mod chaos;
 mod checker;
 mod comfort;

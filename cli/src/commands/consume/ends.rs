@@ -2,7 +2,21 @@
 
 use std::collections::HashMap;
 
-use tidemill_client::{ConsumedBatch, Event, TopicPartition};
+use tidemill_client::{ConsumedBatch, ErrorCode, Event, TopicPartition};
+
+use crate::error::CliError;
+
+/// Fails if `event` reports a re-created topic. The ends belong to the old topic, so the new one might never reach them.
+pub(crate) fn refuse_recreated(event: &Event) -> Result<(), CliError> {
+    match event {
+        Event::Failed { source, error } if error.retryable && error.code == Some(ErrorCode::UnknownTopic) => {
+            let why = "the topic was deleted and re-created before its end was reached";
+            Err(CliError::new(format!("read {}", source.topic), why, ErrorCode::UnknownTopic)
+                .help("run the command again to read the new topic"))
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Partitions on the way to their ends.
 #[derive(Debug, Default)]

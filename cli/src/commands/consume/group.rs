@@ -11,7 +11,7 @@ use tidemill_client::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{ConsumeArgs, Printer, WAIT, ends::Ends, interrupted, source};
+use super::{ConsumeArgs, Printer, WAIT, ends::Ends, interrupted, refuse_recreated, source};
 use crate::{commands::connect::failed, error::CliError, output, progress::span};
 
 /// What was printed is committed so often.
@@ -187,7 +187,10 @@ impl Member<'_> {
 
     fn print(&mut self, event: Event, printer: &mut Printer) -> Result<bool, CliError> {
         let (event, ended) = match &mut self.ends {
-            Some(ends) => ends.cut(event),
+            Some(ends) => {
+                refuse_recreated(&event)?;
+                ends.cut(event)
+            }
             None => (Some(event), None),
         };
         if let Some(p) = &ended {

@@ -22,6 +22,7 @@ use clap::{Args, ValueEnum};
 use tidemill_client::{At, Client, ErrorCode, Event, Isolation, Start, TopicPartition};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use ends::refuse_recreated;
 pub(crate) use printer::{gap_text, trouble};
 pub(crate) use source::{Source, Step, offsets, partitions};
 

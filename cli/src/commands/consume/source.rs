@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tidemill_client::{At, Client, Consumer, ConsumerConfig, Event, OffsetQuery, Start, TopicPartition};
 
-use super::ends::Ends;
+use super::ends::{Ends, refuse_recreated};
 use crate::{commands::connect::failed, error::CliError};
 
 /// Between two looks at the positions of partitions whose last offsets have no records.
@@ -140,6 +140,7 @@ impl Source {
         let mut events = Vec::with_capacity(came.len());
         for event in came {
             let (event, end) = ends.cut(event);
+            event.iter().try_for_each(refuse_recreated)?;
             events.extend(event);
             ended.extend(end);
         }

@@ -38,9 +38,16 @@ fn read(input: impl Read, delimiter: Option<&[u8]>, raw: bool, mut give: impl Fn
     let (mut input, mut record) = (BufReader::new(input), Vec::new());
     let (last_byte, length) =
         (delimiter.and_then(<[u8]>::last).copied().unwrap_or(0), delimiter.map_or(0, <[u8]>::len));
+    // Otherwise a delimiter such as `\n\n` would never occur in a Windows file.
+    let convert_crlf = !raw && delimiter.is_some_and(|delimiter| !delimiter.contains(&b'\r'));
     let last = loop {
+        let start = record.len();
         let room = (MAX_LINE_BYTES + length + 1).saturating_sub(record.len());
-        match input.by_ref().take(room as u64).read_until(last_byte, &mut record) {
+        let read = input.by_ref().take(room as u64).read_until(last_byte, &mut record);
+        if convert_crlf {
+            crlf_to_lf(&mut record, start);
+        }
+        match read {
             Err(e) => break Err(InputError::Read(e)),
             Ok(0) if room == 0 => break Err(InputError::LongLine),
             Ok(0) => break Ok(record),
@@ -63,6 +70,18 @@ fn read(input: impl Read, delimiter: Option<&[u8]>, raw: bool, mut give: impl Fn
         }
         last => drop(give(last)),
     }
+}
+
+/// Removes the CR of each CRLF from `start` on.
+fn crlf_to_lf(text: &mut Vec<u8>, start: usize) {
+    let mut kept = start;
+    for at in start..text.len() {
+        if !text[at..].starts_with(b"\r\n") {
+            text[kept] = text[at];
+            kept += 1;
+        }
+    }
+    text.truncate(kept);
 }
 
 #[cfg(test)]

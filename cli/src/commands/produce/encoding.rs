@@ -22,6 +22,7 @@ pub(crate) fn trim(line: &[u8]) -> &[u8] {
 pub(crate) struct Utf8Reader<R> {
     input: R,
     started: bool,
+    warn: bool,
     encoding: Option<WideEncoding>,
     /// Input that is not yet a complete character.
     partial: Vec<u8>,
@@ -30,7 +31,13 @@ pub(crate) struct Utf8Reader<R> {
 
 impl<R: Read> Utf8Reader<R> {
     pub(crate) fn new(input: R) -> Self {
-        Self { input, started: false, encoding: None, partial: Vec::new(), ready: io::Cursor::default() }
+        let (partial, ready) = (Vec::new(), io::Cursor::default());
+        Self { input, started: false, warn: true, encoding: None, partial, ready }
+    }
+
+    /// Whether to warn of input that looks like text in a form that is not converted.
+    pub(super) fn warn(self, warn: bool) -> Self {
+        Self { warn, ..self }
     }
 
     /// Appends one read to `partial`; false at the end of the input.
@@ -50,7 +57,7 @@ impl<R: Read> Utf8Reader<R> {
             self.partial.drain(..2);
             return self.decode(encoding);
         }
-        if let Some(problem) = suspicious(&self.partial) {
+        if let Some(problem) = suspicious(&self.partial).filter(|_| self.warn) {
             output::note(&format!("warning: {problem}, or use --raw if the bytes are intended"));
         }
         let skip = if self.partial.starts_with(UTF8_BOM) { UTF8_BOM.len() } else { 0 };

@@ -23,6 +23,7 @@ use clap::Args;
 use tidemill_client::{Client, ClientError, HeaderRef, TransactionConfig};
 
 pub(crate) use options::ProducerArgs;
+pub(crate) use pump::warn_of_recreation;
 
 use self::{
     parse::Form,
@@ -138,7 +139,9 @@ impl ProduceArgs {
 pub(crate) fn run(global: &Global, mut args: ProduceArgs) -> Result<(), CliError> {
     args.raw |= args.whole_file;
     let input = args.open()?;
-    let input = if args.raw { input } else { Box::new(encoding::Utf8Reader::new(input)) };
+    // A carriage return or NUL that separates records is no sign of a wrong encoding.
+    let warn = !args.delimiter.as_ref().is_some_and(|delimiter| delimiter.contains(['\r', '\0']));
+    let input = if args.raw { input } else { Box::new(encoding::Utf8Reader::new(input).warn(warn)) };
     connect::run_reporting(global, |client, signals| produce(global, args, client, signals, input))
 }
 
@@ -198,7 +201,7 @@ async fn produce(
     let ended = pump.run(blocks, &signals.stop).await;
     if let Some(transaction) = transaction {
         let stop = ended.unwrap_or_else(|e| Stop::Output(e.why));
-        transactional::end(transaction, &args.topic, &stop, pump.lines, &signals).await?;
+        transactional::end(transaction, &topic, &stop, pump.lines, &signals).await?;
         // The records are committed, so a failure to print their offsets must not suggest a retry.
         if let Err(e) = pump.settle().await {
             output::note(&format!("warning: the offsets could not be printed: {}", e.why));

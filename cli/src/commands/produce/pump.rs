@@ -1,6 +1,6 @@
 //! From blocks of lines into the producer, and what becomes of each record.
 
-use std::{collections::VecDeque, io};
+use std::{collections::VecDeque, io, time::Duration};
 
 use tidemill_client::{Delivery, DeliveryError, HeaderRef, Producer, ProducerError, SendRecord, TopicHandle};
 use tidemill_types::ErrorCode;
@@ -20,6 +20,8 @@ const MAX_WAITING: usize = 1 << 20;
 const TURN: u64 = 256;
 /// Output is written once there is so much of it.
 const OUT_BYTES: usize = 64 << 10;
+/// How often the topic is checked while no input arrives.
+const IDLE_CHECK: Duration = Duration::from_millis(500);
 
 /// Sends lines.
 pub(super) struct Pump<'a> {
@@ -46,6 +48,7 @@ pub(super) struct Pump<'a> {
     /// The first record that was not delivered.
     pub(super) first: Option<DeliveryError>,
     warned_of_timestamp: bool,
+    warned_of_recreation: bool,
     waiting: VecDeque<Delivery>,
     out: Vec<u8>,
 }
@@ -58,6 +61,7 @@ impl<'a> Pump<'a> {
             form: Form::Plain,
             raw: false,
             warned_of_timestamp: false,
+            warned_of_recreation: false,
             headers: &[],
             partition: None,
             ignore_partition: false,
@@ -79,7 +83,9 @@ impl<'a> Pump<'a> {
         mut input: mpsc::Receiver<Block>,
         stop: &CancellationToken,
     ) -> Result<Stop, CliError> {
+        let mut idle = tokio::time::interval(IDLE_CHECK);
         loop {
+            warn_of_recreation(self.topic, &mut self.warned_of_recreation);
             self.look()?;
             self.write()?;
             if self.first.is_some() {
@@ -95,6 +101,7 @@ impl<'a> Pump<'a> {
                     Some(Err(InputError::Read(e))) => return Ok(Stop::Input(e.to_string())),
                 },
                 done = oldest(&mut self.waiting) => self.done(done)?,
+                _ = idle.tick() => {}
             }
         }
     }
@@ -244,6 +251,7 @@ impl<'a> Pump<'a> {
     /// The oldest record was decided.
     fn done(&mut self, done: Result<tidemill_client::RecordMeta, DeliveryError>) -> Result<(), CliError> {
         self.waiting.pop_front();
+        warn_of_recreation(self.topic, &mut self.warned_of_recreation);
         match done {
             Ok(meta) if self.print => {
                 let line = match meta.offset {
@@ -288,6 +296,16 @@ impl<'a> Pump<'a> {
             }
             Err(e) => Err(CliError::new("standard output", e.to_string(), ErrorCode::Internal)),
         }
+    }
+}
+
+/// Warns once if the topic was deleted and created again while it was being written.
+pub(crate) fn warn_of_recreation(topic: &TopicHandle, warned: &mut bool) {
+    if topic.was_recreated() && !std::mem::replace(warned, true) {
+        let name = topic.name();
+        output::note(&format!(
+            "warning: topic {name} was deleted and re-created; its earlier records are gone"
+        ));
     }
 }
 

@@ -1,6 +1,6 @@
 //! The end of `produce --transactional-id`: commit if all input was read, and abort otherwise.
 
-use tidemill_client::{ErrorCode, TransactionalProducer};
+use tidemill_client::{ErrorCode, TopicHandle, TransactionalProducer};
 
 use super::verdict::Stop;
 use crate::{
@@ -15,12 +15,12 @@ use crate::{
 /// Succeeds only if the transaction is committed. `lines` is the number of lines that were sent.
 pub(super) async fn end(
     mut transaction: TransactionalProducer,
-    topic: &str,
+    topic: &TopicHandle,
     stop: &Stop,
     lines: u64,
     signals: &Signals,
 ) -> Result<(), CliError> {
-    let what = format!("produce to {topic}");
+    let what = format!("produce to {}", topic.name());
     let id = transaction.transaction().transactional_id.clone();
     if *stop == Stop::End {
         // Ctrl-C also ends the process that writes the input, and that end can arrive before the signal.
@@ -32,6 +32,10 @@ pub(super) async fn end(
     let (why, code) = match stop {
         _ if signals.stop.is_cancelled() => {
             (format!("interrupted after line {lines}"), ErrorCode::NotWritten)
+        }
+        // A commit would leave only the last part of the input in the new topic.
+        Stop::End if topic.was_recreated() => {
+            ("the topic was deleted and re-created".to_owned(), ErrorCode::UnknownTopic)
         }
         // After a failed record, the commit aborts and reports that failure.
         Stop::End | Stop::Failed => {
