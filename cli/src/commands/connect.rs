@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     args::Global,
-    error::{CliError, Exit},
+    error::{CliError, Exit, code_at_end},
     logs,
 };
 
@@ -159,6 +159,13 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
     let code = e.code.unwrap_or(ErrorCode::NotReady);
     let (what, why) = e.message.split_once(": ").unwrap_or(("request", e.message.as_str()));
     let mut error = CliError::new(what, why, code);
+    // A timeout ends with the error that was retried.
+    if code == ErrorCode::DeadlineExceeded && code_at_end(why) == Some(ErrorCode::DiskFull) {
+        return error.help(
+            "free space on the bookies' disks or add bookies; until then, `consume` without --group, \
+             `topic truncate` and `topic delete` still work",
+        );
+    }
     if let Some(help) = help(code) {
         error = error.help(help);
     }
@@ -210,4 +217,19 @@ fn help(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::FeatureLevelTooLow => "upgrade all members, then run `tidemill admin feature-level raise`",
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_on_full_disks_says_what_still_works() {
+        let help = |last: &str| {
+            let message = format!("join group g: timed out; last error: refused ({last})");
+            failed(&ClientError::new(ErrorCode::DeadlineExceeded, message)).help.unwrap()
+        };
+        assert!(help("DISK_FULL").contains("`consume` without --group"));
+        assert!(help("NOT_READY").contains("raise --timeout"));
+    }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use tidemill_client::ProducerConfig;
+use tidemill_client::{ProducerConfig, v1};
 use tidemill_e2e::{Cluster, Load, Options, check, client, read_all};
 
 use super::LIMIT;
@@ -22,6 +22,7 @@ const SET: [&str; 6] = [
 ];
 const BULK: &str = "bulk";
 const KEEP: &str = "keep";
+const PUBLISHED: &str = "published";
 
 /// Asks until it is so; a bookie that is being started again does not answer.
 async fn until(what: &str, cluster: &Cluster, so: impl Fn() -> Result<bool>) -> Result<()> {
@@ -47,6 +48,22 @@ fn patience(delivery: Duration) -> ProducerConfig {
     ProducerConfig { delivery_timeout: delivery, ..ProducerConfig::default() }
 }
 
+/// `Publish` reports full disks as a definite refusal, not as an unknown outcome at its deadline.
+async fn publish_is_refused(cluster: &Cluster) -> Result<()> {
+    let channel = tonic::transport::Endpoint::from_shared(cluster.server())?.connect_lazy();
+    let mut messages = v1::messages_client::MessagesClient::new(channel);
+    let records = vec![v1::Record::default()];
+    let request = v1::PublishRequest { topic: PUBLISHED.to_owned(), records, ..Default::default() };
+    let end = Instant::now() + LIMIT;
+    loop {
+        let result = messages.publish(request.clone()).await;
+        if result.as_ref().is_err_and(|status| status.message().ends_with("(DISK_FULL)")) {
+            return Ok(());
+        }
+        ensure!(Instant::now() < end, "Publish is not refused: {result:?}");
+    }
+}
+
 /// The last two fill up together, or one stays a segment short: with the other full it is sent nothing more.
 #[tokio::test(flavor = "multi_thread")]
 async fn full_disks_lose_nothing_and_deleted_topics_make_room() -> Result<()> {
@@ -70,7 +87,7 @@ async fn fill_and_empty(disks: [(&'static str, u64); 3], free: Free) -> Result<(
     let options = Options { set: SET.map(String::from).to_vec(), ..Options::default() };
     let cluster = tokio::task::spawn_blocking(move || Cluster::with_disks(options, &disks)).await??;
     let client = client(&cluster.server()).await?;
-    for topic in [KEEP, BULK] {
+    for topic in [KEEP, BULK, PUBLISHED] {
         // Full disks keep a partition's last ledger, so truncation needs several.
         let config = (free == Free::Truncate).then(|| ("roll.bytes".to_owned(), (8 << 20).to_string()));
         client.admin().create_topic(topic, 1, config, false).await?;
@@ -102,6 +119,8 @@ async fn fill_and_empty(disks: [(&'static str, u64); 3], free: Free) -> Result<(
     };
     let written = bulk.finish().await?;
     check(&written, &read_all(&client, BULK, LIMIT).await?).context("on full disks")?;
+    publish_is_refused(&cluster).await?;
+    client.admin().delete_topic(PUBLISHED).await?;
 
     // Full is no reason not to start, to fence, or to be taken over.
     for member in ["bookie-0", "bookie-1", "broker-0"] {

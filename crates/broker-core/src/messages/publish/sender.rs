@@ -123,7 +123,10 @@ impl Sender {
             let forgotten =
                 matches!(error.code(), ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence);
             let restart = forgotten && !in_doubt;
+            // The owner has waited for space already. Retrying until the deadline would turn its refusal into an unknown outcome.
+            let full = error.code() == ErrorCode::DiskFull && !in_doubt;
             if !(restart || error.code().retryable())
+                || full
                 || batch.is_abandoned()
                 || self.broker.stopping.is_cancelled()
             {
