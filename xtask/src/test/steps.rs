@@ -317,11 +317,14 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "kafka-clients",
-        about: "the Kafka listener with kcat, confluent-kafka and kafkajs",
+        about: "the Kafka listener with kcat, confluent-kafka and kafkajs; --full adds Java and Go suites",
         lane: Lane::Clusters,
         needs: &[&BASH, &PYTHON, &NODE, &KCAT],
         after: &["build"],
-        run: |job| job.exec(&job.workspace.program("kafka/tests/run.sh", &[], ".")),
+        run: |job| {
+            let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
+            job.exec(&job.workspace.program("kafka/tests/run.sh", args, "."))
+        },
     },
     Step {
         name: "kubernetes",
