@@ -4,6 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use tidemill_broker_core::{Broker, Deadline, Listener, RequestContext};
 use tidemill_kafka_wire::RequestHeader;
+use tokio::sync::{Mutex, Semaphore};
+
+use crate::share_sessions::Sessions;
 
 /// Timeout of a request that names none. It is below the 30 seconds after which clients give up.
 const TIMEOUT: Duration = Duration::from_secs(25);
@@ -16,6 +19,8 @@ pub(crate) struct Settings {
     pub(crate) listener: Listener,
     pub(crate) auto_create_topics: bool,
     pub(crate) metrics: crate::metrics::ListenerMetrics,
+    /// What its share sessions may still use.
+    pub(crate) share_budget: Arc<Semaphore>,
 }
 
 /// One request.
@@ -25,6 +30,8 @@ pub(crate) struct Call {
     pub(crate) header: RequestHeader,
     /// It has no deadline until [`Self::started`] or [`Self::with_timeout`].
     pub(crate) ctx: RequestContext,
+    /// The share sessions of its connection.
+    pub(crate) share_sessions: Arc<Mutex<Sessions>>,
 }
 
 impl Call {

@@ -119,6 +119,7 @@ impl Connection {
         queue: mpsc::Sender<Pending>,
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
+        let share_sessions = Arc::default();
         loop {
             if input.fill_buf().await?.is_empty() {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -138,6 +139,7 @@ impl Connection {
                 settings: self.settings.clone(),
                 header,
                 ctx: self.ctx.clone(),
+                share_sessions: Arc::clone(&share_sessions),
             };
             if api == ApiKey::Produce {
                 charge.received();
@@ -200,7 +202,7 @@ async fn read_start(input: &mut (impl AsyncRead + Unpin)) -> Result<(ApiKey, usi
     input.read_exact(&mut start).await?;
     let (key, version) = (i16::from_be_bytes([start[0], start[1]]), i16::from_be_bytes([start[2], start[3]]));
     let api = ApiKey::from_number(key)
-        .filter(|api| *api == ApiKey::ApiVersions || dispatch::versions(*api).contains(&version))
+        .filter(|api| *api == ApiKey::ApiVersions || api.versions().contains(&version))
         .ok_or(Closed::Unsupported { key, version })?;
     Ok((api, within(if api == ApiKey::Produce { MAX_PRODUCE_FRAME } else { MAX_FRAME })?, start))
 }

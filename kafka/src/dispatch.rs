@@ -1,21 +1,24 @@
 //! Decodes a request and chooses its handler.
 
-use std::{future::ready, ops::RangeInclusive};
+use std::future::ready;
 
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_broker_core::ResponseCharge;
 use tidemill_kafka_wire::{
     ApiKey, Code, DecodeError, Reader, Request, RequestHeader, Wire, encode_response,
-    messages::{ApiRange, ApiVersionsResponse, DescribeAclsRequest, FetchRequest, ProduceRequest},
+    messages::{
+        ApiRange, ApiVersionsResponse, DescribeAclsRequest, FetchRequest, FinalizedFeature, ProduceRequest,
+        SupportedFeature,
+    },
 };
 
 use crate::{
     call::Call,
     connection::Closed,
     handlers::{
-        configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, tools, topics,
-        transactions,
+        configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, share_fetch,
+        share_groups, share_offsets, tools, topics, transactions,
     },
 };
 
@@ -36,29 +39,27 @@ impl Reply {
 /// A response that is not ready yet.
 pub(crate) type Pending = BoxFuture<'static, Result<Reply, Closed>>;
 
-/// The versions that are served.
-pub(crate) fn versions(api: ApiKey) -> RangeInclusive<i16> {
-    match api {
-        // The later versions belong to version 2 of the transaction protocol.
-        ApiKey::Produce => 3..=11,
-        ApiKey::EndTxn | ApiKey::TxnOffsetCommit => 0..=3,
-        _ => api.versions(),
-    }
-}
-
 fn api_versions(mut header: RequestHeader) -> Reply {
     let range = |api: &ApiKey| {
-        let (min, max) = versions(*api).into_inner();
+        let (min, max) = api.versions().into_inner();
         // librdkafka turns gzip, snappy and lz4 off unless Produce is advertised from version 0.
         ApiRange { key: *api as i16, min: if *api == ApiKey::Produce { 0 } else { min }, max }
     };
     let mut response =
         ApiVersionsResponse { apis: ApiKey::ALL.iter().map(range).collect(), ..Default::default() };
-    if !versions(header.api).contains(&header.version) {
+    announce(&mut response, "transaction.version", 2);
+    if !header.api.versions().contains(&header.version) {
         // Every client can read version 0, and then retries with a version that is listed.
         (header.version, response.error) = (0, Code::UNSUPPORTED_VERSION);
     }
     Reply::new(&header, &response)
+}
+
+/// Lists a feature as supported and finalized at `level`. Clients use some APIs only then.
+fn announce(response: &mut ApiVersionsResponse, feature: &str, level: i16) {
+    response.supported_features.push(SupportedFeature { name: feature.to_owned(), min: 1, max: level });
+    response.finalized_features.push(FinalizedFeature { name: feature.to_owned(), min: level, max: level });
+    response.finalized_features_epoch = 0;
 }
 
 /// Submits the writes of a produce request. The result waits for their acknowledgements.
@@ -104,6 +105,13 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::LeaveGroup => run(call, body, members::leave),
         ApiKey::ConsumerGroupHeartbeat => run(call, body, consumers::heartbeat),
         ApiKey::ConsumerGroupDescribe => run(call, body, consumers::describe),
+        ApiKey::ShareGroupHeartbeat => run(call, body, share_groups::heartbeat),
+        ApiKey::ShareGroupDescribe => run(call, body, share_groups::describe),
+        ApiKey::ShareFetch => run(call, body, share_fetch::fetch),
+        ApiKey::ShareAcknowledge => run(call, body, share_fetch::acknowledge),
+        ApiKey::DescribeShareGroupOffsets => run(call, body, share_offsets::describe),
+        ApiKey::AlterShareGroupOffsets => run(call, body, share_offsets::alter),
+        ApiKey::DeleteShareGroupOffsets => run(call, body, share_offsets::delete),
         ApiKey::OffsetCommit => run(call, body, offsets::commit),
         ApiKey::OffsetFetch => run(call, body, offsets::fetch),
         ApiKey::OffsetDelete => run(call, body, offsets::delete),

@@ -16,6 +16,7 @@ mod handlers;
 mod metrics;
 mod names;
 mod server;
+mod share_sessions;
 mod topic_config;
 
 pub use server::{DEFAULT_PORT, external_front, front};

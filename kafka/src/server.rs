@@ -7,7 +7,7 @@ use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Listener};
 use tidemill_runtime::net;
 use tokio::task::JoinSet;
 
-use crate::{call::Settings, connection, metrics::ListenerMetrics};
+use crate::{call::Settings, connection, metrics::ListenerMetrics, share_sessions};
 
 /// Maximum number of open connections of one listener. Further clients wait in the backlog.
 const MAX_CONNECTIONS: usize = 10_000;
@@ -33,7 +33,8 @@ fn named(socket: net::Listener, listener: Listener, config: &BrokerConfig) -> Fr
     let (member, auto_create_topics) = (config.name.clone(), config.kafka_auto_create_topics);
     Front::new(listener.0, move |context| {
         let metrics = ListenerMetrics::register(&context.metrics, &member, listener);
-        serve(socket, Arc::new(Settings { listener, auto_create_topics, metrics }), context)
+        let share_budget = share_sessions::budget();
+        serve(socket, Arc::new(Settings { listener, auto_create_topics, metrics, share_budget }), context)
     })
 }
 

@@ -63,11 +63,11 @@ macro_rules! apis {
 apis! {
     Produce = 0, 3..=12, Some(9), ProduceRequest -> ProduceResponse;
     Fetch = 1, 4..=16, Some(12), FetchRequest -> FetchResponse;
-    ListOffsets = 2, 1..=6, Some(6), ListOffsetsRequest -> ListOffsetsResponse;
+    ListOffsets = 2, 1..=7, Some(6), ListOffsetsRequest -> ListOffsetsResponse;
     Metadata = 3, 0..=12, Some(9), MetadataRequest -> MetadataResponse;
     OffsetCommit = 8, 1..=9, Some(8), OffsetCommitRequest -> OffsetCommitResponse;
     OffsetFetch = 9, 1..=9, Some(6), OffsetFetchRequest -> OffsetFetchResponse;
-    FindCoordinator = 10, 0..=4, Some(3), FindCoordinatorRequest -> FindCoordinatorResponse;
+    FindCoordinator = 10, 0..=6, Some(3), FindCoordinatorRequest -> FindCoordinatorResponse;
     JoinGroup = 11, 0..=9, Some(6), JoinGroupRequest -> JoinGroupResponse;
     Heartbeat = 12, 0..=4, Some(4), HeartbeatRequest -> HeartbeatResponse;
     LeaveGroup = 13, 0..=5, Some(4), LeaveGroupRequest -> LeaveGroupResponse;
@@ -78,7 +78,7 @@ apis! {
     CreateTopics = 19, 0..=7, Some(5), CreateTopicsRequest -> CreateTopicsResponse;
     DeleteTopics = 20, 0..=6, Some(4), DeleteTopicsRequest -> DeleteTopicsResponse;
     DeleteRecords = 21, 0..=2, Some(2), DeleteRecordsRequest -> DeleteRecordsResponse;
-    InitProducerId = 22, 0..=4, Some(2), InitProducerIdRequest -> InitProducerIdResponse;
+    InitProducerId = 22, 0..=5, Some(2), InitProducerIdRequest -> InitProducerIdResponse;
     OffsetForLeaderEpoch = 23, 2..=4, Some(4), OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse;
     AddPartitionsToTxn = 24, 0..=3, Some(3), AddPartitionsToTxnRequest -> AddPartitionsToTxnResponse;
     AddOffsetsToTxn = 25, 0..=3, Some(3), AddOffsetsToTxnRequest -> AddOffsetsToTxnResponse;
@@ -98,4 +98,11 @@ apis! {
     ListTransactions = 66, 0..=1, Some(0), ListTransactionsRequest -> ListTransactionsResponse;
     ConsumerGroupHeartbeat = 68, 0..=1, Some(0), ConsumerGroupHeartbeatRequest -> ConsumerGroupHeartbeatResponse;
     ConsumerGroupDescribe = 69, 0..=1, Some(0), ConsumerGroupDescribeRequest -> ConsumerGroupDescribeResponse;
+    ShareGroupHeartbeat = 76, 1..=1, Some(0), ShareGroupHeartbeatRequest -> ShareGroupHeartbeatResponse;
+    ShareGroupDescribe = 77, 1..=1, Some(0), ShareGroupDescribeRequest -> ShareGroupDescribeResponse;
+    ShareFetch = 78, 1..=2, Some(0), ShareFetchRequest -> ShareFetchResponse;
+    ShareAcknowledge = 79, 1..=2, Some(0), ShareAcknowledgeRequest -> ShareAcknowledgeResponse;
+    DescribeShareGroupOffsets = 90, 0..=1, Some(0), DescribeShareGroupOffsetsRequest -> DescribeShareGroupOffsetsResponse;
+    AlterShareGroupOffsets = 91, 0..=0, Some(0), AlterShareGroupOffsetsRequest -> AlterShareGroupOffsetsResponse;
+    DeleteShareGroupOffsets = 92, 0..=0, Some(0), DeleteShareGroupOffsetsRequest -> DeleteShareGroupOffsetsResponse;
 }

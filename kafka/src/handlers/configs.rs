@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::TopicConfig;
 
-use super::topics::{self, DEFAULT_PARTITIONS};
+use super::{
+    share_config,
+    topics::{self, DEFAULT_PARTITIONS},
+};
 use crate::{
     call::Call,
     codes::{self, Refusal},
@@ -15,6 +18,9 @@ use crate::{
 /// Kinds of resources.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const GROUP: i8 = 32;
+/// Kafka's number for a value that a group sets.
+const GROUP_SOURCE: i8 = 8;
 /// Operations of an incremental change.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
@@ -40,6 +46,7 @@ fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
 async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     match kind {
         TOPIC => Ok(topic_entries(call, &topics::existing(call, name).await?.0.config)),
+        GROUP => share_config::describe(call, name).await,
         // The cluster-wide dynamic defaults, of which there are none.
         BROKER if name.is_empty() => Ok(BTreeMap::new()),
         BROKER
@@ -59,7 +66,7 @@ async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, E
         }
         _ => Err(Refusal(
             Code::INVALID_REQUEST,
-            "only topics and live brokers have a configuration".to_owned(),
+            "only topics, groups and live brokers have a configuration".to_owned(),
         )),
     }
 }
@@ -74,6 +81,7 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
         let is_wanted = |key: &String| keys.as_ref().is_none_or(|keys| keys.is_empty() || keys.contains(key));
         let describe = |(key, e): (&String, &Entry)| {
             let (name, value, source) = (key.clone(), Some(e.value.clone()), e.source());
+            let source = if kind == GROUP && e.is_set { GROUP_SOURCE } else { source };
             let synonym = request.include_synonyms.then(|| ConfigSynonym {
                 name: name.clone(),
                 value: value.clone(),
@@ -100,7 +108,9 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
 /// Sets the keys of the request, and resets all others that Kafka has.
 pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let resource = |r: ReplacedConfig| {
-        let changes = topic_config::reset_all().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
+        let reset =
+            if r.kind == GROUP { share_config::reset_all() } else { topic_config::reset_all().collect() };
+        let changes = reset.into_iter().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
         let change = |(name, value): (String, Option<String>)| ConfigChange {
             name,
             operation: if value.is_some() { SET } else { DELETE },
@@ -122,10 +132,15 @@ pub(crate) async fn alter(call: Call, request: IncrementalAlterConfigsRequest) -
 }
 
 async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -> Result<(), Refusal> {
+    if resource.kind == GROUP {
+        let changes = resource.configs.iter().map(|c| Ok((c.name.clone(), new_value(c, "")?)));
+        let changes = changes.collect::<Result<Vec<_>, Refusal>>()?;
+        return share_config::alter(call, &resource.name, &changes, validate_only).await;
+    }
     if resource.kind != TOPIC {
         return Err(Refusal(
             Code::INVALID_REQUEST,
-            "only the configuration of topics can be changed".to_owned(),
+            "only the configuration of topics and share groups can be changed".to_owned(),
         ));
     }
     let current = topics::unclaimed(call, &resource.name).await?.config;

@@ -1,4 +1,4 @@
-//! `ListGroups`, `DescribeGroups` and `DeleteGroups`. Groups of gRPC members appear as consumer groups.
+//! `ListGroups`, `DescribeGroups` and `DeleteGroups`. Groups of gRPC members appear as consumer groups, and queues as share groups.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,11 @@ use tidemill_broker_core::GroupStatus;
 use tidemill_group::{Member, MemberId, classic::Phase};
 use tidemill_kafka_wire::{Code, encode_embedded, messages::*};
 
-use super::members::CONSUMER;
+use super::{members::CONSUMER, share_groups};
 use crate::{call::Call, codes, names};
+
+/// The type and the protocol type of share groups.
+const SHARE: &str = "share";
 
 /// A group's type, and its state in the terms of that type.
 pub(super) fn kind_and_state(group: &GroupStatus) -> (&'static str, &'static str) {
@@ -42,18 +45,26 @@ pub(crate) async fn list(call: Call, request: ListGroupsRequest) -> ListGroupsRe
     let allows = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(value))
     };
-    let Ok(all) = call.broker.coordinated_groups(&call.ctx).await else {
+    let (all, shared) =
+        (call.broker.coordinated_groups(&call.ctx), call.broker.coordinated_share_groups(&call.ctx));
+    let Ok((all, shared)) = tokio::try_join!(all, shared) else {
         return ListGroupsResponse { error: Code::COORDINATOR_LOAD_IN_PROGRESS, ..Default::default() };
     };
-    let groups = all.iter().filter_map(|g| {
-        let (kind, state) = kind_and_state(g);
-        (allows(&request.states, state) && allows(&request.types, kind)).then(|| ListedGroup {
-            group: names::group_id(&g.name),
-            protocol_type: protocol_type(g),
-            state: state.to_owned(),
-            group_type: kind.to_owned(),
-        })
-    });
+    let listed = |name, protocol_type, (kind, state): (&str, &str)| ListedGroup {
+        group: names::group_id(name),
+        protocol_type,
+        state: state.to_owned(),
+        group_type: kind.to_owned(),
+    };
+    // The claim on a queue is stored as an empty consumer group.
+    let consumers = all.iter().filter(|g| !shared.contains_key(&g.name));
+    let groups =
+        consumers
+            .map(|g| listed(&g.name, protocol_type(g), kind_and_state(g)))
+            .chain(shared.iter().map(|(name, members)| {
+                listed(name, SHARE.to_owned(), (SHARE, share_groups::state(*members)))
+            }))
+            .filter(|g| allows(&request.states, &g.state) && allows(&request.types, &g.group_type));
     ListGroupsResponse { groups: groups.collect(), ..Default::default() }
 }
 
@@ -128,7 +139,7 @@ pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGr
     for group in request.groups {
         let deleted = async {
             call.broker
-                .delete_group(&call.ctx, &names::group(&group)?)
+                .delete_group_or_share_group(&call.ctx, &names::group(&group)?)
                 .await
                 .map_err(|e| codes::coordinator(&e))
         };

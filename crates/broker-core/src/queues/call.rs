@@ -142,6 +142,9 @@ impl Broker {
                         Box::pin(self.redrive(ctx, &activity, destination, max)).await
                     }
                     QueueOperation::Peek(max) => Box::pin(self.peek(ctx, &activity, max as usize)).await,
+                    QueueOperation::Share(operation) => {
+                        Box::pin(self.execute_share(ctx, &activity, operation)).await
+                    }
                     QueueOperation::Needed(id) => activity.needed(ctx, id).await,
                     QueueOperation::Forget => {
                         activity

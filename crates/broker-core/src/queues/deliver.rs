@@ -35,9 +35,9 @@ const RECHECK: Duration = Duration::from_secs(5);
 const MESSAGE_OVERHEAD: usize = 128;
 
 /// Leases that have not left this broker. Dropping them undoes them, so that they do not count as deliveries.
-struct Undelivered {
-    activity: Arc<Activity>,
-    grants: Vec<(PartitionId, Grant)>,
+pub(super) struct Undelivered {
+    pub(super) activity: Arc<Activity>,
+    pub(super) grants: Vec<(PartitionId, Grant)>,
 }
 
 impl Drop for Undelivered {

@@ -5,7 +5,10 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tidemill_queue::{Action, Runs, SettleError};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, TopicId};
 
-use super::receipt::Receipt;
+use super::{
+    receipt::Receipt,
+    share::{ShareOperation, ShareResponse},
+};
 use crate::{
     api::{QueueStats, Received, Record},
     error::RequestError,
@@ -49,6 +52,7 @@ pub(super) enum QueueOperation {
     /// Drop the state of a deleted queue now.
     Forget,
     Peek(u32),
+    Share(ShareOperation),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -77,6 +81,7 @@ pub(super) enum Response {
         claimed: bool,
         consumed: bool,
     },
+    Share(ShareResponse),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {

@@ -8,6 +8,9 @@ mod consumers;
 mod groups;
 mod log;
 mod offsets;
+mod share;
 mod transactions;
 
-pub use self::{admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, transactions::*};
+pub use self::{
+    admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, share::*, transactions::*,
+};

@@ -4,6 +4,7 @@
 
 mod apply;
 mod grant;
+mod holders;
 mod index;
 mod moves;
 mod settle;

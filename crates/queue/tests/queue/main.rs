@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod format;
+mod holders;
 mod known_bugs;
 mod replay;
 mod rules;

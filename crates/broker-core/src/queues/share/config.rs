@@ -1,0 +1,238 @@
+//! The configuration of a share group. A queue needs a topic, so until the group has one, its settings are kept with a prefix in
+//! the configuration of an ordinary group.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use tidemill_queue::{Options, keys};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, StartAt, TopicName, Version, meta::Command,
+};
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::ShareConfig,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    messages::forward,
+    queues::definition,
+};
+
+const PREFIX: &str = "share.";
+/// Attempts to change a group that others change at the same time.
+const ATTEMPTS: u32 = 10;
+
+impl ShareConfig {
+    /// Deliveries before a record is given up, unless configured. It is Kafka's default.
+    pub const DEFAULT_MAX_DELIVERIES: u32 = 5;
+    /// A member that is silent for this long is removed, as in Kafka.
+    pub const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
+
+    fn of(config: &GroupConfig) -> Self {
+        if config.mode != GroupMode::Stream {
+            return Self {
+                start_at: config.start_at.unwrap_or(StartAt::Earliest),
+                settings: config.settings.clone(),
+            };
+        }
+        let default = Self::DEFAULT_MAX_DELIVERIES.to_string();
+        let own = config.settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value)));
+        let settings = [(keys::MAX_DELIVERIES, default.as_str())].into_iter().chain(own).collect();
+        Self { start_at: config.start_at.unwrap_or(StartAt::Latest), settings }
+    }
+
+    /// The configuration that stores this instead of `old`.
+    fn replacing(self, old: &GroupConfig) -> GroupConfig {
+        let (mode, settings) = if has_fixed_topics(old) {
+            (old.mode, self.settings)
+        } else if self.settings.get(keys::TOPICS).is_some() {
+            (GroupMode::Queue, self.settings)
+        } else {
+            (
+                GroupMode::Stream,
+                self.settings.iter().map(|(key, value)| (format!("{PREFIX}{key}"), value)).collect(),
+            )
+        };
+        GroupConfig { mode, settings, start_at: Some(self.start_at), ..old.clone() }
+    }
+
+    fn topics(&self) -> impl Iterator<Item = &str> {
+        self.settings.get(keys::TOPICS).into_iter().flat_map(|list| list.split(','))
+    }
+
+    fn set_topics(&mut self, topics: &[&str]) {
+        self.settings.set(keys::TOPICS, (!topics.is_empty()).then(|| topics.join(",")));
+    }
+}
+
+/// Whether it is a FIFO queue or one with its own topic. Its workers do not expect other topics.
+fn has_fixed_topics(config: &GroupConfig) -> bool {
+    match config.mode {
+        GroupMode::Stream => false,
+        GroupMode::Queue => config.settings.get(keys::TOPICS).is_none(),
+        GroupMode::FifoQueue => true,
+    }
+}
+
+fn consumer_group(group: &GroupName) -> RequestError {
+    RequestError::new(
+        ErrorCode::UnknownGroup,
+        format!("group {group} is a consumer group, not a share group"),
+    )
+}
+
+impl Broker {
+    /// The configuration of a share group, or the one that it would get.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub async fn share_config(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<ShareConfig, RequestError> {
+        Ok(ShareConfig::of(&self.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default()))
+    }
+
+    /// Changes the configuration of a share group, which need not exist yet. `change` may run more than once.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP` if a consumer group has the name, `GROUP_CLAIMED`, or an invalid setting.
+    pub async fn configure_share_group(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        change: impl Fn(&mut ShareConfig) + Sync,
+    ) -> Result<(), RequestError> {
+        authorize(ctx, Permission::Manage, Resource::Group(group.as_str()))?;
+        self.edit_share_config(ctx, group, &change).await
+    }
+
+    /// Fails if the name belongs to a consumer group. Call it only if it does not belong to a queue.
+    pub(super) async fn check_share_name(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<(), RequestError> {
+        match self.name_usage(ctx, group).await? {
+            (false, false) => Ok(()),
+            _ => Err(consumer_group(group)),
+        }
+    }
+
+    /// Makes the group read these topics too. Returns whether any was missing.
+    pub(super) async fn add_share_topics(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        wanted: &BTreeSet<&TopicName>,
+    ) -> Result<bool, RequestError> {
+        let read = self.definition(group).map(|queue| queue.topics).unwrap_or_default();
+        if wanted.iter().all(|name| read.iter().any(|topic| *topic.name == *name.as_str())) {
+            return Ok(false);
+        }
+        let add = |config: &mut ShareConfig| {
+            let old = config.clone();
+            // Deleted topics must not use up the limit.
+            let mut topics: Vec<&str> = old.topics().filter(|name| self.any_topic(name).is_ok()).collect();
+            topics.extend(
+                wanted.iter().map(|name| name.as_str()).filter(|name| !old.topics().any(|t| t == *name)),
+            );
+            config.set_topics(&topics);
+        };
+        self.edit_share_config(ctx, group, &add).await.map(|()| true)
+    }
+
+    pub(super) async fn remove_share_topics(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        unwanted: &[String],
+    ) -> Result<(), RequestError> {
+        let queue = self.definition(group)?;
+        if has_fixed_topics(&queue.record.config) {
+            return Err(fixed_topics(group));
+        }
+        let remove = |config: &mut ShareConfig| {
+            let old = config.clone();
+            config.set_topics(
+                &old.topics().filter(|name| !unwanted.iter().any(|u| u == name)).collect::<Vec<_>>(),
+            );
+        };
+        self.edit_share_config(ctx, group, &remove).await
+    }
+
+    /// Returns once this broker's mirror has the change.
+    async fn edit_share_config(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        change: &(dyn Fn(&mut ShareConfig) + Sync),
+    ) -> Result<(), RequestError> {
+        for _ in 0..ATTEMPTS {
+            forward::refresh_metadata(self, ctx).await?;
+            let record = self.mirror.table().group(group).cloned();
+            let (version, old) =
+                record.map_or((Version(0), GroupConfig::default()), |g| (g.version, g.config.clone()));
+            let before = ShareConfig::of(&old);
+            let mut after = before.clone();
+            change(&mut after);
+            if after == before {
+                return Ok(());
+            }
+            self.check_share_change(ctx, group, &old, (&before, &after)).await?;
+            let config = after.replacing(&old);
+            if config.mode != GroupMode::Stream {
+                definition::validate(group, &config)?;
+            }
+            let command = Command::ConfigureGroup { name: group.clone(), version: Some(version), config };
+            match self.propose(ctx, &format!("configure group {group}"), command).await {
+                Err(e) if e.code() == ErrorCode::Conflict => {}
+                Err(e) => return Err(e),
+                Ok(_) => return forward::refresh_metadata(self, ctx).await,
+            }
+        }
+        Err(RequestError::not_ready(&format!(
+            "the configuration of group {group} keeps changing, or there are too many groups"
+        )))
+    }
+
+    async fn check_share_change(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        old: &GroupConfig,
+        (before, after): (&ShareConfig, &ShareConfig),
+    ) -> Result<(), RequestError> {
+        if old.mode == GroupMode::Stream {
+            self.check_share_name(ctx, group).await?;
+        } else if self.name_usage(ctx, group).await?.0 {
+            let why = format!("queue {group} is managed by a ConsumerGroup resource: change that instead");
+            return Err(RequestError::new(ErrorCode::GroupClaimed, why));
+        }
+        if has_fixed_topics(old) && !after.topics().eq(before.topics()) {
+            return Err(fixed_topics(group));
+        }
+        let options = Options::parse(&after.settings)
+            .map_err(|e| RequestError::new(ErrorCode::InvalidArgument, e.to_string()))?;
+        match options.dead_letter_topic {
+            Some(dead)
+                if before.settings.get(keys::DEAD_LETTER_TOPIC) != Some(dead.as_str())
+                    && self.topic(dead.as_str()).is_err() =>
+            {
+                Err(RequestError::invalid(keys::DEAD_LETTER_TOPIC, dead, "an existing topic"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn fixed_topics(group: &GroupName) -> RequestError {
+    let why = format!("queue {group} is a FIFO queue or has its own topic, so its topics cannot change");
+    RequestError::field(
+        ErrorCode::InvalidArgument,
+        "topics",
+        &why,
+        "the topics of the queue, or another group",
+    )
+}

@@ -1,0 +1,158 @@
+//! Where a share group is in its partitions.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use tidemill_partition_log::OffsetSpec;
+use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
+
+use super::{ShareOperation, ShareResponse};
+use crate::{
+    access::Permission,
+    api::ShareOffset,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    limits::MAX_GROUP_PARTITIONS,
+    messages::forward,
+    queues::{
+        activity::Activity,
+        bodies::{signed, unsigned},
+        feed::FAR_BEHIND,
+        machine::{Changes, queue_time},
+        wire,
+    },
+};
+
+/// How long a new member waits for a partition that does not respond. The others are served meanwhile.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Broker {
+    /// The progress of a share group in each partition that it has opened. A group that does not exist has none.
+    ///
+    /// # Errors
+    /// Another broker coordinates the group, or the queue's coordinator did not respond in time.
+    pub async fn share_offsets(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<Vec<ShareOffset>, RequestError> {
+        self.admit_share(ctx, Permission::Describe, group).await?;
+        forward::refresh_metadata(self, ctx).await?;
+        if self.definition(group).is_err() {
+            return Ok(Vec::new());
+        }
+        match self.call_share(ctx, group, ShareOperation::Offsets).await? {
+            ShareResponse::Offsets(offsets) => Ok(offsets),
+            _ => Err(wire::unexpected()),
+        }
+    }
+
+    /// Lets a share group without members start again at these offsets, or at the end of a partition that is shorter. It
+    /// forgets its leases and delivery counts there. The group is created, or gets more topics, if necessary.
+    ///
+    /// # Errors
+    /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP` if a consumer group has the name, or as [`Self::share_offsets`].
+    pub async fn reset_share_offsets(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        starts: &[(PartitionId, Offset)],
+    ) -> Result<(), RequestError> {
+        self.admit_share(ctx, Permission::Manage, group).await?;
+        RequestError::check_count("partitions", starts.len(), 0, MAX_GROUP_PARTITIONS)?;
+        self.check_no_share_members(group)?;
+        let name = |(id, _): &(PartitionId, Offset)| TopicName::new(&self.live_topic_name(id.topic)?).ok();
+        let topics: BTreeSet<TopicName> = starts.iter().filter_map(name).collect();
+        if topics.is_empty() {
+            return Ok(());
+        }
+        self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
+        let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
+        self.call_share(ctx, group, ShareOperation::Reset(starts)).await.map(drop)
+    }
+
+    /// Lets a share group without members forget these topics. With its last topic, only its configuration remains.
+    ///
+    /// # Errors
+    /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP`, or the queue's topics cannot change.
+    pub async fn delete_share_offsets(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        group: &GroupName,
+        topics: &[String],
+    ) -> Result<(), RequestError> {
+        self.admit_share(ctx, Permission::Manage, group).await?;
+        self.check_no_share_members(group)?;
+        forward::refresh_metadata(self, ctx).await?;
+        if self.definition(group).is_err() {
+            return Err(RequestError::new(
+                ErrorCode::UnknownGroup,
+                format!("share group {group} does not exist"),
+            ));
+        }
+        self.remove_share_topics(ctx, group, topics).await?;
+        self.forget_share_state(ctx, group).await;
+        Ok(())
+    }
+
+    pub(super) async fn open_partitions(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+    ) -> Result<ShareResponse, RequestError> {
+        let deadline = ctx.deadline.at_most(OPEN_TIMEOUT);
+        for mut cursor in self.follow(activity, &self.definition(&activity.name)?) {
+            let _opened = deadline.bound(async { cursor.wait_for(Option::is_some).await.is_ok() }).await;
+        }
+        Ok(ShareResponse::Done)
+    }
+
+    pub(super) async fn read_progress(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+    ) -> Result<ShareResponse, RequestError> {
+        let queue = self.definition(&activity.name)?;
+        let ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
+        let ends: Vec<_> =
+            queue.partitions().zip(ends).map(|(id, end)| (id, end.ok().map(|(_, end)| end))).collect();
+        let read = activity.update(ctx.deadline, move |store, name, _| {
+            let progress = |(id, end): (PartitionId, Option<u64>)| {
+                let partition = store.partition(name, id)?;
+                let (counts, cursor) = (partition.counts(), partition.cursor());
+                let waiting = counts.available + counts.in_flight + counts.delayed + counts.moving;
+                let lag = end.map(|end| waiting + end.saturating_sub(cursor));
+                Some(ShareOffset { partition: id, start: signed(partition.first().unwrap_or(cursor)), lag })
+            };
+            ends.into_iter().filter_map(progress).collect()
+        });
+        read.await.map(ShareResponse::Offsets)
+    }
+
+    pub(super) async fn reopen_partitions(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        mut starts: Vec<(PartitionId, u64)>,
+    ) -> Result<ShareResponse, RequestError> {
+        // Otherwise the other partitions of a new topic would count as added later, and start at their first record.
+        self.open_partitions(ctx, activity).await?;
+        let queue = self.definition(&activity.name)?;
+        starts.retain(|(id, _)| queue.topic(id.topic).is_some());
+        let queries: Vec<_> = starts.iter().map(|(id, _)| (*id, OffsetSpec::Latest)).collect();
+        for ((_, start), end) in starts.iter_mut().zip(self.partition_offsets(ctx, &queries).await) {
+            *start = unsigned(end?).min(*start);
+        }
+        let (name, fifo, revision) = (activity.name.clone(), queue.is_fifo(), queue.revision);
+        let reopened = activity.handle.apply(ctx.deadline, move |machine, now| {
+            for (id, start) in starts {
+                // The event that opens it replaces the old state in a replay, so the closing need not be stored.
+                machine.store.close(&name, id);
+                machine.store.open(&name, id, fifo, (start, revision), queue_time(now));
+            }
+            machine.reconciled = None;
+            (Changes { records: machine.store.drain(&name), touched: vec![name] }, ShareResponse::Done)
+        });
+        reopened.await
+    }
+}

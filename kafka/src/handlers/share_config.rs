@@ -1,0 +1,140 @@
+//! The configuration of share groups, which is that of their queues under Kafka's names.
+
+use std::{collections::BTreeMap, ops::RangeInclusive};
+
+use tidemill_broker_core::{
+    api::{QueueOptions, ShareConfig, queue_keys},
+    quoted,
+};
+use tidemill_kafka_wire::Code;
+use tidemill_types::{ErrorCode, StartAt, TopicName};
+
+use super::share_groups::{HEARTBEAT_INTERVAL_MS, group};
+use crate::{call::Call, codes::Refusal, topic_config::Entry};
+
+const OFFSET_RESET: &str = "share.auto.offset.reset";
+const LEASE: &str = "share.record.lock.duration.ms";
+const DELIVERIES: &str = "share.delivery.count.limit";
+const IN_FLIGHT: &str = "share.partition.max.record.locks";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const WRITABLE: [&str; 5] = [OFFSET_RESET, LEASE, DELIVERIES, IN_FLIGHT, DEAD_LETTER_TOPIC];
+
+/// The keys that have only one value.
+fn fixed() -> [(&'static str, String); 4] {
+    [
+        ("share.heartbeat.interval.ms", HEARTBEAT_INTERVAL_MS.to_string()),
+        ("share.isolation.level", "read_committed".to_owned()),
+        ("share.renew.acknowledge.enable", "true".to_owned()),
+        ("share.session.timeout.ms", ShareConfig::SESSION_TIMEOUT.as_millis().to_string()),
+    ]
+}
+
+pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+    let config = call.broker.share_config(&call.ctx, &group(id)?).await?;
+    let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());
+    let start = match config.start_at {
+        StartAt::Earliest => "earliest".to_owned(),
+        StartAt::Latest => "latest".to_owned(),
+        StartAt::Timestamp(ms) => ms.to_string(),
+    };
+    let deliveries = options.max_deliveries.map_or(-1, i64::from);
+    let own = [
+        (OFFSET_RESET, start, config.start_at != StartAt::Latest),
+        (LEASE, options.lease_ms.to_string(), options.lease_ms != defaults.lease_ms),
+        (DELIVERIES, deliveries.to_string(), deliveries != i64::from(ShareConfig::DEFAULT_MAX_DELIVERIES)),
+        (IN_FLIGHT, options.max_in_flight.to_string(), options.max_in_flight != defaults.max_in_flight),
+        (
+            DEAD_LETTER_TOPIC,
+            options.dead_letter_topic.as_ref().map(ToString::to_string).unwrap_or_default(),
+            options.dead_letter_topic.is_some(),
+        ),
+    ];
+    let own = own.map(|(key, value, is_set)| (key, Entry { value, is_set, read_only: false }));
+    let all = own.into_iter().chain(fixed().map(|(key, value)| (key, Entry::fixed(value))));
+    Ok(all.map(|(key, entry)| (key.to_owned(), entry)).collect())
+}
+
+enum Change {
+    Start(StartAt),
+    Setting(&'static str, Option<String>),
+}
+
+/// What setting a key means, or resetting it if `value` is `None`.
+fn translate(key: &str, value: Option<&str>) -> Result<Option<Change>, Refusal> {
+    let invalid = |allowed: &str| {
+        Refusal(
+            Code::INVALID_CONFIG,
+            format!("invalid {key} {}: expected {allowed}", quoted(value.unwrap_or_default())),
+        )
+    };
+    let number = |setting, range: RangeInclusive<u64>| match value {
+        Some(text) if !text.parse().is_ok_and(|n| range.contains(&n)) => {
+            Err(invalid(&format!("a number from {} to {}", range.start(), range.end())))
+        }
+        _ => Ok(Change::Setting(setting, value.map(str::to_owned))),
+    };
+    let change = match (key, value) {
+        (OFFSET_RESET, Some("earliest")) => Change::Start(StartAt::Earliest),
+        (OFFSET_RESET, Some("latest") | None) => Change::Start(StartAt::Latest),
+        (OFFSET_RESET, _) => return Err(invalid("earliest or latest")),
+        (LEASE, _) => number(queue_keys::LEASE, 1_000..=43_200_000)?,
+        (DELIVERIES, None) => {
+            Change::Setting(queue_keys::MAX_DELIVERIES, Some(ShareConfig::DEFAULT_MAX_DELIVERIES.to_string()))
+        }
+        (DELIVERIES, _) => number(queue_keys::MAX_DELIVERIES, 1..=1_000)?,
+        (IN_FLIGHT, _) => number(queue_keys::MAX_IN_FLIGHT, 1..=1_000_000)?,
+        (DEAD_LETTER_TOPIC, Some("") | None) => Change::Setting(queue_keys::DEAD_LETTER_TOPIC, None),
+        (DEAD_LETTER_TOPIC, Some(name)) => {
+            TopicName::new(name).map_err(|_| invalid("the name of a topic"))?;
+            Change::Setting(queue_keys::DEAD_LETTER_TOPIC, Some(name.to_owned()))
+        }
+        (_, None) => return Ok(None),
+        (_, Some(value)) => {
+            return match fixed().iter().find(|(name, _)| *name == key) {
+                Some((_, only)) if only == value => Ok(None),
+                Some((_, only)) => Err(invalid(only)),
+                None => Err(Refusal(
+                    Code::INVALID_CONFIG,
+                    format!(
+                        "unknown group configuration {}: expected one of {}",
+                        quoted(key),
+                        WRITABLE.join(", ")
+                    ),
+                )),
+            };
+        }
+    };
+    Ok(Some(change))
+}
+
+/// Resets every key, for a request that replaces the whole configuration.
+pub(super) fn reset_all() -> Vec<(String, Option<String>)> {
+    WRITABLE.iter().map(|key| ((*key).to_owned(), None)).collect()
+}
+
+pub(super) async fn alter(
+    call: &Call,
+    id: &str,
+    changes: &[(String, Option<String>)],
+    validate_only: bool,
+) -> Result<(), Refusal> {
+    let name = group(id)?;
+    let changes =
+        changes.iter().map(|(key, value)| translate(key, value.as_deref())).collect::<Result<Vec<_>, _>>()?;
+    if validate_only {
+        return Ok(());
+    }
+    let apply = |config: &mut ShareConfig| {
+        for change in changes.iter().flatten() {
+            match change {
+                Change::Start(start) => config.start_at = *start,
+                Change::Setting(key, value) => config.settings.set(key, value.clone()),
+            }
+        }
+    };
+    call.broker.configure_share_group(&call.ctx, &name, apply).await.map_err(|e| match e.code() {
+        ErrorCode::UnknownGroup => Refusal(Code::INVALID_REQUEST, e.to_string()),
+        ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
+        _ => e.into(),
+    })
+}

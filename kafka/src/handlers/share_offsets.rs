@@ -1,0 +1,134 @@
+//! `DescribeShareGroupOffsets`, `AlterShareGroupOffsets` and `DeleteShareGroupOffsets`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tidemill_broker_core::api::ShareOffset;
+use tidemill_kafka_wire::{Code, Uuid, messages::*};
+use tidemill_types::Offset;
+
+use super::share_groups::{group, refusal};
+use crate::{
+    call::Call,
+    codes::{self, Refusal},
+    names,
+};
+
+/// The id of a topic, or 0 if there is none.
+fn topic_uuid(call: &Call, name: &str) -> Uuid {
+    let id = call.broker.topic_id_of(name).filter(|_| !names::is_internal(name));
+    id.map(|id| names::topic_uuid(&call.broker, id)).unwrap_or_default()
+}
+
+pub(crate) async fn describe(
+    call: Call,
+    request: DescribeShareGroupOffsetsRequest,
+) -> DescribeShareGroupOffsetsResponse {
+    let (mut seen, mut groups) = (BTreeSet::new(), Vec::new());
+    for ShareOffsetsQuery { group, topics } in request.groups {
+        if seen.insert(group.clone()) {
+            groups.push(match describe_one(&call, &group, topics).await {
+                Ok(topics) => ShareOffsetsOfGroup { group, topics, ..Default::default() },
+                Err(Refusal(error, why)) => {
+                    ShareOffsetsOfGroup { group, topics: Vec::new(), error, message: Some(why) }
+                }
+            });
+        }
+    }
+    DescribeShareGroupOffsetsResponse { throttle_ms: 0, groups }
+}
+
+/// The offsets in `wanted`, or all of them. A partition that the group has not opened has the offset -1.
+async fn describe_one(
+    call: &Call,
+    id: &str,
+    wanted: Option<Vec<TopicPartitions>>,
+) -> Result<Vec<ShareOffsetsOfTopic>, Refusal> {
+    let offsets = call.broker.share_offsets(&call.ctx, &group(id)?).await.map_err(|e| refusal(&e))?;
+    let named = |o: ShareOffset| {
+        Some(((call.broker.topic_name_of(o.partition.topic)?, o.partition.index.cast_signed()), o))
+    };
+    let offsets: BTreeMap<(String, i32), ShareOffset> = offsets.into_iter().filter_map(named).collect();
+    let wanted = wanted.map_or_else(
+        || names::by_topic(offsets.keys().cloned()),
+        |topics| topics.into_iter().map(|t| (t.name, t.partitions)).collect(),
+    );
+    let topic = |(name, indexes): (String, Vec<i32>)| {
+        let partition = |index| {
+            let found = offsets.get(&(name.clone(), index));
+            let (start_offset, lag) = (found.map_or(-1, |o| o.start.0), found.and_then(|o| o.lag));
+            ShareOffsetOfPartition {
+                index,
+                start_offset,
+                lag: lag.map_or(-1, u64::cast_signed),
+                ..Default::default()
+            }
+        };
+        let partitions = indexes.into_iter().map(partition).collect();
+        ShareOffsetsOfTopic { id: topic_uuid(call, &name), name, partitions }
+    };
+    Ok(wanted.into_iter().map(topic).collect())
+}
+
+pub(crate) async fn alter(
+    call: Call,
+    request: AlterShareGroupOffsetsRequest,
+) -> AlterShareGroupOffsetsResponse {
+    let (mut starts, mut topics) = (Vec::new(), Vec::new());
+    for ShareStartsOfTopic { name, partitions } in request.topics {
+        let partition = |ShareStart { index, start_offset }| {
+            let listed = match call.broker.partition_id(&name, names::index(index)) {
+                Ok(_) if start_offset < 0 => Err(Refusal(
+                    Code::INVALID_REQUEST,
+                    format!("invalid start offset {start_offset}: expected 0 or more"),
+                )),
+                Ok(id) => {
+                    starts.push((id, Offset(start_offset)));
+                    Ok(())
+                }
+                Err(e) => Err(refusal(&e)),
+            };
+            let (error, message) = codes::outcome(listed);
+            AlteredSharePartition { index, error, message }
+        };
+        let partitions = partitions.into_iter().map(partition).collect();
+        topics.push(AlteredShareTopic { id: topic_uuid(&call, &name), name, partitions });
+    }
+    let reset = async {
+        call.broker
+            .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
+            .await
+            .map_err(|e| refusal(&e))
+    };
+    match reset.await {
+        Ok(()) => AlterShareGroupOffsetsResponse { topics, ..Default::default() },
+        Err(Refusal(error, why)) => {
+            AlterShareGroupOffsetsResponse { error, message: Some(why), ..Default::default() }
+        }
+    }
+}
+
+pub(crate) async fn delete(
+    call: Call,
+    request: DeleteShareGroupOffsetsRequest,
+) -> DeleteShareGroupOffsetsResponse {
+    let topic = |ShareTopicName { name }| {
+        let id = topic_uuid(&call, &name);
+        let error = if id == Uuid::default() { Code::UNKNOWN_TOPIC_OR_PARTITION } else { Code::NONE };
+        DeletedShareTopic { name, id, error, message: None }
+    };
+    let topics: Vec<_> = request.topics.into_iter().map(topic).collect();
+    let existing: Vec<String> =
+        topics.iter().filter(|t| t.error == Code::NONE).map(|t| t.name.clone()).collect();
+    let deleted = async {
+        call.broker
+            .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
+            .await
+            .map_err(|e| refusal(&e))
+    };
+    match deleted.await {
+        Ok(()) => DeleteShareGroupOffsetsResponse { topics, ..Default::default() },
+        Err(Refusal(error, why)) => {
+            DeleteShareGroupOffsetsResponse { error, message: Some(why), ..Default::default() }
+        }
+    }
+}
