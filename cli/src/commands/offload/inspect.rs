@@ -32,9 +32,12 @@ pub(crate) struct InspectArgs {
     /// Only this partition. [default: all partitions]
     #[arg(long, value_name = "N")]
     partition: Option<u32>,
-    /// Print the records, one JSON object per line, instead of the ledgers. Records of aborted transactions are included.
+    /// Print the records, one JSON object per line, instead of the ledgers.
     #[arg(long, conflicts_with = "output")]
     records: bool,
+    /// With --records, also print the records of transactions that are aborted or whose commit is not in the bucket.
+    #[arg(long, requires = "records")]
+    uncommitted: bool,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
@@ -60,7 +63,7 @@ pub(super) async fn run(global: &Global, args: InspectArgs) -> Result<(), CliErr
         return Err(CliError::new(format!("inspect {location}"), why, ErrorCode::UnknownTopic));
     }
     if args.records {
-        dump::records(&store, location, &ledgers).await?;
+        dump::records(&store, location, &ledgers, args.uncommitted).await?;
     } else {
         if !global.quiet {
             let catalog = store.latest_catalog().await.map_err(failed)?;

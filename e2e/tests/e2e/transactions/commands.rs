@@ -107,3 +107,34 @@ fn a_restarted_copy_takes_over_from_a_frozen_one_and_copies_each_record_once() -
     ensure!(run(&cluster, "copy source missing --group g --transactional-id c", "")?.code == Some(3));
     cluster.stop()
 }
+
+#[test]
+fn a_dump_of_the_bucket_has_only_committed_records() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let bucket = dir.path().to_str().context("a folder")?;
+    let set = vec!["broker.offload-catalog-ms=500ms".to_owned(), "broker.internal-partitions=4".to_owned()];
+    let options = Options { processes: false, set, ..Options::default() };
+    let mut cluster = Cluster::with_args(options, &["--offload", bucket], &[])?;
+    run(&cluster, "topic create t --partitions 1", "")?.ok()?;
+    run(&cluster, "produce t", "before\n")?.ok()?;
+    let _fenced = open_transaction(&cluster, "aborted")?;
+    // Its marker is in the next ledger.
+    run(&cluster, "topic offload t --wait", "")?.ok()?;
+    run(&cluster, "produce t --transactional-id p", "committed\n")?.ok()?;
+    let _open = open_transaction(&cluster, "open")?;
+    run(&cluster, "produce t", "after\n")?.ok()?;
+    run(&cluster, "topic offload t --wait", "")?.ok()?;
+
+    let dump = |flags: &[&str]| -> Result<Vec<Value>> {
+        let printed = tidemill(&[&["offload", "inspect", bucket, "--records"], flags].concat(), &[], LIMIT)?;
+        printed
+            .ok()?
+            .stdout
+            .lines()
+            .map(|line| Ok(serde_json::from_str::<Value>(line)?["value"].take()))
+            .collect()
+    };
+    assert_eq!(dump(&[])?, ["before", "committed", "after"]);
+    assert_eq!(dump(&["--uncommitted"])?, ["before", "aborted", "committed", "open", "after"]);
+    cluster.stop()
+}
