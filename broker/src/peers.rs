@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use tidemill_broker_core::{
     Forwarded, Peers, RequestContext, RequestError,
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, OffsetQuery, OwnerStatus,
-        PartitionRef, SubscribeRequest, Truncated,
+        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
+        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
@@ -161,6 +161,37 @@ impl Peers for GrpcPeers {
                 groups: list.groups.into_iter().map(group::listing).collect::<Result<_, _>>()?,
                 missing: list.missing,
             })
+        })
+    }
+
+    fn group_overview<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        name: &'a GroupName,
+    ) -> Forwarded<'a, GroupOverview> {
+        let request = v1::DescribeGroupRequest { group: name.to_string() };
+        Box::pin(async move {
+            let send = |c, r| async {
+                GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE).describe_group(r).await
+            };
+            self.call(ctx, address, request, send).await.map(group::overview)
+        })
+    }
+
+    fn reset_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: ResetRequest,
+    ) -> Forwarded<'a, ResetResult> {
+        let request = forward::reset_request(request);
+        Box::pin(async move {
+            let send = |c, r| async {
+                let mut groups = GroupsClient::new(c).max_decoding_message_size(MAX_RESPONSE);
+                groups.reset_offsets(r).await.map_err(|status| in_doubt(address, status))
+            };
+            self.call(ctx, address, request, send).await.map(forward::reset_result)
         })
     }
 

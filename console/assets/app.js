@@ -29,7 +29,8 @@ async function start() {
     return;
   }
   const [, , kind = "", encoded = ""] = location.pathname.split("/");
-  const name = new URLSearchParams(`name=${encoded.replaceAll("+", "%2B").replaceAll("&", "%26")}`).get("name");
+  const query = encoded ? `name=${encoded.replaceAll("+", "%2B").replaceAll("&", "%26")}` : location.search;
+  const name = new URLSearchParams(query).get("name");
   const [title, list, detail = unknown] = SECTIONS.get(kind) ?? ["Not found", unknown];
   for (const anchor of document.querySelectorAll("nav a")) {
     if (anchor.pathname === `/ui/${kind}`) anchor.setAttribute("aria-current", "page");

@@ -22,7 +22,8 @@ const nodes = (children) => [children].flat(Infinity).filter((child) => child !=
 export const section = (title, ...children) => h("section", {}, h("h2", {}, title), children);
 export const muted = (...children) => h("p", { class: "muted" }, children);
 export const code = (text) => h("code", {}, text);
-export const link = (kind, name) => h("a", { href: `/ui/${kind}/${encodeURIComponent(name)}` }, name);
+// A group may be named "." or "..", which a browser removes from a path.
+export const link = (kind, name) => h("a", { href: `/ui/${kind}${/^\.\.?$/.test(name) ? "?name=" : "/"}${encodeURIComponent(name)}` }, name);
 export const field = (label, input) => h("label", {}, label, input);
 export const problem = (text) => h("p", { class: "bad", role: "alert" }, text);
 
@@ -43,12 +44,14 @@ export function ownership(owner) {
   return owner && muted("Managed by ", code(owner), ". Its definition is read-only here: change the manifest.");
 }
 
-/** Replaces the children of `element`. The keyboard focus and the open details stay where they were. */
+/** Replaces the children of `element`. The keyboard focus, the open details and the tables' scroll positions stay as they were. */
 export function show(element, children) {
   const identity = (e) => e.dataset.key ?? e.getAttribute("href") ?? e.textContent;
   const focused = element.contains(document.activeElement) ? identity(document.activeElement) : null;
   const open = new Set([...element.querySelectorAll("details[open] > summary")].map(identity));
+  const scrolled = [...element.querySelectorAll(".scroll")].map((e) => e.scrollLeft);
   element.replaceChildren(...nodes(children));
+  element.querySelectorAll(".scroll").forEach((e, i) => e.scrollTo(scrolled[i] ?? 0, 0));
   for (const control of element.querySelectorAll("a, button, summary")) {
     if (open.has(identity(control)) && control.tagName === "SUMMARY") control.parentElement.open = true;
     if (identity(control) === focused) control.focus({ preventScroll: true });
@@ -57,14 +60,16 @@ export function show(element, children) {
 
 /**
  * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once.
+ * After an error, the last content stays, dimmed, and `failed` is called.
  * @param {() => Promise<any>} load @param {(data: any) => unknown} render
  */
-export function live(load, render) {
+export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } = {}) {
   const [status, content] = [h("div", {}), h("div", {}, muted("Loading…"))];
   let [timer, latest, shown] = [0, 0, ""];
   async function refresh() {
     clearTimeout(timer);
     const turn = ++latest;
+    let waitMs = everyMs;
     try {
       const data = await load();
       if (turn !== latest) return;
@@ -75,9 +80,12 @@ export function live(load, render) {
         show(content, [...next.childNodes]);
       }
       status.replaceChildren();
+      content.className = "";
     } catch (error) {
       if (turn !== latest) return;
-      const advice = error.status === 404 ? "Check the name in the list above." : "This page keeps trying.";
+      [content.className, waitMs] = ["stale", REFRESH_MS];
+      failed();
+      const advice = error.status === 404 ? "Choose a section above to see what exists." : "This page keeps trying.";
       const text = `${error.message.replace(/\.?$/, ".")} ${advice}`;
       if (status.textContent !== text) status.replaceChildren(problem(text));
       if (!shown) content.replaceChildren();
@@ -85,7 +93,7 @@ export function live(load, render) {
     timer = setTimeout(function next() {
       if (document.hidden) timer = setTimeout(next, REFRESH_MS);
       else refresh();
-    }, REFRESH_MS);
+    }, waitMs);
   }
   refresh();
   return Object.assign(h("div", {}, status, content), { refresh });
@@ -140,7 +148,12 @@ export function action(label, describe) {
     }
     const cancel = h("button", { type: "button", click: () => dialog.close() }, "Cancel");
     const form = h("form", { submit }, h("h2", {}, label), body, status, h("div", { class: "controls" }, cancel, button));
-    const dialog = h("dialog", { "aria-label": label, close: () => dialog.remove() }, form);
+    function close() {
+      dialog.remove();
+      // A refresh may have replaced the button that opened the dialog.
+      [...document.querySelectorAll("main button")].find((opener) => opener.textContent === label)?.focus();
+    }
+    const dialog = h("dialog", { "aria-label": label, close }, form);
     document.body.append(dialog);
     dialog.showModal();
   }

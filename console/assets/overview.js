@@ -5,6 +5,8 @@ import { History } from "./chart.js";
 import { code, h, live, muted, problem, section, table } from "./dom.js";
 import { age, bytes, count, duration, some } from "./format.js";
 
+/** The cluster's status costs a scan of all ledgers. */
+const STATUS_MS = 10_000;
 const STATES = { rw: "writable", ro: "read-only" };
 
 function health(cluster) {
@@ -16,10 +18,10 @@ function health(cluster) {
     [bookies.filter((b) => b.live && b.state === "ro").length, "bookie", "read-only"],
     [cluster.underReplicated, "ledger", "under-replicated"],
   ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
-  if (cluster.offload?.healthy === false) problems.push("the bucket is failing");
+  if (cluster.offload?.healthy === false) problems.push("requests to the bucket fail");
   return problems.length > 0
     ? h("p", { class: "health bad" }, `Needs attention: ${problems.join(", ")}.`)
-    : h("p", { class: "health good" }, `Healthy: ${some(cluster.partitions, "partition")} served, and every ledger has all its replicas.`);
+    : h("p", { class: "health good" }, "Healthy: every partition has an owner, and every ledger has all its replicas.");
 }
 
 function members(cluster) {
@@ -62,7 +64,7 @@ function traffic() {
     last = { ...sample, at: now };
     const backlog = sample.totals.offload_backlog_bytes;
     return [
-      muted(`Traffic through the process of ${session.broker}.`, backlog > 0 && ` ${bytes(backlog)} wait for offload.`),
+      muted(`These charts cover ${session.broker}, and any other broker in the same process.`, backlog > 0 && ` Waiting for offload: ${bytes(backlog)}.`),
       h("div", { class: "grid" },
         records.chart("Records per second", ["in"], count),
         volume.chart("Bytes per second", ["in", "out"], bytes),
@@ -82,6 +84,6 @@ export function overview() {
   const cluster = live(() => read("cluster"), (data) => {
     summary.replaceChildren(health(data));
     return members(data);
-  });
+  }, { everyMs: STATUS_MS, failed: () => summary.replaceChildren(h("p", { class: "health bad" }, "The cluster's health is unknown.")) });
   return [summary, traffic(), cluster, section("Open transactions", live(() => read("transactions"), transactions))];
 }

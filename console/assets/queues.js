@@ -2,7 +2,7 @@
 
 import { act, read } from "./api.js";
 import { History, trends } from "./chart.js";
-import { action, actions, code, facts, h, link, live, muted, searchableList, section } from "./dom.js";
+import { action, actions, code, facts, h, link, live, muted, ownership, searchableList, section } from "./dom.js";
 import { age, count, duration, some } from "./format.js";
 import { record } from "./records.js";
 
@@ -11,7 +11,7 @@ export function queues() {
   return searchableList({
     noun: "queues",
     load: (state) => read("queues", state),
-    heads: ["Name", "Type", "Available", "Trend", "In flight", "Delayed", "Oldest", "Dead letters"],
+    heads: ["Name", "Type", "Available", "Trend", "In flight", "Delayed", "Oldest", "Dead-lettered"],
     row: (q) => [link("queues", q.name), q.fifo ? "FIFO" : "standard", count(q.available), trend(q.name, q.available),
       count(q.inFlight), count(q.delayed), age(q.oldestMs), count(q.deadLettered)],
     empty: ["There are no queues yet. Create one with ", code("tidemill queue create jobs"), "."],
@@ -27,13 +27,14 @@ function bulkAction(name, operation, label, question, past) {
 export function queue(name) {
   const depth = new History();
   const summary = live(() => read("queue", { name }), (q) => [
+    ownership(q.owner),
     h("section", {}, facts([
       ["Available", count(q.available)],
       ["In flight", count(q.inFlight)],
       ["Delayed", count(q.delayed)],
       ["Oldest", age(q.oldestMs)],
       ["Acknowledged", count(q.acknowledged)],
-      ["Dead letters", [count(q.deadLettered), q.deadLetterTopic && [" in ", link(q.deadLetterIsQueue ? "queues" : "topics", q.deadLetterTopic)]]],
+      ["Dead-lettered", [count(q.deadLettered), q.deadLetterTopic && [" to ", link(q.deadLetterIsQueue ? "queues" : "topics", q.deadLetterTopic)]]],
       ["Lease", duration(q.leaseMs)],
       ["Delivery limit", q.maxDeliveries ?? "none"],
       ["Topics", q.topics.map((topic) => [link("topics", topic), " "])],
@@ -43,7 +44,7 @@ export function queue(name) {
   const messages = live(() => read("messages", { name }), ({ rows }) => [
     actions(
       rows.some((row) => row.deadLetter) && bulkAction(name, "redrive", "Redrive",
-        ["Move the dead letters in ", code(name), " back to the queues that gave them up?"], "moved back"),
+        ["Move the dead letters in ", code(name), " back to the queues that they came from?"], "moved back"),
       bulkAction(name, "purge", "Purge", ["Remove all messages from ", code(name), "? This cannot be undone."], "removed")),
     rows.length > 0 ? rows.map(record) : muted("The queue is empty. Send a message with ", code(`tidemill queue send ${name} hello`), "."),
   ]);

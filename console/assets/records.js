@@ -7,7 +7,9 @@ import { bytes, some, time } from "./format.js";
 const KEPT = 500;
 const FOLLOW_MS = 1_000;
 
-const plain = (content) => (content == null ? "null" : content.text ?? content.hex);
+/** Characters that reverse the text after them are shown as escapes. @param {string} text */
+const inOrder = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, (c) => `\\u${c.charCodeAt(0).toString(16)}`);
+const plain = (content) => (content == null ? "null" : inOrder(content.text ?? content.hex));
 
 /** Indents JSON token by token, because parsing would round large numbers. @param {string} text */
 function indented(text) {
@@ -32,16 +34,17 @@ export function record(row) {
   const { key, value, deadLetter: dead } = row;
   const place = `${row.partition}/${row.offset}`;
   return h("details", {},
-    h("summary", { "data-key": place }, h("span", { class: "muted" }, place), h("span", { class: "muted" }, time(row.timeMs)),
+    h("summary", { "data-key": place }, h("span", { class: "muted" }, place), h("span", { class: "muted wide-only" }, time(row.timeMs)),
       key && h("strong", {}, code(plain(key))), code(plain(value).slice(0, 200))),
     dead && [
-      h("p", {}, "Given up by ", link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
+      h("p", {}, "Dead letter from ", link("queues", dead.queue), ` after delivery ${dead.deliveries} (${dead.reason}). Last error:`),
       h("pre", { class: "bad" }, dead.error ?? "none reported"),
     ],
+    h("p", { class: "narrow-only" }, "Time: ", time(row.timeMs)),
     key && h("p", {}, "Key: ", code(plain(key))),
     row.headers.map(([name, content]) => h("p", {}, "Header ", code(plain(name)), ": ", code(plain(content)))),
     value && muted(bytes(value.size), value.hex != null && ", binary, shown as hex", value.cut && "; only the start is shown"),
-    h("pre", {}, value?.text == null ? plain(value) : indented(value.text)));
+    h("pre", {}, value?.text == null ? plain(value) : indented(plain(value))));
 }
 
 /** @param {string} name */
@@ -54,14 +57,17 @@ export function browser(name) {
     clearTimeout(timer);
     const turn = ++latest;
     try {
-      const page = await read("records", { ...query, name, cursor });
+      // A busy topic grows faster than a page can show, so following it skips ahead, unless the form selects records.
+      const tail = following() && !query.from && !query.key && !query.text;
+      const page = await read("records", { ...query, name, cursor, tail });
       if (turn !== latest) return;
       [cursor, scanned] = [page.cursor, scanned + page.scanned];
       rows = [...page.rows.reverse(), ...rows].slice(0, KEPT);
       if (page.rows.length > 0 || rows.length === 0) show(list, rows.map(record));
-      const end = page.atEnd ? "That is the end of the topic." : "There are more: choose Continue.";
-      const hint = scanned === 0 && page.atEnd && [" Write one with ", code(`echo hello | tidemill produce ${name}`), "."];
-      status.replaceChildren(muted(`Showing ${rows.length} of ${some(scanned, "record")} scanned in ${some(page.partitions, "partition")}, newest first. ${end}`, hint));
+      const end = following() ? "Following new records." : page.atEnd ? "There are no newer ones." : "There are more: choose Continue.";
+      const omitted = page.omitted > 0 && ` Not included: ${some(page.omitted, "further partition")}. Enter a partition to read it.`;
+      const hint = page.empty && !omitted && [" Write one with ", code(`echo hello | tidemill produce ${name}`), "."];
+      status.replaceChildren(muted(`Showing ${rows.length} of ${some(scanned, "record")} scanned in ${some(page.partitions, "partition")}, newest first. ${end}`, omitted, hint));
     } catch (error) {
       if (turn !== latest) return;
       status.replaceChildren(problem(error.message));
@@ -71,14 +77,17 @@ export function browser(name) {
 
   function submit(event) {
     event.preventDefault();
+    // The latest records are too few to search.
+    const { from, key, text } = form.elements;
+    if (!from.value && (key.value || text.value) && !following()) from.value = "earliest";
+    list.replaceChildren();
     [query, cursor, rows, scanned] = [Object.fromEntries(new FormData(event.target)), "", [], 0];
     load();
   }
 
   function toggle() {
     follow.setAttribute("aria-pressed", String(!following()));
-    if (following()) load();
-    else clearTimeout(timer);
+    load();
   }
 
   const follow = h("button", { type: "button", "aria-pressed": "false", click: toggle }, "Follow");

@@ -22,6 +22,12 @@ export function topics() {
   });
 }
 
+/** A configuration value, followed by its size or duration in a readable unit. @param {string} key @param {string} value */
+function setting(key, value) {
+  const format = key.endsWith(".ms") ? duration : key.endsWith(".bytes") && bytes;
+  return format && Number(value) >= 1_000 ? [value, h("span", { class: "muted" }, ` (${format(Number(value))})`)] : value || "not set";
+}
+
 function sendRecord(name, sent) {
   return action("Send a test record", () => {
     const [key, value] = [h("input", {}), h("textarea", { rows: "5" })];
@@ -44,7 +50,7 @@ export function topic(name) {
     section("Partitions", table(["Partition", "Broker", "First offset", "End offset", "On bookies", "In the bucket", ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
     section("Configuration", ownership(t.owner),
-      table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), value || "not set"]))),
+      table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
   ]);
   const records = browser(name);
   return [actions(sendRecord(name, records.load)), records, details];

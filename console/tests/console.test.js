@@ -25,7 +25,7 @@ function start(...args) {
 }
 
 async function up(name, ...flags) {
-  const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", ...flags);
+  const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--kafka=off", "--sqs=off", ...flags);
   let server;
   for await (const line of createInterface(child.stderr)) {
     server ??= line.match(/serves on (\S+)/)?.[1];
@@ -45,7 +45,7 @@ const confirm = (name) => click("button", name, page.getByRole("dialog"));
 const screenshot = (name) => page.screenshot({ path: `${name}.png` });
 
 before(async () => {
-  cluster = await up("data");
+  cluster = await up("data", "--brokers=2");
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
   browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"], timeout: LIMIT_MS });
   page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
@@ -92,7 +92,7 @@ test("a backlog leads to a dead letter, its error, and a redrive", async () => {
   assert.ok(growing, "the backlog is not shown as growing");
   await click("link", "jobs");
   await click("link", "jobs-dead");
-  await page.getByText("Dead letters").waitFor();
+  await page.getByText("Dead-lettered").waitFor();
   await page.locator("summary", { hasText: "broken.png" }).click();
   await see("cannot decode <b>broken.png</b>");
   await screenshot("dead-letter");
@@ -112,6 +112,7 @@ test("records are browsed, filtered and followed, and stay text", async () => {
   await page.getByRole("link", { name: "jobs", exact: true }).waitFor({ state: "detached" });
   await click("link", "orders");
   await see("00 ff 10");
+  await see("604800000 (7 d)");
   await page.getByRole("cell", { name: /^[1-9][\d.,]* (B|KiB)$/ }).first().waitFor();
   await see(HOSTILE);
   assert.equal(await page.locator("main img").count(), 0);
@@ -143,7 +144,39 @@ test("offsets are reset after a preview, with the keyboard alone", async () => {
   await page.getByLabel("To offset or time").press("Enter");
   await see("were reset.");
   assert.match(cli(["group", "describe", "team/billing"]), /lag: 5/);
+  await page.getByRole("button", { name: "Reset offsets" }).and(page.locator(":focus")).waitFor();
   await screenshot("group");
+});
+
+test("a search starts at the oldest record, in any partition", async () => {
+  cli(["topic", "create", "wide", "--partitions=20"]);
+  cli(["produce", "wide", "--partition=19"], `needle\u202e\n${"hay\n".repeat(100)}`);
+  await page.goto(`${cluster.url}topics/wide`);
+  await see("Showing 64 of 64 records");
+  await page.getByLabel("Contains text").fill("needle");
+  await page.keyboard.press("Enter");
+  await see("Showing 1 of 101 records");
+  await see("needle\\u202e");
+});
+
+test("a group is shown and reset whichever broker coordinates it", async () => {
+  const onePerBroker = new Map();
+  for (const name of ["..", ..."abcdefghijklmnopqrstuvwxyz"]) {
+    cli(["group", "reset", name, "--topic=orders", "--to=earliest", "--execute"]);
+    const { coordinator } = JSON.parse(cli(["group", "list", "-o", "json"])).find((group) => group.name === name);
+    if (!onePerBroker.has(coordinator)) onePerBroker.set(coordinator, name);
+    if (onePerBroker.size === 2) break;
+  }
+  assert.equal(onePerBroker.size, 2);
+  for (const name of onePerBroker.values()) {
+    await page.goto(`${cluster.url}groups`);
+    await click("link", name);
+    await click("button", "Reset offsets");
+    await page.keyboard.type("latest\n");
+    await confirm("Reset");
+    await see("The offsets of 2 partitions were reset.");
+    assert.match(cli(["group", "describe", name]), /lag: 0/);
+  }
 });
 
 test("the overview shows traffic, also in a narrow, dark window", async () => {
@@ -160,6 +193,7 @@ test("the overview shows traffic, also in a narrow, dark window", async () => {
   load.kill("SIGKILL");
   cluster.child.kill();
   await see("The broker does not respond.");
+  await see("The cluster's health is unknown.");
 });
 
 test("actions are off unless enabled, and what a manifest owns says so", async () => {
@@ -168,6 +202,9 @@ test("actions are off unless enabled, and what a manifest owns says so", async (
   await page.goto(`${cluster.url}topics/owned`);
   await see("read-only here");
   await see("Actions are off.");
+  cli(["apply", "-f", "-"], "{apiVersion: tidemill.dev/v1alpha1, kind: ConsumerGroup, metadata: {name: owned}, spec: {clusterRef: {name: demo}, mode: Queue}}");
+  await page.goto(`${cluster.url}queues/owned`);
+  await see("read-only here");
   const send = () => fetch("/ui/api/publish", { method: "POST", headers: { "tidemill-console": "1" }, body: "name=owned" }).then((r) => r.text());
   assert.match(await page.evaluate(send), /actions are off/);
 });

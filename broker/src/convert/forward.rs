@@ -3,14 +3,14 @@
 use tidemill_broker_core::{
     RequestError,
     api::{
-        CommitRequest, FetchPartition, FetchRequest, FetchedPartition, MemberRequest, PartitionRef,
-        SubscribeRequest,
+        CommitRequest, FetchPartition, FetchRequest, FetchedPartition, MemberRequest, OffsetChange,
+        PartitionRef, ResetRequest, ResetResult, ResetTarget, SubscribeRequest,
     },
     names::group_name,
 };
 use tidemill_group::{Assignment, CommitDone, Committed, Leave, Subscription};
 use tidemill_partition_log::{Gap, GapKind, StoredBatch};
-use tidemill_proto::v1::{self, subscribe_request::Request};
+use tidemill_proto::v1::{self, reset_offsets_request::To, subscribe_request::Request};
 use tidemill_types::{Epoch, Offset, PartitionId, TopicId};
 
 use super::{error, fetch, group_config, record};
@@ -133,17 +133,53 @@ pub(crate) fn partition(p: PartitionRef) -> v1::GroupPartition {
     v1::GroupPartition { topic: p.topic, partition: p.partition, topic_id: p.topic_id.map_or(0, |id| id.0) }
 }
 
-pub(crate) fn commit_request(r: CommitRequest) -> v1::CommitOffsetsRequest {
-    let offset = |(p, c): (PartitionRef, Committed)| v1::OffsetToCommit {
+fn offset_to_commit((p, c): (PartitionRef, Committed)) -> v1::OffsetToCommit {
+    v1::OffsetToCommit {
         topic: p.topic,
         partition: p.partition,
         offset: c.offset,
         metadata: c.metadata,
         partition_epoch: c.epoch,
         topic_id: p.topic_id.map_or(0, |id| id.0),
+    }
+}
+
+pub(crate) fn reset_request(r: ResetRequest) -> v1::ResetOffsetsRequest {
+    let to = match r.target {
+        ResetTarget::Earliest => To::Earliest(true),
+        ResetTarget::Latest => To::Latest(true),
+        ResetTarget::Offset(offset) => To::Offset(offset),
+        ResetTarget::Timestamp(ms) => To::TimestampMs(ms),
+        ResetTarget::Exact(offsets) => {
+            To::Exact(v1::ExactOffsets { offsets: offsets.into_iter().map(offset_to_commit).collect() })
+        }
+        ResetTarget::Remove => To::Remove(true),
     };
+    v1::ResetOffsetsRequest {
+        group: r.group.to_string(),
+        topics: r.topics,
+        partitions: r.partitions,
+        to: Some(to),
+        execute: r.execute,
+        once: r.once.map(|(id, to)| v1::ResetOnce { id, to }),
+        evict: r.evict,
+    }
+}
+
+pub(crate) fn reset_result(r: v1::ResetOffsetsResponse) -> ResetResult {
+    let known = |offset: i64| (offset >= 0).then_some(offset);
+    let changes = r.changes.into_iter().map(|c| OffsetChange {
+        topic: c.topic,
+        partition: c.partition,
+        from: known(c.from),
+        to: known(c.to),
+    });
+    ResetResult { changes: changes.collect(), executed: r.executed, already: r.already }
+}
+
+pub(crate) fn commit_request(r: CommitRequest) -> v1::CommitOffsetsRequest {
     let (member, epoch) = r.member.map(|(member, epoch)| (member.to_string(), epoch)).unwrap_or_default();
-    let offsets = r.offsets.into_iter().map(offset).collect();
+    let offsets = r.offsets.into_iter().map(offset_to_commit).collect();
     v1::CommitOffsetsRequest { group: r.group.to_string(), member, epoch, offsets, number: r.number }
 }
 

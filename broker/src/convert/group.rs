@@ -2,14 +2,16 @@
 
 use tidemill_broker_core::{
     Broker, RequestError,
-    api::{GroupDescription, GroupListing, PartitionProgress},
+    api::{
+        GroupDescription, GroupListing, GroupOverview, MemberOverview, PartitionOverview, PartitionProgress,
+    },
     names::group_name,
 };
 use tidemill_group::{Declaration, Summary};
 use tidemill_proto::v1;
 use tidemill_types::Claim;
 
-use super::{count, group_config, membership::assigned};
+use super::{count, group_config, membership::assigned, optional};
 
 pub(crate) fn claim(c: v1::GroupClaim) -> Claim {
     Claim { uid: c.uid, owner: c.owner }
@@ -71,6 +73,30 @@ pub(crate) fn description(broker: &Broker, d: GroupDescription) -> v1::DescribeG
         members: members.collect(),
         offsets: d.partitions.into_iter().map(progress).collect(),
         declaration: declaration(d.state.declared),
+    }
+}
+
+/// What another broker's [`description`] says about members and lag.
+pub(crate) fn overview(d: v1::DescribeGroupResponse) -> GroupOverview {
+    let known = |n: i64| (n >= 0).then_some(n);
+    let members = d.members.into_iter().map(|m| MemberOverview {
+        id: m.id,
+        client: m.client,
+        instance: optional(m.instance),
+        partitions: m.assigned.len(),
+    });
+    let partitions = d.offsets.into_iter().map(|o| PartitionOverview {
+        topic: o.topic,
+        partition: o.partition,
+        committed: known(o.committed),
+        end: known(o.log_end),
+        lag: known(o.lag),
+        member: optional(o.member),
+    });
+    GroupOverview {
+        owner: d.summary.and_then(|s| s.claim).map(|claim| claim.owner),
+        members: members.collect(),
+        partitions: partitions.collect(),
     }
 }
 

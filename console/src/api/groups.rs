@@ -6,7 +6,7 @@ use futures::future::join_all;
 use serde_json::json;
 use tidemill_broker_core::{
     RequestError,
-    api::{GroupDescription, GroupListing, OffsetSpec, PartitionProgress, ResetRequest, ResetTarget},
+    api::{GroupListing, GroupOverview, OffsetSpec, PartitionOverview, ResetRequest, ResetTarget},
     names::group_name,
 };
 use tidemill_types::ErrorCode;
@@ -14,7 +14,7 @@ use tidemill_types::ErrorCode;
 use super::{Call, PAGE, Reply, records::position};
 
 /// `None` if the lag of any partition is unknown.
-fn lag(group: &GroupDescription) -> Option<i64> {
+fn lag(group: &GroupOverview) -> Option<i64> {
     group.partitions.iter().map(|p| p.lag).sum()
 }
 
@@ -25,7 +25,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     list.groups.retain(|g| !queues.contains(g.summary.name.as_str()));
     let (groups, total) = call.page(list.groups, |g| g.summary.name.as_str())?;
     let row = async |g: &GroupListing| {
-        let described = call.broker.describe_group(&call.ctx, &g.summary.name).await;
+        let described = call.broker.group_overview(&call.ctx, &g.summary.name).await;
         json!({
             "name": g.summary.name.as_str(),
             "members": g.summary.members,
@@ -39,22 +39,22 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let group = call.broker.describe_group(&call.ctx, &group_name(call.text("name"))?).await?;
-    let row = |p: &PartitionProgress| {
+    let group = call.broker.group_overview(&call.ctx, &group_name(call.text("name"))?).await?;
+    let row = |p: &PartitionOverview| {
         json!({
             "topic": p.topic,
-            "partition": p.id.index,
-            "committed": p.committed.as_ref().map(|c| c.offset),
-            "end": p.log.map(|(_, end)| end.0),
+            "partition": p.partition,
+            "committed": p.committed,
+            "end": p.end,
             "lag": p.lag,
-            "client": p.member.as_ref().and_then(|id| group.state.members.get(id)).map(|m| &m.client),
+            "client": group.members.iter().find(|m| Some(&m.id) == p.member.as_ref()).map(|m| &m.client),
         })
     };
-    let members = group.state.members.iter().take(1_000).map(|(id, m)| {
-        json!({ "id": id.to_string(), "client": m.client, "instance": m.instance, "partitions": m.assigned.len() })
-    });
+    let members = group.members.iter().take(1_000).map(
+        |m| json!({ "id": m.id, "client": m.client, "instance": m.instance, "partitions": m.partitions }),
+    );
     Ok(json!({
-        "owner": group.listing.summary.claim.as_ref().map(|claim| &claim.owner),
+        "owner": group.owner,
         "lag": lag(&group),
         "members": members.collect::<Vec<_>>(),
         "total": group.partitions.len(),
@@ -65,15 +65,15 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
 /// Shows what a reset would change, and changes it with `execute`.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
-    let described = call.broker.describe_group(&call.ctx, &group).await?;
-    if let Some(claim) = &described.listing.summary.claim {
-        let message = format!("{} owns the group; request the reset in that object's manifest", claim.owner);
+    let described = call.broker.group_overview(&call.ctx, &group).await?;
+    if let Some(owner) = &described.owner {
+        let message = format!("{owner} owns the group; request the reset in that object's manifest");
         return Err(RequestError::new(ErrorCode::GroupClaimed, message));
     }
     if call.text("to").trim().is_empty() {
-        return Err(RequestError::missing("to", "earliest, latest, an offset or a time"));
+        return Err(RequestError::missing("position", "earliest, latest, an offset or a time"));
     }
-    let target = match position("to", call.text("to"))? {
+    let target = match position("position", call.text("to"))? {
         Some(OffsetSpec::Earliest) => ResetTarget::Earliest,
         Some(OffsetSpec::Latest) => ResetTarget::Latest,
         Some(OffsetSpec::Timestamp(ms)) => ResetTarget::Timestamp(ms),
@@ -83,7 +83,7 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
     let request =
         ResetRequest { group, topics, partitions: Vec::new(), target, once: None, evict: false, execute };
-    let changes = call.broker.reset_offsets(&call.ctx, request).await?.changes;
+    let changes = call.broker.reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
     let rows = changes
         .iter()
         .take(PAGE)

@@ -2,7 +2,10 @@
 
 use futures::future::join_all;
 use serde_json::{Value, json};
-use tidemill_broker_core::api::{QueueInfo, QueueStats, ReceivedMessage};
+use tidemill_broker_core::{
+    api::{QueueInfo, QueueStats, ReceivedMessage},
+    names::group_name,
+};
 
 use super::{Call, Reply, records::parts};
 
@@ -38,6 +41,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (queue, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(stats));
+    reply["owner"] = json!(call.broker.group_overview(&call.ctx, &group_name(&queue.name)?).await?.owner);
     if let Some(topic) = &queue.options.dead_letter_topic {
         reply["deadLetterIsQueue"] = json!(call.broker.queue_info(&call.ctx, topic.as_str()).await.is_ok());
     }

@@ -1,6 +1,9 @@
 //! Browsing a topic's records, and sending a test record.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    cmp::Reverse,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -13,8 +16,10 @@ use tidemill_types::{Offset, units::parse_time};
 
 use super::{Call, Reply, topics};
 
-/// Partitions that are browsed together.
-const MAX_PARTITIONS: u32 = 16;
+/// Partitions that are browsed together. The cursor has an offset for each, and must fit into a URL.
+const MAX_PARTITIONS: u32 = 256;
+/// Partitions that one request reads: those with the most left to read.
+const READ_PARTITIONS: usize = 16;
 /// Records in one response.
 const MAX_RECORDS: usize = 64;
 /// Bytes that one request scans, over all partitions. A single larger batch is still read.
@@ -72,28 +77,41 @@ pub(super) fn position(field: &str, text: &str) -> Result<Option<OffsetSpec>, Re
     }))
 }
 
-/// Where to read each partition: as `cursor` says, or else as `from` does. The latest records end at the end of the log.
-async fn starts(call: &Call<'_>, partitions: &[u32], quota: usize) -> Result<Vec<Offset>, RequestError> {
+/// The part of a partition that is left to read.
+struct Span {
+    partition: u32,
+    next: Offset,
+    end: Offset,
+}
+
+/// What to read of each partition, as `cursor` says or else as `from` does, and whether all of them are empty.
+async fn spans(call: &Call<'_>, partitions: &[u32]) -> Result<(Vec<Span>, bool), RequestError> {
     let find = async |spec| -> Result<Vec<Offset>, RequestError> {
         call.broker.find_offsets(&call.ctx, call.text("name"), partitions, spec).await?.into_iter().collect()
     };
-    let earliest = find(OffsetSpec::Earliest).await?;
+    let (earliest, ends) = (find(OffsetSpec::Earliest).await?, find(OffsetSpec::Latest).await?);
+    let filled = earliest.iter().zip(&ends).filter(|(earliest, end)| earliest < end).count();
+    let back = i64::try_from(MAX_RECORDS / filled.clamp(1, READ_PARTITIONS)).unwrap_or(0);
+    let latest = ends.iter().map(|end| Offset(end.0 - back));
     let cursor: Option<Vec<Offset>> =
-        call.text("cursor").split(',').map(|o| o.parse().ok().map(Offset)).collect();
+        call.text("cursor").split('.').map(|o| o.parse().ok().map(Offset)).collect();
     let wanted = match (cursor.filter(|c| c.len() == partitions.len()), position("from", call.text("from"))?)
     {
-        (Some(cursor), _) => cursor,
-        (None, Some(OffsetSpec::Latest)) => {
-            let back = i64::try_from(quota).unwrap_or(0);
-            find(OffsetSpec::Latest).await?.into_iter().map(|end| Offset(end.0 - back)).collect()
+        (Some(cursor), _) if call.text("tail") == "true" => {
+            cursor.into_iter().zip(latest).map(|(cursor, latest)| cursor.max(latest)).collect()
         }
+        (Some(cursor), _) => cursor,
+        (None, Some(OffsetSpec::Latest)) => latest.collect(),
         (None, Some(spec)) => find(spec).await?,
         (None, None) => {
             let offset = Offset(call.text("from").trim().parse().unwrap_or(i64::MAX));
-            find(OffsetSpec::Latest).await?.into_iter().map(|end| end.min(offset)).collect()
+            ends.iter().map(|end| offset.min(*end)).collect()
         }
     };
-    Ok(wanted.into_iter().zip(earliest).map(|(wanted, earliest)| wanted.max(earliest)).collect())
+    let starts = wanted.into_iter().zip(earliest).map(|(wanted, earliest)| wanted.max(earliest));
+    let span =
+        |((partition, next), end): ((&u32, Offset), &Offset)| Span { partition: *partition, next, end: *end };
+    Ok((partitions.iter().zip(starts).zip(&ends).map(span).collect(), filled == 0))
 }
 
 fn matches(record: &Record, key: &str, text: &str) -> bool {
@@ -104,15 +122,18 @@ fn matches(record: &Record, key: &str, text: &str) -> bool {
 }
 
 pub(super) async fn browse(call: &Call<'_>) -> Reply {
-    let partitions: Vec<u32> = match call.number("partition")? {
-        Some(partition) => vec![partition],
-        None => (0..topics::find(call)?.topic.partitions.min(MAX_PARTITIONS)).collect(),
+    let count = topics::find(call)?.topic.partitions;
+    let (partitions, omitted): (Vec<u32>, u32) = match call.number("partition")? {
+        Some(partition) => (vec![partition], 0),
+        None => ((0..count.min(MAX_PARTITIONS)).collect(), count.saturating_sub(MAX_PARTITIONS)),
     };
-    let share = |total: usize| total / partitions.len().max(1);
-    let mut cursor = starts(call, &partitions, share(MAX_RECORDS)).await?;
-    let (mut rows, mut scanned, mut at_end) = (Vec::new(), 0, true);
-    for (partition, next) in partitions.iter().zip(&mut cursor) {
-        let (mut records_left, mut bytes_left) = (share(MAX_RECORDS), share(MAX_SCANNED));
+    let (mut spans, empty) = spans(call, &partitions).await?;
+    let mut unread: Vec<&mut Span> = spans.iter_mut().filter(|span| span.next < span.end).collect();
+    unread.sort_by_key(|span| Reverse(span.end.0 - span.next.0));
+    let (mut rows, mut scanned, mut at_end) = (Vec::new(), 0, unread.len() <= READ_PARTITIONS);
+    let shares = unread.len().min(READ_PARTITIONS);
+    for Span { partition, next, .. } in unread.into_iter().take(shares) {
+        let (mut records_left, mut bytes_left) = (MAX_RECORDS / shares, MAX_SCANNED / shares);
         loop {
             let read = call
                 .broker
@@ -144,12 +165,14 @@ pub(super) async fn browse(call: &Call<'_>) -> Reply {
             }
         }
     }
-    if partitions.len() > 1 {
+    if shares > 1 {
         rows.sort_by_key(|(time, _)| *time);
     }
     Ok(json!({
         "rows": rows.into_iter().map(|(_, row)| row).collect::<Vec<_>>(),
-        "cursor": cursor.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+        "cursor": spans.iter().map(|span| span.next.to_string()).collect::<Vec<_>>().join("."),
+        "omitted": omitted,
+        "empty": empty,
         "partitions": partitions.len(),
         "scanned": scanned,
         "atEnd": at_end,

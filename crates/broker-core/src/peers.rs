@@ -8,8 +8,8 @@ use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use crate::{
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, OffsetQuery, OwnerStatus,
-        PartitionRef, SubscribeRequest, Truncated,
+        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
+        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
     context::RequestContext,
     error::RequestError,
@@ -37,6 +37,22 @@ pub trait Peers: Send + Sync + 'static {
 
     /// The groups that another broker coordinates.
     fn list_groups<'a>(&'a self, ctx: &'a RequestContext, address: &'a str) -> Forwarded<'a, GroupList>;
+
+    /// The members and the lag of a group that another broker coordinates.
+    fn group_overview<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        group: &'a GroupName,
+    ) -> Forwarded<'a, GroupOverview>;
+
+    /// [`Broker::reset_offsets`](crate::Broker::reset_offsets) on another broker. A transport failure is `OUTCOME_UNKNOWN`.
+    fn reset_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: ResetRequest,
+    ) -> Forwarded<'a, ResetResult>;
 
     /// What another broker knows about a partition that it owns.
     fn owner_status<'a>(

@@ -3,15 +3,18 @@
 mod admin;
 mod control;
 mod fetch;
+mod group_overview;
 mod groups;
 mod messages;
 mod offload;
 mod produce;
 mod queue;
+mod share;
 mod transactions;
 
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
-    admin::*, control::*, fetch::*, groups::*, messages::*, offload::*, produce::*, queue::*, transactions::*,
+    admin::*, control::*, fetch::*, group_overview::*, groups::*, messages::*, offload::*, produce::*,
+    queue::*, share::*, transactions::*,
 };

@@ -16,6 +16,7 @@ pub(crate) mod offsets_topic;
 mod partition_offsets;
 mod records;
 mod reset;
+mod routed;
 mod staging;
 pub(crate) mod state;
 mod subscribe;

@@ -54,7 +54,7 @@ impl Target {
         broker.wait_until(Deadline::NONE, || Self::owner(broker, id).as_ref() != Some(self)).await;
     }
 
-    async fn coordinator(
+    pub(crate) async fn coordinator(
         broker: &Broker,
         ctx: &RequestContext,
         group: &GroupName,

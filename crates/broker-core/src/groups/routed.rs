@@ -1,0 +1,50 @@
+//! Group operations through any broker, for fronts whose clients cannot find the coordinator themselves.
+
+use tidemill_types::GroupName;
+
+use crate::{
+    access::{Permission, Resource, authorize},
+    api::{GroupOverview, ResetRequest, ResetResult},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+    messages::forward::{Target, while_owner},
+};
+
+impl Broker {
+    /// A group's members and lag, from its coordinator.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, or the coordinator cannot be reached.
+    pub async fn group_overview(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<GroupOverview, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+        match Target::coordinator(self, ctx, group).await?.0 {
+            Target::Local => self.describe_group(ctx, group).await.map(GroupOverview::from),
+            Target::Remote(address) => self.peers.group_overview(ctx, &address, group).await,
+        }
+    }
+
+    /// [`Self::reset_offsets`] on the group's coordinator.
+    ///
+    /// # Errors
+    /// Those of [`Self::reset_offsets`], or the coordinator cannot be reached.
+    pub async fn reset_offsets_at_coordinator(
+        &self,
+        ctx: &RequestContext,
+        request: ResetRequest,
+    ) -> Result<ResetResult, RequestError> {
+        authorize(ctx, Permission::Manage, Resource::Group(request.group.as_str()))?;
+        let route = Target::coordinator(self, ctx, &request.group).await?;
+        let reset = async {
+            match &route.0 {
+                Target::Local => self.reset_offsets(ctx, request).await,
+                Target::Remote(address) => self.peers.reset_offsets(ctx, address, request).await,
+            }
+        };
+        while_owner(self, ctx, &route, Box::pin(reset)).await
+    }
+}
