@@ -6,7 +6,10 @@ use clap::Args;
 use clap_complete::Shell;
 use tidemill_client::{Client, ClientError};
 
-use super::connect::{self, failed};
+use super::{
+    connect::{self, failed},
+    context,
+};
 use crate::{args::Global, error::CliError, output};
 
 /// A shell waits no longer for names.
@@ -57,14 +60,38 @@ pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError
     if args.words.is_empty() {
         return output::write(script(args.shell).as_bytes());
     }
-    let Some(names) = expected(&args.words) else { return Ok(()) };
+    let words = rejoin(&args.words);
+    let Some(names) = expected(&words) else { return Ok(()) };
     let mut global = Global { timeout: TIMEOUT, ..global.clone() };
-    if let Some([_, servers]) = args.words.array_windows().find(|[flag, _]| flag == "--server") {
+    if let Some(servers) = value_of("--server", &words) {
         global.server = servers.split(',').map(str::to_owned).collect();
+    } else if let Some(name) = value_of("--context", &words) {
+        context::select(&mut global, name)?;
     }
     connect::run(&global, |client| async move {
         let names = list(&client, names).await.map_err(|e| failed(&e))?;
         output::print(&names.into_iter().map(|name| name + "\n").collect::<String>())
+    })
+}
+
+/// Bash makes separate words of `:` and `=`, so `--server=host:7450` arrives as five.
+fn rejoin(words: &[String]) -> Vec<String> {
+    let (mut joined, mut continues) = (Vec::<String>::new(), false);
+    for word in words {
+        let is_break = word == ":" || word == "=";
+        match joined.last_mut().filter(|_| is_break || continues) {
+            Some(last) => last.push_str(word),
+            None => joined.push(word.clone()),
+        }
+        continues = is_break;
+    }
+    joined
+}
+
+fn value_of<'a>(flag: &str, words: &'a [String]) -> Option<&'a str> {
+    words.iter().enumerate().find_map(|(i, word)| match word.strip_prefix(flag)? {
+        "" => words.get(i + 1).map(String::as_str),
+        rest => rest.strip_prefix('='),
     })
 }
 
@@ -84,7 +111,7 @@ fn script(shell: Shell) -> String {
 fn expected(words: &[String]) -> Option<Names> {
     let mut root = crate::args::command();
     root.build();
-    let (mut command, mut path, mut positionals) = (&root, Vec::new(), 0);
+    let (mut command, mut path, mut positionals) = (&root, Vec::new(), Vec::new());
     let mut words = words.iter();
     while let Some(word) = words.next() {
         if word.starts_with('-') {
@@ -106,10 +133,15 @@ fn expected(words: &[String]) -> Option<Names> {
             command = subcommand;
             path.push(command.get_name());
         } else {
-            positionals += 1;
+            positionals.push(word.as_str());
         }
     }
-    match (path.as_slice(), positionals) {
+    match (path.as_slice(), positionals.len()) {
+        (["get" | "describe" | "delete"], 1..) => match positionals[0] {
+            "topic" | "topics" | "tmt" => Some(Names::Topics),
+            "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Some(Names::Groups),
+            _ => None,
+        },
         ([_, "create" | "list" | "import"], _) => None,
         (["consume"], _) | (["copy"], 0 | 1) | (["produce"] | ["topic" | "partition", _], 0) => {
             Some(Names::Topics)
@@ -135,6 +167,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_address_that_bash_has_split_is_found() {
+        for line in ["--server a : 1 produce", "--server = a : 1 produce", "--server=a:1 produce"] {
+            let words = rejoin(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+            assert_eq!(
+                (value_of("--server", &words), expected(&words)),
+                (Some("a:1"), Some(Names::Topics)),
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
     fn names_are_offered_where_a_command_takes_them() {
         for (line, names) in [
             ("produce", Some(Names::Topics)),
@@ -145,6 +189,9 @@ mod tests {
             ("consume orders -g", Some(Names::Groups)),
             ("consume orders --from", None),
             ("queue work", Some(Names::Queues)),
+            ("get topic", Some(Names::Topics)),
+            ("describe tmcg a", Some(Names::Groups)),
+            ("get", None),
         ] {
             assert_eq!(expected(&line.split(' ').map(str::to_owned).collect::<Vec<_>>()), names, "{line}");
         }

@@ -131,12 +131,23 @@ pub(super) fn apply(global: &mut Global, matches: &ArgMatches) -> Result<(), Cli
     Ok(())
 }
 
+/// Takes the servers from this context, in place of those that [`apply`] chose.
+pub(super) fn select(global: &mut Global, name: &str) -> Result<(), CliError> {
+    let context = Contexts::load()?.get(name)?.clone();
+    (global.server, global.connect_to) = (context.servers, context.connect_to);
+    Ok(())
+}
+
 /// Runs it.
 pub(super) fn run(global: &Global, command: ContextCommand) -> Result<(), CliError> {
     let mut all = Contexts::load()?;
     let done = match command {
         ContextCommand::List { output } => return list(&all, output),
         ContextCommand::Add { name } => {
+            for server in &global.server {
+                tidemill_runtime::net::endpoint(server)
+                    .map_err(|e| CliError::usage("--server", e.to_string()))?;
+            }
             let (servers, connect_to) = (global.server.clone(), global.connect_to.clone());
             let done = format!(
                 "context {name} points to {}; `tidemill context use {name}` selects it",

@@ -35,7 +35,7 @@ impl Kind {
         let text = text.to_ascii_lowercase();
         Some(match text.strip_suffix(".tidemill.dev").unwrap_or(&text) {
             "topic" | "topics" | "tmt" => Self::Topic,
-            "consumergroup" | "consumergroups" | "tmcg" => Self::ConsumerGroup,
+            "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Self::ConsumerGroup,
             "cluster" | "clusters" | "tmc" => Self::Cluster,
             _ => return None,
         })
