@@ -96,3 +96,20 @@ fn every_link_leads_to_a_file_folder_or_heading() {
     }
     assert!(broken.is_empty(), "{broken:#?}");
 }
+
+#[test]
+fn every_table_row_has_as_many_cells_as_its_heading() {
+    let mut found = Vec::new();
+    pages(&Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), &mut found).unwrap();
+    for page in &found {
+        let mut heading = None;
+        for line in prose(&fs::read_to_string(page).unwrap()) {
+            if line.starts_with('|') {
+                let cells = line.replace("\\|", "").matches('|').count();
+                assert_eq!(cells, *heading.get_or_insert(cells), "{}: {line}", page.display());
+            } else {
+                heading = None;
+            }
+        }
+    }
+}

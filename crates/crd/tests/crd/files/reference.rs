@@ -37,6 +37,9 @@ pub(super) fn page(definitions: &[Definition]) -> String {
         let nested = fields.iter().map(|field| (field.path.as_str(), field.schema));
         for (path, schema) in [("metadata.name", schema)].into_iter().chain(nested) {
             for rule in schema["x-kubernetes-validations"].as_array().into_iter().flatten() {
+                // A rule on the root can name the field that it is about.
+                let field = rule["fieldPath"].as_str().filter(|_| path == "metadata.name");
+                let path = field.map_or(path, |field| field.trim_start_matches('.'));
                 page += &format!("| `{path}` | {} |\n", text(&rule["message"]));
             }
         }
@@ -106,7 +109,7 @@ fn bounds(schema: &Value) -> String {
         ("minProperties", "maxProperties", " entries"),
     ];
     let range = |(min, max, unit)| {
-        let max = schema.get(max)?;
+        let max = schema.get(max)?.as_f64()?;
         Some(match schema.get(min) {
             Some(min) => format!(" ({min} to {max}{unit})"),
             None => format!(" (up to {max}{unit})"),
