@@ -154,6 +154,12 @@ impl<'a> Beside<'a> {
         Ok(())
     }
 
+    /// Writes about so much to the topic of the load, as fast as possible and without measuring.
+    pub(super) async fn flood(&self, bytes: ByteSize) -> Result<(), CliError> {
+        let records = bytes.as_u64().div_ceil(self.args.record_bytes.as_u64()).max(1);
+        self.bench.write(&self.args.fill(TOPIC, self.partitions, records), self.bench.stop).await.map(drop)
+    }
+
     /// Measures while `work` is done, and the stretch after it. `short`: why nothing could be measured meanwhile.
     pub(super) async fn during<T>(
         &mut self,

@@ -18,6 +18,7 @@ mod payload;
 mod produce;
 mod repair;
 mod report;
+mod store_metrics;
 mod tally;
 mod transactions;
 

@@ -2,21 +2,24 @@
 
 use std::time::{Duration, Instant};
 
+use bytesize::ByteSize;
 use clap::Args;
 use futures::{StreamExt, TryStreamExt, future::try_join_all, stream};
 use serde_json::{Value, json};
-use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_client::{Client, ErrorCode, Event, Start, v1};
 use tidemill_offload::{Listed, Location, Store, StoreError};
 use tidemill_types::{PartitionId, TopicId};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     beside::{self, Bench, Beside, BesideArgs, PATIENCE},
-    consume, ensure, pairs,
+    ensure, pairs,
+    store_metrics::StoreMetrics,
 };
 use crate::{
     commands::{
-        connect::failed,
+        connect::{failed, interrupted},
+        consume::{Source, Step, gap_text, partitions, trouble},
         offload::{StoreArgs, store_failed},
         table::json_text,
     },
@@ -27,6 +30,11 @@ const NAME: &str = "bench offload";
 /// The baseline downloads ranges of this size, this many at once.
 const RANGE_BYTES: u64 = 8 << 20;
 const PARALLEL_RANGES: usize = 8;
+/// How often the size of the brokers' caches is sampled during the reads.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// A consumer that gets nothing for this long fails. A broker gives up on a read from the bucket earlier.
+const READ_PATIENCE: Duration = Duration::from_secs(60);
+const GIB: f64 = (1u64 << 30) as f64;
 
 /// Flags of `bench offload`.
 #[derive(Clone, Debug, Args)]
@@ -37,9 +45,18 @@ pub(crate) struct OffloadArgs {
     /// Number of records in the topic. They should fit into one ledger.
     #[arg(long, default_value_t = 8_000_000, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
-    /// Number of consumers that each read the whole topic, at the same time.
+    /// Number of consumers that read at the same time.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     readers: u32,
+    /// Number of records that each consumer reads. Their first offsets are spread over the topic. [default: all records]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    records_per_reader: Option<u64>,
+    /// Amount to write to another topic before the reads, so that the brokers no longer have the records in memory.
+    #[arg(long, default_value = "256MiB", value_name = "SIZE", value_parser = crate::args::size)]
+    evict_bytes: ByteSize,
+    /// HTTP addresses of all brokers. With them, the report has the requests per GiB and the size of the cache. [default: none]
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]")]
+    metrics: Vec<String>,
     #[command(flatten)]
     store: StoreArgs,
     #[command(flatten)]
@@ -49,11 +66,23 @@ pub(crate) struct OffloadArgs {
     json: bool,
 }
 
-/// Rates of one round, in MB per second.
+impl OffloadArgs {
+    fn records_per_reader(&self) -> u64 {
+        self.records_per_reader.map_or(self.records, |n| n.min(self.records))
+    }
+}
+
+/// The results of one round. Rates are in MB per second.
 struct Round {
     upload: f64,
     read: f64,
     download: f64,
+    /// Of the slowest consumer.
+    first_record_ms: f64,
+    /// For the upload, its verification and the reads, per GiB of the topic.
+    puts: f64,
+    gets: f64,
+    peak_cache_bytes: f64,
 }
 
 /// Runs it; the report as text or JSON.
@@ -71,6 +100,7 @@ pub(super) async fn run(
     })?;
     let store = args.store.open(&location)?;
     store.owner().await.map_err(|e| store_failed(&location, &e))?;
+    StoreMetrics::scrape(&args.metrics).await?;
     let bench = Bench { name: NAME, client, stop };
     let mut beside = Beside::new(&bench, &args.beside).await?;
     let mut rounds = Vec::new();
@@ -86,12 +116,19 @@ pub(super) async fn run(
     let median = |of: fn(&Round) -> f64| pairs::median(rounds.iter().map(of).collect());
     let mut report = json!({
         "bench": "offload",
-        "settings": { "rounds": args.rounds, "records": args.records, "readers": args.readers },
+        "settings": { "rounds": args.rounds, "records": args.records, "readers": args.readers,
+            "recordsPerReader": args.records_per_reader() },
         "uploadMBPerSecond": median(|r| r.upload),
         "readMBPerSecond": median(|r| r.read),
         "downloadMBPerSecond": median(|r| r.download),
         "readToDownloadRatio": median(|r| r.read / r.download),
+        "firstRecordMs": median(|r| r.first_record_ms),
     });
+    if !args.metrics.is_empty() {
+        report["putsPerGiB"] = json!(median(|r| r.puts));
+        report["getsPerGiB"] = json!(median(|r| r.gets));
+        report["peakCacheBytes"] = json!(rounds.iter().map(|r| r.peak_cache_bytes).fold(0.0, f64::max));
+    }
     beside.add_to(&mut report);
     if args.json { json_text(&report) } else { Ok(text(&report)) }
 }
@@ -112,24 +149,86 @@ async fn round(
             .until((PATIENCE, what), async || Ok(Some(admin.describe_tiers(name, 0).await?).filter(done)))
             .await
     };
+    let at_start = StoreMetrics::scrape(&args.metrics).await?;
+    // The object is read back before the bookies drop it. That is part of what producers pay for.
     let uploading = async {
         let begin = Instant::now();
         let before = admin.offload_partition(name, 0).await.map_err(|e| failed(&e))?.offloaded_bytes;
         let after = tiers_until("the upload did not finish", |t| t.offloaded_end >= t.high_watermark).await?;
-        Ok(rate(after.offloaded_bytes.saturating_sub(before), begin.elapsed()))
+        let upload = rate(after.offloaded_bytes.saturating_sub(before), begin.elapsed());
+        tiers_until("the bookies kept the records", |t| t.local_start >= t.high_watermark).await?;
+        Ok((upload, after.offloaded_bytes))
     };
     let short = "the upload finished before write latency could be measured; increase --records";
-    let upload = beside.during(short, uploading).await?;
-    let bytes = tiers_until("the bookies kept the records", |t| t.local_start >= t.high_watermark)
-        .await?
-        .offloaded_bytes;
+    let (upload, bytes) = beside.during(short, uploading).await?;
+    beside.flood(args.evict_bytes).await?;
 
-    let begin = Instant::now();
-    try_join_all((0..args.readers).map(|_| consume::everything(bench.client, name, bench.stop))).await?;
-    let read = rate(bytes, begin.elapsed());
+    let (count, begin, mut peak_cache_bytes) = (args.records_per_reader(), Instant::now(), 0.0);
+    let step = (args.records - count) / u64::from(args.readers.max(2) - 1);
+    let readers = (0..args.readers).map(|n| consume(bench, name, u64::from(n) * step, count));
+    let waits = tokio::select! {
+        waits = try_join_all(readers) => waits?,
+        error = sample_cache(&args.metrics, &mut peak_cache_bytes) => return Err(error),
+    };
+    let read = rate(bytes, begin.elapsed()) * count as f64 / args.records as f64;
+    let at_end = StoreMetrics::scrape(&args.metrics).await?;
     let partition = PartitionId { topic: TopicId(topic.id), index: 0 };
-    let download = download(store, partition).await.map_err(|e| store_failed(location, &e))?;
-    Ok(Round { upload, read, download })
+    Ok(Round {
+        upload,
+        read,
+        download: download(store, partition).await.map_err(|e| store_failed(location, &e))?,
+        first_record_ms: waits.into_iter().max().unwrap_or_default().as_secs_f64() * 1e3,
+        puts: (at_end.puts - at_start.puts) * GIB / bytes as f64,
+        gets: (at_end.gets - at_start.gets) * GIB / bytes as f64,
+        peak_cache_bytes: at_end.cache_bytes.max(peak_cache_bytes),
+    })
+}
+
+/// Runs until it fails.
+async fn sample_cache(addresses: &[String], peak_bytes: &mut f64) -> CliError {
+    loop {
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        match StoreMetrics::scrape(addresses).await {
+            Ok(metrics) => *peak_bytes = peak_bytes.max(metrics.cache_bytes),
+            Err(error) => return error,
+        }
+    }
+}
+
+/// Reads `count` records from an offset on. Returns the time that the first ones took.
+async fn consume(bench: &Bench<'_>, topic: &str, from: u64, count: u64) -> Result<Duration, CliError> {
+    let all = partitions(bench.client, topic).await?;
+    let mut source = Source::until_end(bench.client, all, Start::Offset(from.cast_signed())).await?;
+    let (begin, mut first, mut left) = (Instant::now(), None, count);
+    let mut last = begin;
+    while left > 0 {
+        let step = tokio::select! {
+            step = source.next(READ_PATIENCE) => step?,
+            () = bench.stop.cancelled() => return Err(interrupted(NAME, "interrupted by a signal")),
+        };
+        let events = match step {
+            Step::Events(events) if !events.is_empty() || last.elapsed() < READ_PATIENCE => events,
+            _ => {
+                return Err(CliError::new(
+                    NAME,
+                    format!("{left} records did not arrive"),
+                    ErrorCode::DeadlineExceeded,
+                ));
+            }
+        };
+        for event in events {
+            match event {
+                Event::Batch(batch) => {
+                    last = Instant::now();
+                    first.get_or_insert(last - begin);
+                    left = left.saturating_sub(batch.records.len() as u64);
+                }
+                Event::Gap(gap) => return Err(CliError::new(NAME, gap_text(&gap), ErrorCode::Corrupt)),
+                other => trouble(other)?,
+            }
+        }
+    }
+    Ok(first.unwrap_or_default())
 }
 
 /// The rate of plain ranged requests for the same objects.
@@ -152,11 +251,22 @@ fn rate(bytes: u64, took: Duration) -> f64 {
 
 fn text(report: &Value) -> String {
     let figure = |key: &str| report[key].as_f64().unwrap_or_default();
-    format!(
-        "bench offload: upload {:.0} MB/s; cold read {:.0} MB/s per consumer, {:.0} % of plain ranged requests at {:.0} MB/s\n",
+    let mut text = format!(
+        "bench offload: upload {:.0} MB/s; cold read {:.0} MB/s per consumer, {:.0} % of plain ranged requests at {:.0} MB/s; \
+         first record after {:.0} ms\n",
         figure("uploadMBPerSecond"),
         figure("readMBPerSecond"),
         figure("readToDownloadRatio") * 100.0,
         figure("downloadMBPerSecond"),
-    ) + &beside::text(report, "running upload")
+        figure("firstRecordMs"),
+    );
+    if report.get("putsPerGiB").is_some() {
+        text += &format!(
+            "  {:.0} PUT and {:.0} GET per GiB; the cache of a broker held at most {:.0} MiB\n",
+            figure("putsPerGiB"),
+            figure("getsPerGiB"),
+            figure("peakCacheBytes") / GIB * 1024.0,
+        );
+    }
+    text + &beside::text(report, "running upload")
 }
