@@ -1,0 +1,94 @@
+"""Version 2 of the transaction protocol, which librdkafka does not speak, with requests that are encoded here."""
+
+import struct
+
+import pytest
+from cluster import wait_until
+from test_protocol import API_VERSIONS, PRODUCE, Partition, crc32c
+
+INIT_PRODUCER_ID, END_TXN, TXN_OFFSET_COMMIT = 22, 26, 28
+INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, PRODUCER_FENCED = 47, 48, 90
+# The errors that clients retry.
+TEMPORARY = {6, 7, 14, 15, 16, 19, 51}
+NO_TAGS, ONE = b"\0", b"\x02"
+
+
+def compact(data):
+    assert len(data) < 127
+    return bytes([len(data) + 1]) + data
+
+
+class Producer:
+    """Its transactional id, topic and group have the same name. Every method returns an error code first."""
+
+    def __init__(self, cluster, name):
+        self.connection, self.name = Partition(cluster, name), compact(name.encode())
+
+    def call(self, api, version, body, layout, at):
+        """Send a request with tagged fields until the result is final, and unpack the response from `at`."""
+        results = []
+
+        def is_final():
+            response = self.connection.call(api, version, NO_TAGS + body + NO_TAGS)
+            results.append(struct.unpack_from(layout, response, len(NO_TAGS) + at))
+            return results[-1][0] not in TEMPORARY
+
+        wait_until("a final response", is_final)
+        return results[-1]
+
+    def init(self):
+        return self.call(INIT_PRODUCER_ID, 5, self.name + struct.pack(">iqh", 600_000, -1, -1), ">hqh", 4)
+
+    def end(self, producer, commit):
+        return self.call(END_TXN, 5, self.name + struct.pack(">qh?", *producer, commit), ">hqh", 4)
+
+    def produce(self, producer, value, version=12):
+        fields = struct.pack(">hiqqqhii", 0x10, 0, 1000, 1000, *producer, 0, 1) + b"\x0e\0\0\0\x01\x02" + value + b"\0"
+        batch = struct.pack(">qiibI", 0, len(fields) + 9, -1, 2, crc32c(fields)) + fields
+        partition = struct.pack(">i", 0) + compact(batch) + NO_TAGS
+        body = self.name + struct.pack(">hi", -1, 60_000) + ONE + self.name + ONE + partition + NO_TAGS
+        return self.call(PRODUCE, version, body, ">h", len(self.name) + 6)[0]
+
+    def commit_offset(self, producer, offset, version=5):
+        no_member = struct.pack(">i", -1) + compact(b"") + b"\0"
+        partition = struct.pack(">iqi", 0, offset, -1) + b"\0" + NO_TAGS
+        topics = ONE + self.name + ONE + partition + NO_TAGS
+        body = self.name + self.name + struct.pack(">qh", *producer) + no_member + topics
+        return self.call(TXN_OFFSET_COMMIT, version, body, ">h", len(self.name) + 10)[0]
+
+
+@pytest.fixture
+def producer(cluster, name):
+    cluster.create(name)
+    producer = Producer(cluster, name)
+    yield producer
+    producer.connection.socket.close()
+
+
+def test_the_feature_is_finalized(producer):
+    response = producer.connection.call(API_VERSIONS, 3, NO_TAGS + compact(b"test") + compact(b"1") + NO_TAGS)
+    assert compact(b"transaction.version") + struct.pack(">hh", 2, 2) in response
+
+
+def test_each_transaction_has_its_own_epoch_and_late_requests_miss_the_next_one(cluster, name, producer):
+    error, number, epoch = producer.init()
+    first, second, third = [(number, epoch + n) for n in range(3)]
+    assert (error, producer.produce(first, b"a"), producer.commit_offset(first, 0)) == (0, 0, 0)
+    assert producer.end(first, commit=False) == (0, *second)
+    assert (producer.produce(second, b"b"), producer.commit_offset(second, 1)) == (0, 0)
+
+    assert producer.end(first, commit=False) == (0, *second)
+    assert producer.end(first, commit=True)[0] == INVALID_PRODUCER_EPOCH
+    assert (producer.produce(first, b"c"), producer.commit_offset(first, 2)) == (INVALID_TXN_STATE, INVALID_TXN_STATE)
+
+    assert [producer.end(second, commit=True) for _ in range(2)] == [(0, *third)] * 2
+    assert producer.init()[0] == 0
+    assert producer.end(third, commit=True)[0] == PRODUCER_FENCED
+    wait_until("the commit", lambda: cluster.cli("consume", name, "--until-end", "--output", "%o %v") == "2 b\n")
+    assert cluster.cli("consume", name, "--group", name, "--until-end", "--isolation", "read_uncommitted") == "b\n"
+
+
+def test_older_versions_do_not_join_a_transaction_by_themselves(producer):
+    _, *current = producer.init()
+    assert producer.produce(current, b"a", version=11) == INVALID_TXN_STATE
+    assert producer.commit_offset(current, 0, version=4) == INVALID_TXN_STATE
