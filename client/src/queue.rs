@@ -116,6 +116,10 @@ impl Queues {
         max: Option<u64>,
     ) -> Result<u64, ClientError> {
         let counts = self.describe(name).await?.counts.unwrap_or_default();
+        if let Some(destination) = destination {
+            // A wrong name is reported even if there is nothing to move.
+            self.describe(destination).await?;
+        }
         let (max, mut total) = (max.unwrap_or(counts.available + counts.unread), 0);
         while total < max {
             let destination = destination.unwrap_or_default().to_owned();
@@ -187,11 +191,15 @@ impl Queues {
         .await
     }
 
-    /// Like [`Self::receive`], with all options.
+    /// Like [`Self::receive`], with all options. A request without an `attempt_id` gets a random one, so that a retry after a
+    /// lost response returns the same leases and costs no delivery.
     pub async fn receive_with(
         &self,
-        request: v1::ReceiveRequest,
+        mut request: v1::ReceiveRequest,
     ) -> Result<v1::ReceiveResponse, ClientError> {
+        if request.attempt_id.is_empty() {
+            request.attempt_id = format!("{:032x}", rand::random::<u128>());
+        }
         let (what, wait) =
             (format!("receive from queue {}", request.queue), Duration::from_millis(request.wait_ms.into()));
         self.client

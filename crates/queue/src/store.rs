@@ -16,8 +16,8 @@ const RECORD_BYTES: usize = 512 << 10;
 #[derive(Clone, Debug, Default)]
 #[cfg_attr(feature = "test-util", derive(Hash))]
 pub struct Queue {
-    /// The partitions that it has opened.
-    pub partitions: BTreeMap<PartitionId, PartitionQueue>,
+    /// The partitions that it has opened. They are boxed because most queues have one, and a map allocates room for eleven.
+    pub partitions: BTreeMap<PartitionId, Box<PartitionQueue>>,
     /// The partition that was served last.
     served: Option<PartitionId>,
 }
@@ -65,7 +65,7 @@ impl Queue {
         let (_, id, partition) =
             ready.min_by_key(|(priority, id, _)| (std::cmp::Reverse(*priority), Some(*id) <= served, *id))?;
         self.served = Some(id);
-        Some((id, partition))
+        Some((id, partition.as_mut()))
     }
 }
 
@@ -105,7 +105,7 @@ impl Store {
                 }
             };
             if let Some(partition) = complete {
-                self.queues.entry(name.clone()).or_default().partitions.insert(id, partition);
+                self.queues.entry(name.clone()).or_default().partitions.insert(id, Box::new(partition));
             }
         }
     }
@@ -138,7 +138,7 @@ impl Store {
         let next_token = now.wall_ms.max(0).unsigned_abs() << 10;
         let header = Header { fifo, revision, cursor: start, next_token, ..Header::default() };
         let partitions = &mut self.queues.entry(name.clone()).or_default().partitions;
-        partitions.entry(id).or_insert_with(|| PartitionQueue::open(header, self.rules));
+        partitions.entry(id).or_insert_with(|| Box::new(PartitionQueue::open(header, self.rules)));
     }
 
     /// Forgets a partition, and returns the record that stores this.
@@ -165,12 +165,12 @@ impl Store {
     /// One open partition.
     #[must_use]
     pub fn partition(&self, name: &GroupName, id: PartitionId) -> Option<&PartitionQueue> {
-        self.queues.get(name)?.partitions.get(&id)
+        self.queues.get(name)?.partitions.get(&id).map(Box::as_ref)
     }
 
     /// The same, to run operations on.
     pub fn partition_mut(&mut self, name: &GroupName, id: PartitionId) -> Option<&mut PartitionQueue> {
-        self.queues.get_mut(name)?.partitions.get_mut(&id)
+        self.queues.get_mut(name)?.partitions.get_mut(&id).map(Box::as_mut)
     }
 
     /// All queues in order of name.
@@ -202,7 +202,7 @@ impl Store {
     /// The approximate size of a snapshot in bytes.
     #[must_use]
     pub fn snapshot_size(&self) -> u64 {
-        self.queues.values().flat_map(|q| q.partitions.values()).map(PartitionQueue::snapshot_size).sum()
+        self.queues.values().flat_map(|q| q.partitions.values()).map(|p| p.snapshot_size()).sum()
     }
 
     /// Snapshots of the queues after `after`, whole ones of about `max_bytes` together, and the last of them unless no

@@ -1,16 +1,26 @@
-//! Queues as users meet them: the CLI, the stream, and workers while processes are killed.
+//! Queues as users meet them: the CLI, manifests, the stream, and workers while processes are killed.
+
+mod kills;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    io::{BufRead, BufReader, Read, Write},
+    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
+    os::unix::process::CommandExt,
+    process::Stdio,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
     time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
-use tidemill_client::{Client, ClientConfig, Queues, Settlement, v1};
-use tidemill_e2e::{Cluster, Finished, Options, tidemill};
-use tokio::{sync::mpsc, task::JoinSet, time::timeout};
+use tidemill_client::{Client, ClientConfig, Queues, v1};
+use tidemill_e2e::{Cluster, Finished, Options, program, tidemill};
+use tokio::{sync::mpsc, time::timeout};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -83,6 +93,10 @@ fn messages_are_settled_by_receipt_and_bad_input_is_refused() -> Result<()> {
     fails(&cluster, "create q", 4, "QUEUE_EXISTS")?;
     fails(&cluster, "create r --lease 13h", 2, "queue.lease.ms")?;
     fails(&cluster, "send nowhere x", 3, "UNKNOWN_QUEUE")?;
+    fails(&cluster, "send q x --ttl 0s", 2, "--ttl")?;
+    fails(&cluster, "redrive q --to nowhere", 3, "UNKNOWN_QUEUE")?;
+    let as_group = tidemill(&["--server", &cluster.server(), "group", "delete", "q"], b"", LIMIT)?;
+    ensure!(as_group.code == Some(4) && as_group.stderr.contains("queue delete q"), "{as_group:?}");
     stdout(&cluster, "create f --fifo")?;
     fails(&cluster, "send f x", 2, "key")?;
     assert_eq!(stdout(&cluster, "list -o name")?, "f\nq\n");
@@ -128,82 +142,131 @@ async fn a_stream_leases_no_more_than_its_credit() -> Result<()> {
     cluster.stop()
 }
 
-/// One job in a hundred is poison, and every tenth delivery that a worker gets is abandoned as if the worker had died.
-async fn work(
-    queues: Queues,
-    done: Arc<Mutex<BTreeSet<u32>>>,
-    progress: mpsc::UnboundedSender<()>,
-) -> Result<()> {
-    for turn in 1u64.. {
-        let received = match queues.receive("jobs", 1, Duration::from_secs(5)).await {
-            Err(e) if e.retryable => continue,
-            other => other?,
-        };
-        let Some(message) = received.messages.first() else { continue };
-        let job: u32 = std::str::from_utf8(&message.body)?.parse()?;
-        let settlement = if job % 100 == 7 {
-            Settlement::Release { delay: None, error: "poison".into() }
-        } else if turn % 10 == 0 && message.deliveries == 1 {
-            continue;
-        } else {
-            done.lock().map_err(|e| anyhow::anyhow!("{e}"))?.insert(job);
-            progress.send(())?;
-            Settlement::Acknowledge
-        };
-        // The lease may have ended during a failover. The job is then delivered again.
-        let _expired = queues.settle("jobs", &message.receipt, settlement).await;
+#[test]
+fn a_declared_queue_gets_every_later_record_and_reads_back_as_declared() -> Result<()> {
+    let mut cluster = Cluster::start(Options::default())?;
+    let server = format!("--server={}", cluster.server());
+    let run =
+        |args: &[&str], input: &str| tidemill(&[&[&*server], args].concat(), input.as_bytes(), LIMIT)?.ok();
+    run(&["topic", "create", "jobs"], "")?;
+    run(&["produce", "jobs"], "before\n")?;
+    let manifest = "apiVersion: tidemill.dev/v1alpha1\nkind: ConsumerGroup\nmetadata: {name: jobs}\n\
+                    spec: {clusterRef: {name: local}, mode: Queue, startAt: latest}\n";
+    run(&["apply", "-f", "-"], manifest)?;
+    run(&["produce", "jobs"], "after\n")?;
+    assert_eq!(stdout(&cluster, "work jobs --until-empty -- cat")?, "after");
+
+    let spec = serde_json::json!({
+        "clusterRef": { "name": "local" },
+        "mode": "FifoQueue",
+        "topics": ["jobs", "another"],
+        "delivery": {
+            "leaseDuration": "90s", "maxDeliveries": 1, "backoff": "500ms", "maxBackoff": "1m", "deadLetterTopic": "missing",
+            "deadLetterExpired": true, "delay": "1ms", "ttl": "14d", "maxInFlight": 7, "dedupWindow": "1h",
+            "dedupByContent": true, "dedupScope": "MessageGroup",
+        },
+        "filter": { "keys": ["#", "a.*"], "headers": { "a.b": "1" }, "match": "Any" },
+    });
+    let manifest = format!(
+        "apiVersion: tidemill.dev/v1alpha1\nkind: ConsumerGroup\nmetadata: {{name: all}}\nspec: {spec}\n"
+    );
+    run(&["apply", "-f", "-"], &manifest)?;
+    let read: Value = serde_json::from_str(&run(&["get", "consumergroup", "all", "-o", "json"], "")?.stdout)?;
+    for field in ["mode", "topics", "delivery", "filter"] {
+        assert_eq!(read[0]["spec"][field], spec[field], "{read}");
     }
-    Ok(())
+    assert!(read[0]["spec"]["assignment"].is_null(), "{read}");
+
+    stdout(&cluster, "send all poison --key k --header a.b=1")?;
+    stdout(&cluster, "work all --max 1 -- false")?;
+    assert!(stdout(&cluster, "describe all")?.contains("waiting to be moved: 1\n"));
+    cluster.stop()
+}
+
+/// Runs a worker as a terminal does, and presses Ctrl-C when its command has started. The command ends when the worker
+/// has got the signal, or else waits for the next one. Returns the worker's exit code.
+fn interrupt_worker(cluster: &Cluster, twice: bool) -> Result<Option<i32>> {
+    let go = cluster.root().join(format!("go-{twice}"));
+    let script = r#"echo started; until [ -e "$0" ]; do sleep 0.05; echo running; done"#;
+    let mut worker = program()?
+        .arg(format!("--server={}", cluster.server()))
+        .args(["queue", "work", "jobs", "--", "sh", "-c", script])
+        .arg(&go)
+        .process_group(0)
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let group = Pid::from_child(&worker);
+    let mut lines = BufReader::new(worker.stdout.take().context("no output")?).lines();
+    lines.next().context("the command did not start")??;
+    kill_process_group(group, Signal::INT)?;
+    if !twice {
+        std::fs::write(&go, "")?;
+    }
+    // The output ends only when the command has ended too.
+    let mut repeat = twice;
+    for line in lines {
+        line?;
+        // Another kind of signal, because two of one kind can arrive as one.
+        if std::mem::take(&mut repeat) {
+            kill_process_group(group, Signal::TERM)?;
+        }
+    }
+    Ok(worker.wait()?.code())
+}
+
+#[test]
+fn ctrl_c_lets_a_job_finish_and_a_second_signal_releases_it() -> Result<()> {
+    let mut cluster = Cluster::start(Options::default())?;
+    stdout(&cluster, "create jobs --lease 1h")?;
+    stdout(&cluster, "send jobs a b")?;
+    assert_eq!(interrupt_worker(&cluster, false)?, Some(0));
+    assert_eq!(json(&cluster, "describe jobs")?["acknowledged"], 1);
+    assert_eq!(interrupt_worker(&cluster, true)?, Some(130));
+    let again = json(&cluster, "receive jobs")?;
+    assert_eq!((&again["body"], &again["deliveries"]), (&"b".into(), &2.into()));
+    cluster.stop()
+}
+
+/// Forwards connections to `broker`, and breaks the first one whose response contains `marker`.
+fn lossy_proxy(broker: SocketAddr, marker: &'static [u8], broken: Arc<AtomicBool>) -> Result<SocketAddr> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let address = listener.local_addr()?;
+    let forward = move |mut client: TcpStream, broken: &AtomicBool| -> std::io::Result<()> {
+        let mut server = TcpStream::connect(broker)?;
+        let (mut from, mut to) = (client.try_clone()?, server.try_clone()?);
+        thread::spawn(move || std::io::copy(&mut from, &mut to));
+        let (mut buffer, mut seen) = ([0; 4096], Vec::new());
+        while let n @ 1.. = server.read(&mut buffer)? {
+            seen.extend_from_slice(&buffer[..n]);
+            if seen.windows(marker.len()).any(|bytes| bytes == marker) && !broken.swap(true, Ordering::SeqCst)
+            {
+                break;
+            }
+            client.write_all(&buffer[..n])?;
+        }
+        client.shutdown(Shutdown::Both)
+    };
+    thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let broken = broken.clone();
+            thread::spawn(move || forward(client, &broken));
+        }
+    });
+    Ok(address)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn twenty_workers_finish_every_job_while_brokers_are_killed() -> Result<()> {
-    const JOBS: u32 = 600;
-    let mut cluster = Cluster::start(Options { brokers: 3, ..Options::default() })?;
-    let config = ClientConfig { timeout: Duration::from_secs(60), ..ClientConfig::new([cluster.server()]) };
-    let queues = Client::connect(config).await?.queues();
-    let settings =
-        [("queue.lease.ms", "3000"), ("queue.max.deliveries", "12"), ("queue.dead.letter.topic", "dead")];
-    create(&queues, &settings).await?;
-    for first in (0..JOBS).step_by(50) {
-        send(&queues, first..first + 50).await?;
-    }
-    let (done, mut workers) = (Arc::new(Mutex::new(BTreeSet::new())), JoinSet::new());
-    let (progress, mut finished) = mpsc::unbounded_channel();
-    for _ in 0..20 {
-        workers.spawn(work(queues.clone(), done.clone(), progress.clone()));
-    }
-    for broker in ["broker-0", "broker-1", "broker-2"] {
-        for _ in 0..50 {
-            timeout(LIMIT, finished.recv()).await.context("the workers make no progress")?;
-        }
-        let pid = cluster.pid(broker)?;
-        cluster.kill(broker)?;
-        tokio::task::block_in_place(|| cluster.restarted(broker, pid))?;
-    }
-    let empty = async {
-        loop {
-            if let Some(ended) = workers.try_join_next() {
-                ended??;
-            }
-            if let Ok(v1::Queue { counts: Some(c), .. }) = queues.describe("jobs").await
-                && c.available + c.unread + c.in_flight + c.delayed + c.moving == 0
-            {
-                return anyhow::Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    timeout(LIMIT, empty).await.context("the queue does not drain")??;
-    workers.abort_all();
-
-    let (poison, good): (BTreeSet<u32>, BTreeSet<u32>) = (0..JOBS).partition(|job| job % 100 == 7);
-    assert_eq!(*done.lock().unwrap(), good);
-    let line = format!("--server={} consume dead --until-end", cluster.server());
-    let mut dead = BTreeMap::new();
-    for job in tidemill(&line.split(' ').collect::<Vec<_>>(), b"", LIMIT)?.ok()?.stdout.lines() {
-        *dead.entry(job.parse::<u32>()?).or_insert(0) += 1;
-    }
-    assert_eq!(dead, poison.into_iter().map(|job| (job, 1)).collect());
+async fn a_lost_response_costs_no_delivery() -> Result<()> {
+    let mut cluster = Cluster::start(Options::default())?;
+    stdout(&cluster, "create jobs --lease 1h --max-deliveries 1")?;
+    stdout(&cluster, "send jobs the-only-chance")?;
+    let broken = Arc::new(AtomicBool::new(false));
+    let proxy = lossy_proxy(cluster.address(), b"the-only-chance", broken.clone())?.to_string();
+    let connect_to = vec![("127.0.0.1".to_owned(), proxy.clone())];
+    let config = ClientConfig { connect_to, timeout: LIMIT, ..ClientConfig::new([proxy]) };
+    let received =
+        Client::connect(config).await?.queues().receive("jobs", 1, Duration::from_secs(60)).await?;
+    assert!(broken.load(Ordering::SeqCst));
+    assert_eq!(received.messages.iter().map(|m| m.deliveries).collect::<Vec<_>>(), [1]);
     cluster.stop()
 }

@@ -1,7 +1,7 @@
 //! Creating, changing and deleting queues, and bad input.
 
 use tidemill_broker_core::api::Header;
-use tidemill_types::{GroupConfig, GroupName, StartAt};
+use tidemill_types::{GroupConfig, GroupMode, GroupName, StartAt};
 
 use super::*;
 
@@ -98,5 +98,17 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
         p.b.core.delete_queue(&ctx(), "late").await.unwrap();
     }
     assert_eq!(p.a.stats("q").await.available, 2);
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_that_starts_at_the_end_of_a_later_topic_gets_every_message_sent_to_it() {
+    let p = Pair::start().await;
+    let config =
+        GroupConfig { mode: GroupMode::Queue, start_at: Some(StartAt::Latest), ..GroupConfig::default() };
+    p.a.core.configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(config)).await.unwrap();
+    p.a.core.create_topic(&ctx(), "q", 1, &std::collections::HashMap::new(), false).await.unwrap();
+    p.b.send("q", &["first"]).await;
+    assert_eq!(bodies(&p.a.receive("q", 10).await), ["first"]);
     p.stop().await;
 }

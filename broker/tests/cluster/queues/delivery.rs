@@ -102,6 +102,9 @@ async fn priorities_delays_expiry_groups_and_filters_select_what_is_delivered() 
         vec![keyed("orders.new.eu", "1"), OutgoingMessage { headers, ..keyed("orders.new.us", "2") }],
     )
     .await;
+    let skipped = vec![keyed("orders.new.eu", "3"), keyed("orders.new.us", "4")];
+    let refused = refusal(p.b.core.send_messages(&ctx(), "eu", skipped).await);
+    assert_eq!(refused, (ErrorCode::InvalidArgument, "messages[1]".to_owned()));
     for (queue, expected) in [("orders", &["1", "2"][..]), ("eu", &["1"]), ("rush", &["2"])] {
         assert_eq!(bodies(&p.b.receive(queue, 10).await), expected, "{queue}");
     }

@@ -28,7 +28,8 @@ pub(crate) enum QueueCommand {
     ///
     /// The command reads the body from standard input. TIDEMILL_QUEUE, TIDEMILL_MESSAGE_ID, TIDEMILL_MESSAGE_KEY and
     /// TIDEMILL_DELIVERIES are in its environment. The lease is extended while it runs. If it fails, the message is released
-    /// with the end of its standard error as the reason. The first signal lets running commands finish.
+    /// with the end of its standard error as the reason. The first signal lets running commands finish, and the
+    /// second kills them.
     Work(work::WorkArgs),
     #[command(flatten)]
     Request(Request),

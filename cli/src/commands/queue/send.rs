@@ -73,6 +73,9 @@ struct Sender<'a> {
 }
 
 pub(super) fn run(global: &Global, args: SendArgs) -> Result<(), CliError> {
+    if args.ttl == Some(0) {
+        return Err(CliError::usage("--ttl", "expected a duration of at least 1ms"));
+    }
     let input: Box<dyn Read + Send> = match &args.file {
         Some(path) => Box::new(File::open(path).map_err(|e| unreadable(path, &e))?),
         None => Box::new(std::io::stdin()),

@@ -125,6 +125,7 @@ pub(super) fn describe(form: Output, queue: &v1::Queue) -> Result<(), CliError> 
         ("available", (counts.available + counts.unread).to_string()),
         ("in flight", counts.in_flight.to_string()),
         ("delayed", counts.delayed.to_string()),
+        ("waiting to be moved", counts.moving.to_string()),
         ("oldest message", age(&counts)),
         ("acknowledged", counts.acknowledged.to_string()),
         ("dead letters", counts.dead_lettered.to_string()),

@@ -10,6 +10,7 @@ use std::{
 };
 
 use clap::Args;
+use rustix::process::{Pid, Signal, kill_process_group};
 use tidemill_client::{ClientError, Queues, Settlement, v1};
 use tidemill_types::{ErrorCode, text::escape, units::parse_duration};
 use tokio::{
@@ -23,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::{millis, total};
 use crate::{
     args::Global,
-    commands::connect::{self, failed},
+    commands::connect::{self, Signals, failed},
     error::CliError,
     output,
 };
@@ -65,15 +66,20 @@ struct Worker {
     args: WorkArgs,
     queues: Queues,
     stop: CancellationToken,
+    /// The second signal has arrived.
+    kill: CancellationToken,
 }
 
 pub(super) fn run(global: &Global, args: WorkArgs) -> Result<(), CliError> {
-    connect::run_stoppable(global, |client, stop| async move {
-        let worker = Arc::new(Worker { args, queues: client.queues(), stop });
+    connect::run_reporting(global, |client, Signals { stop, now }| async move {
+        let worker = Arc::new(Worker { args, queues: client.queues(), stop, kill: now });
         let mut jobs = JoinSet::new();
         let mut result = worker.dispatch(&mut jobs).await;
         while let Some(ended) = jobs.join_next().await {
             result = result.and(outcome(ended));
+        }
+        if worker.kill.is_cancelled() {
+            return Err(connect::interrupted("finish the running commands", "a second signal killed them"));
         }
         result
     })
@@ -142,8 +148,16 @@ impl Worker {
                 return Err(CliError::usage(format!("run {program}"), e.to_string()));
             }
         };
+        let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let result = tokio::select! {
+            biased;
             result = finish(child, &message.body) => result,
+            () = self.kill.cancelled() => {
+                if let Some(Err(e)) = group.map(|group| kill_process_group(group, Signal::KILL)) {
+                    warn(&format!("cannot kill the command of message {}: {e}", message.id));
+                }
+                Err("killed, because the worker was stopped".to_owned())
+            }
             never = self.keep_lease(&message, lease) => match never {},
         };
         let settlement = match result {
@@ -171,6 +185,8 @@ impl Worker {
             .env("TIDEMILL_MESSAGE_ID", message.id.replace('\0', ""))
             .env("TIDEMILL_MESSAGE_KEY", OsStr::from_bytes(key))
             .env("TIDEMILL_DELIVERIES", message.deliveries.to_string())
+            // A terminal sends Ctrl-C to a whole process group, which would fail the job.
+            .process_group(0)
             .stdin(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()

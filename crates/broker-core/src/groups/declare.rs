@@ -3,8 +3,10 @@
 //! A group's claim and its applied resets are stored at its coordinator, and its configuration in the quorum. The claim is taken
 //! first and released last, so its holder can repeat whatever fails in between.
 
+use std::sync::Arc;
+
 use tidemill_group::{Declare, GroupError, Release, Released};
-use tidemill_types::{ErrorCode, GroupName, Version};
+use tidemill_types::{ErrorCode, GroupMode, GroupName, Version};
 
 use super::find::group_error;
 use crate::{
@@ -21,7 +23,7 @@ impl Broker {
     /// # Errors
     /// Another claim holds the group, or another broker coordinates it.
     pub async fn declare_group(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
         spec: GroupSpec,
     ) -> Result<(Version, bool), RequestError> {
@@ -30,7 +32,9 @@ impl Broker {
         self.check_group_config(ctx, &group, &config).await?;
         let declare = Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
         let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await?;
+        let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
         let (version, configured) = self.merge_group_config(ctx, &group, config).await?;
+        self.fix_declared_start(ctx, &group, queue_start).await?;
         Ok((version, declared || configured))
     }
 
@@ -68,7 +72,7 @@ impl Broker {
     /// Deletes a group's offsets and then its configuration. It also deletes a group that has only a configuration left.
     ///
     /// # Errors
-    /// `UNKNOWN_GROUP`, the group has members or a claim, or another broker coordinates it.
+    /// `UNKNOWN_GROUP`, the group has members or a claim or is a queue with its own topic, or another broker coordinates it.
     pub async fn delete_group(&self, ctx: &RequestContext, group: &GroupName) -> Result<(), RequestError> {
         self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
         let name = group.clone();
@@ -77,7 +81,10 @@ impl Broker {
             return deleted;
         }
         match self.group_config(ctx, group).await? {
-            Some(_) => self.remove_group_config(ctx, group).await,
+            Some(record) => {
+                self.check_group_deletion(record)?;
+                self.remove_group_config(ctx, group).await
+            }
             None => deleted,
         }
     }

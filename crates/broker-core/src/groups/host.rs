@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tidemill_types::OFFSETS_TOPIC;
 use tokio::sync::watch;
 
@@ -18,6 +19,8 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     let follow = async {
         while let Some(event) = events.next().await {
             if affects_view(&event) {
+                // Building a view visits every topic and group, and it includes all changes that have arrived.
+                while events.next().now_or_never().flatten().is_some() {}
                 let new = View::of(&broker.mirror.table());
                 current.send_if_modified(|view| {
                     let changed = view.topics != new.topics || view.configs != new.configs;

@@ -4,8 +4,8 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use tidemill_queue::{Options, keys};
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, OFFSETS_TOPIC, SETTINGS_LEVEL, Settings, Version,
-    meta::Rejection,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, SETTINGS_LEVEL, Settings,
+    Version, meta::Rejection,
 };
 
 use super::{
@@ -127,11 +127,9 @@ impl Broker {
             }
         }
         forward::refresh_metadata(self, ctx).await?;
-        if start_at.is_some() {
-            // The start must be fixed before the caller sends anything.
-            self.call_queue(ctx, &name, QueueOperation::Describe).await?;
-        }
-        Ok(self.definition(&name)?.info(self))
+        let queue = self.definition(&name)?;
+        self.fix_start(ctx, &queue).await?;
+        Ok(queue.info(self))
     }
 
     fn create_boxed<'a>(
@@ -180,7 +178,9 @@ impl Broker {
             }
         }
         forward::refresh_metadata(self, ctx).await?;
-        Ok(self.definition(&name)?.info(self))
+        let queue = self.definition(&name)?;
+        self.fix_start(ctx, &queue).await?;
+        Ok(queue.info(self))
     }
 
     /// A queue's definition from this broker's view of the metadata, which may lag by a moment.
@@ -292,11 +292,7 @@ impl Broker {
             return Err(RequestError::new(ErrorCode::GroupClaimed, why));
         }
         // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
-        let own = queue
-            .topics
-            .first()
-            .filter(|topic| queue.options.topics.is_empty() && self.deletes_on_ack(topic.id));
-        if own.is_some() && self.queues_of_topic(name.as_str()).len() == 1 {
+        if self.has_own_topic(&queue) {
             match Box::pin(self.delete_topic(ctx, name.as_str())).await {
                 Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
                     return Err(e);
@@ -310,6 +306,24 @@ impl Broker {
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
         if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
             tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
+        }
+        Ok(())
+    }
+
+    /// Whether the queue's topic is deleted with it, unless a resource manages that.
+    fn has_own_topic(&self, queue: &Definition) -> bool {
+        queue.options.topics.is_empty()
+            && queue.topics.first().is_some_and(|topic| self.deletes_on_ack(topic.id))
+            && self.queues_of_topic(queue.name().as_str()).len() == 1
+    }
+
+    /// Refuses to delete a queue as a consumer group if that would leave its own topic behind.
+    pub(crate) fn check_group_deletion(&self, record: GroupRecord) -> Result<(), RequestError> {
+        let name = record.name.clone();
+        if is_queue(&record) && self.has_own_topic(&Definition::of(self, Arc::new(record))) {
+            let why =
+                format!("group {name} is a queue with its own topic: use `tidemill queue delete {name}`");
+            return Err(RequestError::new(ErrorCode::Unsupported, why));
         }
         Ok(())
     }
@@ -361,7 +375,7 @@ impl Broker {
     }
 
     /// Whether a resource claims the group with this name, and whether it has members or committed offsets.
-    async fn name_usage(
+    pub(super) async fn name_usage(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,

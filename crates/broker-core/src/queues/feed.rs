@@ -2,19 +2,21 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tidemill_partition_log::OffsetSpec;
+use tidemill_partition_log::{LogState, OffsetSpec};
 use tidemill_queue::{Message, PartitionQueue, stable_hash};
 use tidemill_types::{PartitionId, StartAt};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     activity::{Activity, step_context},
-    bodies::{Read, unsigned},
+    bodies::{Read, signed, unsigned},
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
 };
-use crate::{broker::Broker, context::RequestContext, error::RequestError, messages::forward::BACKOFF};
+use crate::{
+    api::Isolation, broker::Broker, context::RequestContext, error::RequestError, messages::forward::BACKOFF,
+};
 
 /// Bytes in one read.
 const READ_BYTES: u32 = 1 << 20;
@@ -113,14 +115,18 @@ impl Feed {
     async fn run(self) {
         let (mut retry, mut cursor) = (BACKOFF.start(), None);
         loop {
+            let wait = match cursor {
+                Some(from) => self.wait_locally(from).await,
+                None => Duration::ZERO,
+            };
             let queue = self.broker.definition(&self.activity.name).ok();
             let Some(queue) = queue.filter(|queue| queue.topic(self.id.topic).is_some()) else {
                 self.activity.feeds.lock().cursors.remove(&self.id);
                 return;
             };
             let step = match cursor {
-                None => self.open(&queue).await,
-                Some(from) => self.read(&queue, from).await,
+                None => Box::pin(self.open(&queue)).await,
+                Some(from) => Box::pin(self.read(&queue, from, wait)).await,
             };
             match step {
                 Ok(next) if next != cursor => {
@@ -149,15 +155,26 @@ impl Feed {
         }
     }
 
+    /// Waits for records if this broker serves the partition, because a waiting fetch takes several times the memory.
+    /// Returns how long the next read may wait.
+    async fn wait_locally(&self, from: u64) -> Duration {
+        if !self.activity.feeds.lock().is_wanted() {
+            return Duration::ZERO;
+        }
+        let Some(log) = self.broker.owned.log(self.id).filter(|log| log.state() == LogState::Serving) else {
+            return POLL;
+        };
+        let visible = log.wait_for_visible(signed(from), Isolation::ReadCommitted);
+        let _nothing_arrived = tokio::time::timeout(POLL, visible).await;
+        Duration::ZERO
+    }
+
     /// Returns the queue's cursor, and first opens the partition if it is new to the queue.
     async fn open(&self, queue: &Definition) -> Result<Option<u64>, RequestError> {
         let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
         let found = self.activity.handle.query(ctx.deadline, move |machine| {
             let partitions = &machine.store.queue(&name)?.partitions;
-            Some((
-                partitions.get(&id).map(PartitionQueue::cursor),
-                partitions.keys().any(|p| p.topic == id.topic),
-            ))
+            Some((partitions.get(&id).map(|p| p.cursor()), partitions.keys().any(|p| p.topic == id.topic)))
         });
         let (cursor, knows_topic) = found.await?.unwrap_or_default();
         if cursor.is_some() {
@@ -191,10 +208,9 @@ impl Feed {
     }
 
     /// Reads from `from` on. Returns the queue's cursor, or `None` if the partition is not open.
-    async fn read(&self, queue: &Definition, from: u64) -> Result<Option<u64>, RequestError> {
+    async fn read(&self, queue: &Definition, from: u64, wait: Duration) -> Result<Option<u64>, RequestError> {
         let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
         let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
-        let wait = if self.activity.feeds.lock().is_wanted() { POLL } else { Duration::ZERO };
         let Read { chunks, next, log_start } =
             self.broker.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
         // The options may have changed during the wait.

@@ -62,6 +62,7 @@ async fn inspect(broker: &Arc<Broker>) {
         tokio::time::sleep(INTERVAL).await;
         broker.queues.active.lock().retain(|_, activity| activity.strong_count() > 0);
         broker.queues.appenders.sweep();
+        broker.queues.started.sweep();
         let mut all = inspect_all(broker).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot inspect the queues");
             BTreeMap::new()

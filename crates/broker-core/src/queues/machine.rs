@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemill_partition_log::StoredBatch;
-use tidemill_queue::{Now, Options, PartitionQueue, Record, Store};
+use tidemill_queue::{Now, Options, Record, Store};
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId};
 
@@ -157,13 +157,13 @@ impl StateMachine for QueueMachine {
         let mut changes = self.reconcile();
         let queues = &self.broker.queues;
         let records = self.store.sweep(|name, queue| {
-            if queue.partitions.values().all(PartitionQueue::is_empty) {
+            if queue.partitions.values().all(|p| p.is_empty()) {
                 return;
             }
             let Some((_, options)) = self.options.get(name) else { return };
             queue.advance(options, queue_time(now));
             changes.touched.push(name.clone());
-            if queue.partitions.values().any(PartitionQueue::has_pending) {
+            if queue.partitions.values().any(|p| p.has_pending()) {
                 queues.moves_due.lock().insert(name.clone());
                 queues.moves_signal.notify_one();
             }

@@ -6,7 +6,7 @@ use tidemill_queue::{Queue, Reason, Runs, stable_hash};
 use tidemill_record::Record;
 use tidemill_types::{GroupName, PartitionId};
 
-use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, wire::Response};
+use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response};
 use crate::{api::QueueStats, broker::Broker, context::RequestContext, error::RequestError};
 
 /// Messages that a redrive marks at once.
@@ -19,11 +19,9 @@ pub(super) fn stats(queue: Option<&Queue>, ends: impl Iterator<Item = (Partition
     let mut stats = QueueStats::default();
     for (id, end) in ends {
         let partition = queue.and_then(|queue| queue.partitions.get(&id));
-        stats.unread += end.saturating_sub(partition.map_or(0, tidemill_queue::PartitionQueue::cursor));
+        stats.unread += end.saturating_sub(partition.map_or(0, |p| p.cursor()));
     }
-    for counts in
-        queue.iter().flat_map(|queue| queue.partitions.values()).map(tidemill_queue::PartitionQueue::counts)
-    {
+    for counts in queue.iter().flat_map(|queue| queue.partitions.values()).map(|p| p.counts()) {
         stats.available += counts.available;
         stats.in_flight += counts.in_flight;
         stats.delayed += counts.delayed;
@@ -68,14 +66,19 @@ impl Broker {
         ctx: &RequestContext,
         activity: &Arc<Activity>,
     ) -> Result<Response, RequestError> {
-        let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let (Definition { options, record, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let start_known = !start::is_relative(record.config.start_at);
         let counted = activity.update(ctx.deadline, move |store, name, now| {
             if let Some(queue) = store.queue_mut(name) {
                 queue.advance(&options, now);
             }
-            stats(store.queue(name), ends.into_iter())
+            let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
+            (start_known || all_open).then(|| stats(store.queue(name), ends.into_iter()))
         });
-        counted.await.map(Response::Stats)
+        counted
+            .await?
+            .map(Response::Stats)
+            .ok_or_else(|| RequestError::not_ready("the queue is being opened"))
     }
 
     pub(super) async fn purge(

@@ -25,6 +25,8 @@ mod mover;
 mod receipt;
 mod receive;
 mod send;
+mod share;
+mod start;
 pub(crate) mod state;
 mod state_topic;
 mod trim;

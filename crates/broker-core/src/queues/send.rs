@@ -115,6 +115,20 @@ fn check_fits(topic: &Topic, i: usize, record: &Record) -> Result<(), RequestErr
     Err(RequestError::field(ErrorCode::MessageTooLarge, &format!("messages[{i}]"), &why, &allowed))
 }
 
+/// A message that the queue would skip must not be reported as sent.
+fn check_filter(queue: &Definition, topic: &Topic, i: usize, record: &Record) -> Result<(), RequestError> {
+    let has_header = |name: &str, value: &[u8]| {
+        record.headers.iter().any(|h| h.key == name && h.value.as_deref() == Some(value))
+    };
+    if queue.options.filter.matches(record.key.as_deref(), has_header) {
+        return Ok(());
+    }
+    let why = format!("the filter of queue {} does not match the message", queue.name());
+    let allowed =
+        format!("a key and headers that match; to let filters route it, produce to topic {}", topic.name);
+    Err(RequestError::field(ErrorCode::InvalidArgument, &format!("messages[{i}]"), &why, &allowed))
+}
+
 /// The error for the whole request if nothing was stored.
 fn total_failure(placed: &[Placed]) -> Option<RequestError> {
     let errors: Vec<&RequestError> =
@@ -165,6 +179,8 @@ impl Broker {
             }
         }
         records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
+        records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
+        self.fix_start(ctx, &queue).await?;
         let placed = match window_ms {
             Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
             None => {

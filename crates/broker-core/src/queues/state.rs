@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tidemill_types::GroupName;
 use tokio::sync::Notify;
 
-use super::{activity::Activity, bodies::BodyCache, dedup::Appenders, machine::QueueMachine};
+use super::{activity::Activity, bodies::BodyCache, dedup::Appenders, machine::QueueMachine, start::Started};
 use crate::{config::BrokerConfig, coordinator::handle::Coordinators};
 
 /// The cache of message bodies and the deduplicated writes each get this fraction of the broker's memory.
@@ -24,6 +24,8 @@ pub(crate) struct Queues {
     pub(super) moves_signal: Notify,
     pub(super) bodies: BodyCache,
     pub(super) appenders: Appenders,
+    pub(super) started: Started,
+    pub(super) share_members: Mutex<super::share::Roster>,
     /// Numbers this broker's requests.
     pub(super) requests: AtomicU64,
 }
@@ -38,6 +40,8 @@ impl Queues {
             moves_signal: Notify::new(),
             bodies: BodyCache::new(bytes),
             appenders: Appenders::new(bytes),
+            share_members: Mutex::default(),
+            started: Started::default(),
             requests: AtomicU64::new(0),
         }
     }

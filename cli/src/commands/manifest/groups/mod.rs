@@ -1,6 +1,7 @@
 //! ConsumerGroups: planned by the operator's own code. Without an operator nobody comes back for what has to wait, so that is told
 //! as a refusal.
 
+mod queue;
 mod show;
 
 use std::collections::BTreeSet;

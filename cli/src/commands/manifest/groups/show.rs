@@ -5,7 +5,7 @@ use tidemill_client::v1;
 use tidemill_crd::plan::{GroupWish, shown_assignor, shown_start};
 use tidemill_types::{Assignor, text::escape};
 
-use super::{Kind, Shown, joined};
+use super::{Kind, Shown, joined, queue};
 use crate::commands::table::{self, Row};
 
 /// Namespace and name of the object that claims a group: `ConsumerGroup NAMESPACE/NAME`; without a claim the group's own name.
@@ -111,6 +111,14 @@ fn manifest(s: &Shown) -> Value {
 }
 
 fn spec(c: &GroupWish) -> Map<String, Value> {
+    let mut spec = if queue::mode(c).is_some() { queue::spec(c) } else { stream_spec(c) };
+    if c.start_at.is_some() {
+        spec.insert("startAt".to_owned(), json!(shown_start(c.start_at)));
+    }
+    spec
+}
+
+fn stream_spec(c: &GroupWish) -> Map<String, Value> {
     let mut spec = Map::new();
     spec.insert("topics".to_owned(), json!(c.topics));
     let assignment = if c.assignor == Assignor::Static {
@@ -123,9 +131,6 @@ fn spec(c: &GroupWish) -> Map<String, Value> {
         json!({"strategy": shown_assignor(c.assignor)})
     };
     spec.insert("assignment".to_owned(), assignment);
-    if c.start_at.is_some() {
-        spec.insert("startAt".to_owned(), json!(shown_start(c.start_at)));
-    }
     spec
 }
 
@@ -147,7 +152,12 @@ pub(super) fn text(s: &Shown) -> String {
     ];
     if let Some(c) = &s.seen.config {
         lines.push(("Topics", joined(&c.topics)));
-        lines.push(("Assignment", shown_assignor(c.assignor)));
+        lines.push(match queue::mode(c) {
+            Some(mode) => {
+                ("Mode", format!("{mode} (`tidemill queue describe {}` counts its messages)", name(s)))
+            }
+            None => ("Assignment", shown_assignor(c.assignor)),
+        });
         if c.start_at.is_some() {
             lines.push(("Start at", shown_start(c.start_at)));
         }

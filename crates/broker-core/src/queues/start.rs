@@ -1,0 +1,73 @@
+//! Fixes where a queue starts in its topics.
+//!
+//! The coordinator resolves `latest` when it opens a topic, and skips everything that was stored before. So it must have opened
+//! the topic before a request that declares the queue, or sends to it, succeeds.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
+use tidemill_types::{GroupName, GroupRecord, StartAt, TopicId};
+
+use super::{definition::Definition, wire::QueueOperation};
+use crate::{broker::Broker, context::RequestContext, error::RequestError, messages::forward};
+
+/// A queue's record, and its topics that are open.
+type Opened = (Weak<GroupRecord>, Vec<TopicId>);
+
+/// The queues whose start this broker knows to be fixed.
+#[derive(Default)]
+pub(super) struct Started(Mutex<BTreeMap<GroupName, Opened>>);
+
+impl Started {
+    /// Forgets the queues that were changed or deleted.
+    pub(super) fn sweep(&self) {
+        self.0.lock().retain(|_, (record, _)| record.strong_count() > 0);
+    }
+
+    fn contains(&self, queue: &Definition) -> bool {
+        self.0.lock().get(queue.name()).is_some_and(|(record, topics)| {
+            record.as_ptr() == Arc::as_ptr(&queue.record)
+                && queue.topics.iter().all(|t| topics.contains(&t.id))
+        })
+    }
+}
+
+/// Whether the start depends on when a topic is opened. A time in the future resolves to the end, as `latest` does.
+pub(super) fn is_relative(start_at: Option<StartAt>) -> bool {
+    matches!(start_at, Some(StartAt::Latest | StartAt::Timestamp(_)))
+}
+
+impl Broker {
+    /// Returns once the queue is certain to read every record that is stored from now on.
+    pub(super) async fn fix_start(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Result<(), RequestError> {
+        let started = &self.queues.started;
+        if !is_relative(queue.record.config.start_at) || queue.topics.is_empty() || started.contains(queue) {
+            return Ok(());
+        }
+        Box::pin(self.call_queue(ctx, queue.name(), QueueOperation::Describe)).await?;
+        let topics = queue.topics.iter().map(|topic| topic.id).collect();
+        started.0.lock().insert(queue.name().clone(), (Arc::downgrade(&queue.record), topics));
+        Ok(())
+    }
+
+    /// [`Self::fix_start`] for a queue that has just been declared with `start_at`.
+    pub(crate) async fn fix_declared_start(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+        start_at: Option<StartAt>,
+    ) -> Result<(), RequestError> {
+        if !is_relative(start_at) {
+            return Ok(());
+        }
+        forward::refresh_metadata(self, ctx).await?;
+        self.fix_start(ctx, &self.definition(name)?).await
+    }
+}
