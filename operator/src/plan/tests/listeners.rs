@@ -39,6 +39,15 @@ fn sqs_and_kafka_listeners_get_ports_and_grpc_stays() {
 }
 
 #[test]
+fn clients_and_the_operator_dial_the_port_of_the_grpc_listener() {
+    let w = with(&json!([{"name": "grpc", "port": 9000}]));
+    assert_eq!(w.child("Service", "c")["spec"]["ports"][0]["port"], 9000);
+    assert_eq!(crate::render::client_port(&w.cluster.spec), 9000);
+    let server = &w.child("ConfigMap", "c-client")["data"]["TIDEMILL_SERVER"];
+    assert_eq!(server, "http://c.ns.svc.cluster.local:9000");
+}
+
+#[test]
 fn a_grpc_listener_changes_no_pod() {
     let w = with(&json!([{"name": "outside", "port": 9000, "external": {"type": "LoadBalancer"}}]));
     assert_eq!(w.child("StatefulSet", "c-broker"), with(&json!([])).child("StatefulSet", "c-broker"));
