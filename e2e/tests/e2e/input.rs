@@ -52,6 +52,17 @@ fn windows_text_is_read_as_meant_unless_raw() -> Result<()> {
 }
 
 #[test]
+fn queue_send_skips_blank_lines_and_names_the_line_that_fails() -> Result<()> {
+    let mut cluster = Cluster::start(Options { processes: false, ..Options::default() })?;
+    stdout(&cluster, "queue create q")?;
+    let send = |input: &str| cli(&cluster, "queue send q --key-separator=:", input.as_bytes());
+    fails(&send("a:1\n  \r\nb:2\n")?, 0, "2 messages stored")?;
+    fails(&send("a:1\n\nb\n")?, 2, "line 3: ")?;
+    fails(&send(&format!("a:1\n\n\nb:{}\n", "x".repeat(2 << 20)))?, 2, "line 4: ")?;
+    cluster.stop()
+}
+
+#[test]
 fn times_select_the_right_records_and_wrong_units_delete_nothing() -> Result<()> {
     let mut cluster = Cluster::start(Options::default())?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();

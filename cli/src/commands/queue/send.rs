@@ -86,7 +86,7 @@ pub(super) fn run(global: &Global, args: SendArgs) -> Result<(), CliError> {
         let result = if args.body.is_empty() {
             sender.send_lines(input).await
         } else {
-            sender.send(args.body.iter().map(String::as_bytes).collect()).await
+            sender.send("message", (1..).zip(args.body.iter().map(String::as_bytes)).collect()).await
         };
         if !global.quiet && (result.is_ok() || sender.stored > 0) {
             let duplicates = match sender.duplicates {
@@ -103,7 +103,7 @@ impl Sender<'_> {
     async fn send_lines(&mut self, input: Box<dyn Read + Send>) -> Result<(), CliError> {
         // A wrong name is reported before anybody types.
         self.queues.describe(&self.args.name).await.map_err(|e| failed(&e))?;
-        let mut blocks = lines::start(input)?;
+        let (mut blocks, mut number) = (lines::start(input)?, 0);
         while let Some(block) = blocks.recv().await {
             let block = block.map_err(|error| match error {
                 InputError::LongLine => {
@@ -114,37 +114,61 @@ impl Sender<'_> {
             })?;
             let bodies =
                 lines::split(&block).map(|line| if self.args.raw { line } else { encoding::trim(line) });
-            self.send(bodies.filter(|line| !line.is_empty()).collect()).await?;
+            let numbered = bodies.map(|line| {
+                number += 1;
+                (number, line)
+            });
+            self.send("line", numbered.filter(|(_, line)| !self.skips(line)).collect()).await?;
         }
         Ok(())
     }
 
-    async fn send(&mut self, bodies: Vec<&[u8]>) -> Result<(), CliError> {
+    /// Whether the line is blank. Without a key separator, spaces are a message.
+    fn skips(&self, line: &[u8]) -> bool {
+        line.is_empty() || line.trim_ascii().is_empty() && self.message(line).is_err()
+    }
+
+    /// Sends numbered bodies. `unit` is what errors call them.
+    async fn send(&mut self, unit: &str, bodies: Vec<(usize, &[u8])>) -> Result<(), CliError> {
         if self.args.dedup_id.is_some() && self.stored + self.duplicates + bodies.len() > 1 {
             return Err(CliError::usage(
                 "--dedup-id",
                 "it identifies one message, but the input has several",
             ));
         }
-        let messages = bodies.into_iter().map(|body| self.message(body)).collect::<Result<Vec<_>, _>>()?;
-        for batch in messages.chunks(BATCH) {
-            let results = self.queues.send(&self.args.name, batch.to_vec()).await.map_err(|e| failed(&e))?;
-            let (mut ids, mut first_error) = (String::new(), None::<ClientError>);
-            for result in results {
+        let at = |number: usize, error: CliError| CliError {
+            why: format!("{unit} {number}: {}", error.why),
+            ..error
+        };
+        let messages = bodies.iter().map(|(number, body)| self.message(body).map_err(|e| at(*number, e)));
+        let messages = messages.collect::<Result<Vec<_>, _>>()?;
+        for (batch, bodies) in messages.chunks(BATCH).zip(bodies.chunks(BATCH)) {
+            let results = self.queues.send(&self.args.name, batch.to_vec()).await.map_err(|e| {
+                // The broker names a message by its index in the request.
+                let error = failed(&e);
+                let named =
+                    bodies.iter().enumerate().find(|(i, _)| error.why.contains(&format!("messages[{i}]")));
+                match named {
+                    Some((_, (number, _))) => at(*number, error),
+                    None => error,
+                }
+            })?;
+            let (mut ids, mut first_error) = (String::new(), None::<(usize, ClientError)>);
+            for (result, (number, _)) in results.into_iter().zip(bodies) {
                 match result {
                     Ok(sent) => {
                         *(if sent.duplicate { &mut self.duplicates } else { &mut self.stored }) += 1;
                         ids.push_str(&sent.id);
                     }
-                    Err(error) => drop(first_error.get_or_insert(error)),
+                    Err(error) => drop(first_error.get_or_insert((*number, error))),
                 }
                 ids.push('\n');
             }
             if self.args.print_ids {
                 output::print(&ids)?;
             }
-            if let Some(error) = first_error {
-                return Err(failed(&error));
+            if let Some((number, error)) = first_error {
+                return Err(at(number, failed(&error)));
             }
         }
         Ok(())
