@@ -8,6 +8,7 @@ from cluster import wait_until
 from confluent_kafka import AcknowledgeType, KafkaError, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from helpers import WAIT, error_of, read, start
+from test_protocol import Partition
 from wire import Flexible, coordinator, describe_topic
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
@@ -169,9 +170,11 @@ def test_a_record_belongs_to_one_member_until_its_session_ends(cluster, name):
 
 
 def test_a_record_is_delivered_again_when_its_lease_ends(cluster, name):
-    cluster.write(name, [b"slow"])
+    cluster.create(name)
+    Partition(cluster, name).socket.close()
     from_earliest(cluster, name, share_record_lock_duration_ms=1000)
     assert reset(cluster, name, 0) == 0
+    cluster.write(name, [b"slow"])
     first, second = Session(cluster, name, "a"), Session(cluster, name, "b")
     assert (first.acquire(1), second.acquire(1)) == ([(0, 0, 1)], [(0, 0, 2)])
     assert first.acknowledge(0, 0, ACCEPT) == INVALID_RECORD_STATE
