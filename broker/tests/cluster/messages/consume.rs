@@ -125,7 +125,8 @@ async fn deleted_records_are_reported_as_a_gap() {
 async fn streams_follow_added_partitions_and_a_recreated_topic() {
     let t = Three::start().await;
     let b = &t.brokers[0];
-    let mut streams = [consume(&t.brokers[1], alone()).await, consume(&t.brokers[2], in_group()).await];
+    let patient = v1::ConsumeRequest { revoke_timeout_ms: 600_000, ..in_group() };
+    let mut streams = [consume(&t.brokers[1], alone()).await, consume(&t.brokers[2], patient).await];
     b.admin()
         .alter_topic(v1::AlterTopicRequest { name: TOPIC.into(), partitions: 9, ..Default::default() })
         .await
@@ -136,6 +137,11 @@ async fn streams_follow_added_partitions_and_a_recreated_topic() {
     let (records, token) = receive(&mut streams[1], 100).await;
     assert_numbered(&records, 0..100);
     assert_eq!(commit(b, token.clone()).await, []);
+    // These can never be committed, so the member must not wait for that.
+    publish(b, numbered(400..410)).await;
+    for stream in &mut streams {
+        receive(stream, 10).await;
+    }
 
     b.admin().delete_topic(v1::DeleteTopicRequest { name: TOPIC.into() }).await.unwrap();
     let create = v1::CreateTopicRequest { name: TOPIC.into(), partitions: 2, ..Default::default() };

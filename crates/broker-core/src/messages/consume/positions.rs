@@ -47,6 +47,15 @@ impl Positions {
         self.abandoned |= before.values().any(|p| !p.uncommitted.is_empty());
     }
 
+    /// Ends the wait for a commit of the revoked partitions that `is_deleted` selects, because none can succeed.
+    pub(super) fn expire_deleted(&mut self, now: Instant, is_deleted: impl Fn(PartitionId) -> bool) {
+        for (id, position) in &mut self.partitions {
+            if position.release_at.is_some() && is_deleted(*id) {
+                position.release_at = Some(now);
+            }
+        }
+    }
+
     /// Releases the revoked partitions that are fully committed or have waited long enough. Returns whether there were any.
     pub(super) fn release(&mut self, now: Instant) -> bool {
         let before = self.partitions.len();

@@ -181,6 +181,7 @@ impl Reader {
         if self.options.join.is_none() {
             self.follow_topics()?;
         }
+        self.positions.expire_deleted(Instant::now(), |id| self.broker.live_topic_name(id.topic).is_none());
         if self.positions.release(Instant::now()) {
             self.report_held();
         }
