@@ -75,7 +75,10 @@ impl Coordinator {
     fn check_join(&self, join: &Join) -> Result<(), GroupError> {
         self.check_mode(&join.group)?;
         if self.group(&join.group).is_some_and(|g| g.classic.is_some() && !g.members.is_empty()) {
-            return Err(GroupError::invalid("group", "a group without members that use the Kafka protocol"));
+            return Err(GroupError::invalid(
+                "group",
+                "it has members of Kafka's classic protocol; stop them first, or use another group",
+            ));
         }
         let id = |field, text: &str| match text.len() {
             1..=MAX_ID if text.bytes().all(|b| b.is_ascii_graphic()) => Ok(()),

@@ -190,7 +190,9 @@ fn members_vote_for_a_common_protocol_and_stay_within_the_size_limit() {
 fn an_empty_group_changes_its_kind_and_keeps_its_offsets() {
     let mut w = stable();
     commit(&mut w, "b", 2).unwrap();
-    assert!(matches!(w.try_join(join("grpc")), Err(GroupError::Invalid { field: "group", .. })));
+    assert!(
+        matches!(w.try_join(join("grpc")), Err(GroupError::Invalid { field: "group", why }) if why.contains("stop them first"))
+    );
     assert_eq!(w.c.delete_offsets(&group(), &[p(3)], w.now).answer, Ok(vec![false]));
     let outcome = w.c.reset(Reset { evict: true, ..reset() }, w.now);
     w.took(outcome).unwrap();
