@@ -21,5 +21,6 @@ pub use cluster::{Cluster, Options, free};
 pub use command::{Finished, binary, full, program, run, tidemill};
 pub use http::{get, request};
 pub use load::{Load, Sent, check, client, read_all};
+pub use mount::Mount;
 pub use repairs::{bookie_id, declare_lost, repaired, repaired_at_rest, retire, scrubbed};
 pub use replicas::{Compared, compare_replicas};

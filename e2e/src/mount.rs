@@ -10,14 +10,14 @@ use anyhow::{Context, Result, ensure};
 
 /// A mounted tmpfs; dropping it unmounts it.
 #[derive(Debug)]
-pub(crate) struct Mount(PathBuf);
+pub struct Mount(PathBuf);
 
 impl Mount {
     /// Mounts an empty tmpfs of `mib` MiB on a folder that it makes.
     ///
     /// # Errors
     /// This process may not mount: such a test needs root, or `CAP_SYS_ADMIN` in a mount namespace of its own.
-    pub(crate) fn tmpfs(on: &Path, mib: u64) -> Result<Self> {
+    pub fn tmpfs(on: &Path, mib: u64) -> Result<Self> {
         fs::create_dir_all(on)?;
         let mut command = Command::new("mount");
         command.args(["-t", "tmpfs", "-o", &format!("size={mib}m,mode=0755"), "tidemill-e2e"]).arg(on);

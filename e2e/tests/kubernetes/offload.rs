@@ -1,12 +1,13 @@
-//! Offload to MinIO, and a restore after the namespace was deleted with its volumes.
+//! Offload of five times the bookies' capacity to MinIO, and a restore after the namespace was deleted with its volumes.
 
-use std::{fs, time::Duration};
+use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use tidemill_e2e::Mount;
 use tidemill_e2e::kube::{
-    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, image, kubectl,
-    produce_numbers, seen, together, topic, until,
+    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, image, kubectl, seen,
+    together, topic, until,
 };
 
 use crate::merge::merged;
@@ -14,7 +15,12 @@ use crate::merge::merged;
 const LIMIT: Duration = Duration::from_secs(300);
 const USER: &str = "tidemill";
 const PASSWORD: &str = "dummy-password";
-const RECORDS: u32 = 20_000;
+const DISK_MIB: u64 = 64;
+const RECORD_BYTES: usize = 16 << 10;
+/// Five times [`DISK_MIB`]. Every bookie stores every record.
+const RECORDS: u32 = 20_480;
+/// Records that one run of `produce` writes.
+const STEP: u32 = 2_048;
 
 /// This machine's `minio` as a pod of the namespace `default`, with the bucket `records`.
 struct Minio {
@@ -85,6 +91,64 @@ impl Drop for Minio {
     }
 }
 
+/// Volumes for three bookies that really hold only [`DISK_MIB`]. The test cluster's own volumes have no limit.
+struct SmallDisks {
+    names: Vec<String>,
+    _mounts: Vec<Mount>,
+    _folder: tempfile::TempDir,
+}
+
+impl SmallDisks {
+    fn create(class: &str) -> Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let (mut names, mut mounts) = (Vec::new(), Vec::new());
+        for index in 0..3 {
+            let name = format!("{class}-{index}");
+            let path = folder.path().join(&name);
+            mounts.push(Mount::tmpfs(&path, DISK_MIB)?);
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o777))?;
+            let volume = json!({
+                "apiVersion": "v1",
+                "kind": "PersistentVolume",
+                "metadata": { "name": name },
+                "spec": {
+                    "storageClassName": class,
+                    "capacity": { "storage": "1Gi" },
+                    "accessModes": ["ReadWriteOnce"],
+                    "hostPath": { "path": path },
+                },
+            });
+            apply("default", &volume.to_string())?;
+            names.push(name);
+        }
+        Ok(Self { names, _mounts: mounts, _folder: folder })
+    }
+}
+
+impl Drop for SmallDisks {
+    fn drop(&mut self) {
+        for name in &self.names {
+            // A volume that is left behind goes with the test cluster.
+            drop(kubectl(&["delete", "persistentvolume", name, "--wait=false"]));
+        }
+    }
+}
+
+fn on_small_disks(cluster: &Value, class: &str) -> Value {
+    let config = json!({
+        "bookie.segment-bytes": "5MiB",
+        "bookie.max-entry-bytes": "2MiB",
+        "bookie.group-bytes": "256KiB",
+        "bookie.add-queue-bytes": "4MiB",
+        "bookie.disk-reserve-bytes": "8MiB",
+        "bookie.gc-pass-ms": "500ms",
+        "broker.roll-bytes": "4MiB",
+    });
+    let mut cluster = merged(cluster, &json!({ "spec": { "config": config } }));
+    cluster["spec"]["bookiePools"][0]["storage"]["class"] = json!(class);
+    cluster
+}
+
 fn secret(name: &str, data: &Value) -> Value {
     json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data })
 }
@@ -112,12 +176,27 @@ fn bucket_is(ns: &str, wanted: &str) -> Result<String> {
     })
 }
 
-/// Every record with its partition and offset.
-fn records(ns: &str) -> Result<Vec<String>> {
-    let args = ["consume", "orders", "--from=earliest", "--until-end", "-ojson"];
-    let mut lines: Vec<String> = client(ns, CLUSTER, &args, "", LIMIT)?.lines().map(str::to_owned).collect();
-    lines.sort();
-    Ok(lines)
+fn value(number: u32) -> String {
+    format!("{number:07}-").repeat(RECORD_BYTES / 8)
+}
+
+/// The number, partition and offset of every record, as a new group reads them.
+fn records(ns: &str, group: &str) -> Result<Vec<(u32, String)>> {
+    let args = ["consume", "orders", "--group", group, "--from=earliest", "--until-end", "-o", "%p@%o %v"];
+    let mut found = Vec::new();
+    for line in client(ns, CLUSTER, &args, "", LIMIT)?.lines() {
+        let (place, text) = line.split_once(' ').context("no value")?;
+        let number = text.split('-').next().unwrap_or_default().parse()?;
+        ensure!(text == value(number), "the record at {place} is damaged");
+        found.push((number, place.to_owned()));
+    }
+    found.sort();
+    Ok(found)
+}
+
+fn produce(ns: &str, numbers: std::ops::Range<u32>) -> Result<()> {
+    let lines: String = numbers.map(|number| value(number) + "\n").collect();
+    client(ns, CLUSTER, &["produce", "orders"], &lines, LIMIT).map(drop)
 }
 
 #[test]
@@ -127,12 +206,14 @@ fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
     let namespace = Namespace::create("offload")?;
     let _minio = Minio::start()?;
     let ns = namespace.name();
+    let _disks = SmallDisks::create(ns)?;
+    let first = |secret| on_small_disks(&with_bucket("first", secret), ns);
     let wrong = secret("wrong", &json!({ "accesskey": USER, "secretkey": "another-password" }));
     let right = secret("right", &json!({ "accesskey": USER, "secretkey": PASSWORD }));
-    apply(ns, &together([wrong, right, with_bucket("first", "wrong")]).to_string())?;
+    apply(ns, &together([wrong, right, first("wrong")]).to_string())?;
     namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
     let denied = bucket_is(ns, "AccessDenied")?;
-    apply(ns, &with_bucket("first", "right").to_string())?;
+    apply(ns, &first("right").to_string())?;
     bucket_is(ns, "Available")?;
     namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
 
@@ -141,10 +222,12 @@ fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
         merged(&topic("orders", 2), &json!({ "spec": { "deletionPolicy": "Retain", "offload": offload } }));
     apply(ns, &orders.to_string())?;
     namespace.wait_ready("tmt", "orders", LIMIT)?;
-    produce_numbers(ns, CLUSTER, "orders", 1..=RECORDS, LIMIT)?;
+    for step in 0..RECORDS / STEP {
+        produce(ns, step * STEP..(step + 1) * STEP)?;
+    }
     client(ns, CLUSTER, &["topic", "offload", "orders", "--wait"], "", LIMIT)?;
-    let before = records(ns)?;
-    ensure!(before.len() == RECORDS as usize, "{} records", before.len());
+    let before = records(ns, "replay")?;
+    ensure!(before.iter().map(|(number, _)| *number).eq(0..RECORDS), "{} records", before.len());
     namespace.delete(LIMIT)?;
 
     let namespace = Namespace::create("restore")?;
@@ -157,9 +240,11 @@ fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
     namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
     let message = bucket_is(ns, "Available")?;
     ensure!(message.contains("restored from s3://records/first"), "{message}");
-    ensure!(records(ns)? == before, "the restored records differ");
+    ensure!(records(ns, "restored")? == before, "the restored records differ");
     namespace.wait_ready("tmt", "orders", LIMIT)?;
-    produce_numbers(ns, CLUSTER, "orders", 0..=0, LIMIT)?;
-    ensure!(records(ns)?.len() == before.len() + 1, "the restored topic lost a new record");
-    seen(format!("a wrong key was reported ({denied}); {RECORDS} records came back at the same offsets"))
+    produce(ns, RECORDS..RECORDS + 1)?;
+    ensure!(records(ns, "restored")?.len() == 1, "the restored topic lost a new record");
+    seen(format!(
+        "a wrong key was reported ({denied}); {RECORDS} records, five times the disks, came back at the same offsets"
+    ))
 }
