@@ -50,7 +50,7 @@ pub(crate) struct SettingsArgs {
     /// Give a message up when it has had this many deliveries. [default: 5 with --dead-letter, otherwise no limit]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     max_deliveries: Option<u32>,
-    /// Move messages that are given up to this topic. `queue create` makes it a new queue if it does not exist.
+    /// Move rejected messages, and those that reach the delivery limit, to this topic. `queue create` makes it a new queue if it does not exist.
     /// [default: they are dropped]
     #[arg(long, value_name = "TOPIC", alias = "dead-letter-topic")]
     dead_letter: Option<String>,
