@@ -4,6 +4,8 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 use tidemill_runtime::config::yaml_reason;
 
+const NOT_AN_OBJECT: &str = "expected an object with apiVersion, kind, metadata and spec";
+
 /// An object or the reason why it cannot be read, with its place in the file.
 pub(super) type Found = (String, Result<Value, String>);
 
@@ -17,6 +19,7 @@ pub(super) fn split(file: &str, text: &str) -> Vec<Found> {
             let at = format!("{file} document {number}");
             match document {
                 Ok(Value::Null) => {}
+                Ok(Value::String(_)) => found.push((at, Err(NOT_AN_OBJECT.to_owned() + &pasted_space(text)))),
                 Ok(value) => flatten(at, value, &mut found),
                 Err(e) => {
                     found.push((at, Err(yaml_reason(&e) + &pasted_space(text))));
@@ -68,7 +71,7 @@ fn flatten(at: String, mut value: Value, found: &mut Vec<Found>) {
             }
         }
         Value::Object(_) => found.push((at, Ok(value))),
-        _ => found.push((at, Err("expected an object with apiVersion, kind, metadata and spec".to_owned()))),
+        _ => found.push((at, Err(NOT_AN_OBJECT.to_owned()))),
     }
 }
 
@@ -95,8 +98,10 @@ mod tests {
 
     #[test]
     fn a_no_break_space_is_named_as_a_likely_cause() {
-        let (_, last) = split("f", "apiVersion:\u{a0}v1\nkind: A\n").pop().unwrap();
-        assert!(last.unwrap_err().ends_with("line 1 contains a no-break space (U+00A0)"));
+        for text in ["apiVersion:\u{a0}v1\nkind: A\n", "apiVersion:\u{a0}v1\nkind:\u{a0}A\n"] {
+            let (_, last) = split("f", text).pop().unwrap();
+            assert!(last.unwrap_err().ends_with("line 1 contains a no-break space (U+00A0)"));
+        }
     }
 
     #[test]
