@@ -27,7 +27,8 @@ func work(ctx context.Context, client pb.QueuesClient, queue string, handle func
 	for _, message := range response.GetMessages() {
 		receipts := []string{message.Receipt}
 		if failure := handle(message.Body); failure != nil {
-			_, err = client.Release(ctx, &pb.ReleaseRequest{Queue: queue, Receipts: receipts, Error: failure.Error()})
+			request := &pb.ReleaseRequest{Queue: queue, Receipts: receipts, Error: failure.Error()}
+			_, err = client.Release(ctx, request)
 		} else {
 			_, err = client.Acknowledge(ctx, &pb.AcknowledgeRequest{Queue: queue, Receipts: receipts})
 		}

@@ -50,7 +50,7 @@ fn check(path: &Path) -> usize {
 #[test]
 fn examples_are_what_the_types_say() {
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples");
-    for (folder, kinds) in [("quickstart", 3), ("production", 1), ("kustomize/base", 2)] {
+    for (folder, kinds) in [("quickstart", 3), ("production", 1), ("queue", 4), ("kustomize/base", 2)] {
         let files = std::fs::read_dir(examples.join(folder)).unwrap();
         let seen: usize = files.map(|f| check(&f.unwrap().path())).sum();
         assert_eq!(seen, kinds, "{folder}");
