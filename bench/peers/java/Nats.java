@@ -34,7 +34,8 @@ final class Nats implements Peer {
         connection = io.nats.client.Nats.connect(new Options.Builder().servers(address.split(","))
                 .connectionTimeout(Duration.ofSeconds(2)).reconnectWait(Duration.ofMillis(20)).maxReconnects(-1)
                 // At the first server, which is never struck; what got no answer fails after a second or two, and is sent again.
-                .noRandomize().requestCleanupInterval(Duration.ofSeconds(1))
+                // A queue's full window takes longer than that, because the servers sync each message.
+                .noRandomize().requestCleanupInterval(Duration.ofSeconds(queue ? 30 : 1))
                 .maxMessagesInOutgoingQueue(1_000_000).build());
         stream = connection.jetStream(JetStreamOptions.builder().requestTimeout(Duration.ofSeconds(2)).build());
     }
