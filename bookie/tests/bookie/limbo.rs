@@ -11,6 +11,9 @@ use crate::{
     wait::until,
 };
 
+/// A ledger's lane depends on the lanes' random IDs. With this many, one of two lanes gets them all once in 2^31 runs.
+const LEDGERS: usize = 32;
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_lane_is_limbo_until_everything_is_back() {
     let (quorum, disks) = (Quorum::start().await, Disks::new(2));
@@ -20,7 +23,7 @@ async fn a_lost_lane_is_limbo_until_everything_is_back() {
     let owned = broker.topic("t").await;
     let mut adds = Adds::to(&bookie).await;
     let mut ledgers: Vec<LedgerId> = Vec::new();
-    for _ in 0..8 {
+    for _ in 0..LEDGERS {
         let ledger = broker.ledger(owned, &[id]).await.id;
         for e in 0..3 {
             assert_eq!(adds.add(ledger, e, b"x").await, Code::Ok);
@@ -55,7 +58,7 @@ async fn a_lost_lane_is_limbo_until_everything_is_back() {
         );
         assert_eq!(fence(&bookie, ledger).await, (Code::Unknown, -1));
     }
-    assert!((1..8).contains(&missing.len()), "both lanes held some: {missing:?}");
+    assert!((1..LEDGERS).contains(&missing.len()), "both lanes held some: {missing:?}");
     assert_eq!(adds.add(untouched, 0, b"late").await, Code::Fenced);
     assert_eq!(read_codes(&bookie, untouched, 0, 0).await, [Code::Unknown]);
 
@@ -96,7 +99,7 @@ async fn out_of_lost_it_is_in_limbo_still() {
     let owned = broker.topic("t").await;
     let mut adds = Adds::to(&bookie).await;
     let mut ledgers: Vec<LedgerId> = Vec::new();
-    for _ in 0..8 {
+    for _ in 0..LEDGERS {
         let ledger = broker.ledger(owned, &[member]).await.id;
         assert_eq!(adds.add(ledger, 0, b"x").await, Code::Ok);
         ledgers.push(ledger);
