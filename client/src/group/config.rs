@@ -36,6 +36,7 @@ pub struct GroupConsumerConfig {
     pub client: String,
     /// Where to begin in a partition without a committed offset. The configuration of the group goes first. Anything but
     /// [`Start::Earliest`] is found once and committed at once, so that whoever takes over begins there too.
+    /// A topic that is re-created while the member runs is read from its start. With [`Start::Latest`], so is a new topic.
     pub start: Start,
     /// When positions are committed.
     pub commit: CommitMode,

@@ -61,10 +61,11 @@ impl GroupConsumer {
                 events.extend(self.topics.note(p, *topic_id).map(GroupEvent::Read));
             }
             let configured = a.start_at.as_ref().and_then(start).unwrap_or(self.config.start);
-            // Everything in a re-created topic is new to this member, wherever it was told to begin in the old one.
+            // Everything in a topic that is younger than this member is new to it, wherever it began in the others.
             let from_zero = if configured == Start::Earliest { configured } else { Start::Offset(0) };
-            let (recreated, others) = new.into_iter().partition(|(p, id)| self.topics.is_recreated(p, *id));
-            self.find_starts(recreated, from_zero, a.epoch);
+            let (younger, others) =
+                new.into_iter().partition(|(p, id)| self.topics.starts_at_zero(p, *id, configured));
+            self.find_starts(younger, from_zero, a.epoch);
             self.find_starts(others, configured, a.epoch);
         }
         if self.leaving.is_empty() {

@@ -36,6 +36,7 @@ pub use admin::{Groups, ResetTo};
 pub use config::{CommitMode, GroupConsumerConfig};
 pub(crate) use coordinator::Coordinators;
 pub use offsets::CommittedPosition;
+pub(crate) use recreated::KnownTopics;
 
 /// What a poll of a group's consumer gives.
 #[derive(Clone, Debug)]
@@ -83,7 +84,7 @@ pub struct GroupConsumer {
     commits: JoinSet<Commit>,
     /// Commits that were sent so far, in all lives.
     numbers: u64,
-    topics: recreated::KnownTopics,
+    topics: KnownTopics,
 }
 
 /// A commit that has ended: of which life of the member, what, and the verdicts.
@@ -106,17 +107,19 @@ impl Client {
     /// A configuration outside its limits, `INSTANCE_IN_USE`, `MEMBER_IN_USE`, `UNSUPPORTED` (a group of another mode), or no
     /// answer within the deadline.
     pub async fn group_consumer(&self, config: GroupConsumerConfig) -> Result<GroupConsumer, ClientError> {
-        self.join_group(config, false).await
+        config.check()?;
+        let topics = KnownTopics::describe(self, &config).await?;
+        self.join_group(config, topics, false).await
     }
 
     /// With `replace`, the member takes the place of a live one with the same id. It fails when it is removed from the group
-    /// instead of rejoining, which would displace its own successor.
+    /// instead of rejoining, which would displace its own successor. The caller has checked `config`.
     pub(crate) async fn join_group(
         &self,
         config: GroupConsumerConfig,
+        topics: KnownTopics,
         replace: bool,
     ) -> Result<GroupConsumer, ClientError> {
-        config.check()?;
         let member = Member::start(self.clone(), config.clone(), replace);
         let consumer = self.consumer(config.fetch.clone());
         let group = GroupConsumer {
@@ -132,7 +135,7 @@ impl Client {
             commit_at: Instant::now(),
             commits: JoinSet::new(),
             numbers: 0,
-            topics: recreated::KnownTopics::default(),
+            topics,
             config,
         };
         group.member.joined(self.deadline()).await?;
@@ -298,6 +301,11 @@ impl GroupConsumer {
     /// Leaves the group without a commit.
     pub async fn leave(self) {
         self.member.leave(self.client.deadline()).await;
+    }
+
+    /// For a successor that must still notice the re-creation of these topics.
+    pub(crate) fn known_topics(&self) -> KnownTopics {
+        self.topics.clone()
     }
 
     fn identity(&self) -> Result<(String, u64), ClientError> {

@@ -25,6 +25,8 @@ pub(crate) struct Group {
     /// Partitions of "t" that the member gets, and that it has to give up.
     pub(crate) assigned: Vec<u32>,
     pub(crate) revoking: Vec<u32>,
+    /// How often "t" was re-created. Its first id is 1.
+    pub(crate) recreations: u64,
     pub(crate) revision: u64,
     pub(crate) epoch: u64,
     pub(crate) session_ms: u32,
@@ -84,7 +86,7 @@ impl Group {
             of.iter()
                 .map(|p| v1::AssignedPartition {
                     topic: "t".into(),
-                    topic_id: 1,
+                    topic_id: 1 + self.recreations,
                     partition: *p,
                     epoch: self.epoch,
                 })

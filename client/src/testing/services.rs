@@ -57,7 +57,10 @@ impl v1::metadata_server::Metadata for Broker {
         }
         let mut world = self.world.lock();
         world.describes += 1;
-        let names = r.into_inner().topics;
+        let mut names = r.into_inner().topics;
+        if names.is_empty() {
+            names.extend(world.topics.keys().cloned());
+        }
         let (known, unknown): (Vec<_>, Vec<_>) =
             names.into_iter().partition(|n| world.topics.contains_key(n));
         let topics = known.iter().filter_map(|n| describe(&world, n)).collect();

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::{TransactionConfig, TransactionError, TransactionalProducer, config::invalid};
 use crate::{
     Client, ClientError, CommitMode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent, Isolation,
-    SendRecord, TopicHandle, TopicPartition,
+    SendRecord, TopicHandle, TopicPartition, group::KnownTopics,
 };
 
 /// What [`Pipeline::poll`] returns.
@@ -39,6 +39,8 @@ pub struct Pipeline {
     producer: TransactionalProducer,
     /// `None` after an abort. Joining again resumes at the committed offsets.
     consumer: Option<GroupConsumer>,
+    /// Passed from each consumer to the next, which would otherwise take a re-created topic for the original.
+    topics: KnownTopics,
     commit_at: Instant,
     /// Whether records were sent since the last commit.
     sent: bool,
@@ -67,7 +69,8 @@ impl Client {
         let client = self.with_isolation(Isolation::ReadCommitted);
         // First, because the group withholds its offsets while the previous pipeline's transaction is open.
         let producer = client.transactional_producer(config).await?;
-        let consumer = Some(client.join_group(group.clone(), true).await?);
+        let topics = KnownTopics::describe(&client, &group).await?;
+        let consumer = Some(client.join_group(group.clone(), topics.clone(), true).await?);
         let commit_at = Instant::now() + commit_interval;
         Ok(Pipeline {
             client,
@@ -75,6 +78,7 @@ impl Client {
             commit_interval,
             producer,
             consumer,
+            topics,
             commit_at,
             sent: false,
             committing: None,
@@ -231,7 +235,7 @@ impl Pipeline {
                 // Also finds out whether this pipeline was replaced. Joining would then displace its successor.
                 self.producer.abort().await?;
                 self.sent = false;
-                let joined = self.client.join_group(self.group.clone(), true).await;
+                let joined = self.client.join_group(self.group.clone(), self.topics.clone(), true).await;
                 joined.map_err(TransactionError::Rejected)?
             }
         };
@@ -248,6 +252,7 @@ impl Pipeline {
 
     async fn leave(&mut self) {
         if let Some(consumer) = self.consumer.take() {
+            self.topics = consumer.known_topics();
             consumer.leave().await;
         }
     }
