@@ -53,6 +53,27 @@ enum Done {
     Checked(Vec<(Arc<str>, TopicFacts)>),
 }
 
+/// The work that one look at all partitions found.
+#[derive(Default)]
+struct Plan {
+    /// Partitions to fetch, each with its turn.
+    fetches: HashMap<Line, Vec<(u64, Asked)>>,
+    /// Topics to describe again, each with the newest generation that proved wrong.
+    stale: HashMap<Arc<str>, u64>,
+    /// Starts that can share a request, by owner.
+    starts: BTreeMap<Arc<str>, Vec<(Asked, At)>>,
+    /// Partitions whose topic was re-created.
+    recreated: Vec<TopicPartition>,
+    /// When the first waiting partition can continue.
+    wake: Option<Instant>,
+}
+
+impl Plan {
+    fn wake_by(&mut self, at: Instant) {
+        self.wake = Some(self.wake.map_or(at, |wake| wake.min(at)));
+    }
+}
+
 pub(super) struct Driver {
     shared: Arc<Shared>,
     tasks: JoinSet<Done>,
@@ -133,138 +154,159 @@ impl Driver {
         let now = Instant::now();
         let shared = self.shared.clone();
         let mut state = shared.state.lock();
-        let mut wake: Option<Instant> = None;
-        let mut soonest = |t: Instant| wake = Some(wake.map_or(t, |w: Instant| w.min(t)));
-        let mut fetches: HashMap<Line, Vec<(u64, Asked)>> = HashMap::new();
-        let mut stale: HashMap<Arc<str>, u64> = HashMap::new();
-        let mut starts: BTreeMap<Arc<str>, Vec<(Asked, At)>> = BTreeMap::new();
-        let mut recreated = Vec::new();
+        let mut plan = Plan::default();
         for (source, part) in &mut state.partitions {
-            if !part.wants(now) {
-                if let Some(t) = part.not_before.filter(|_| !part.busy && !part.paused && !part.stopped) {
-                    soonest(t);
-                }
-                continue;
-            }
-            part.not_before = None;
-            let known = shared.client.inner.topology.route(&source.topic, source.partition);
-            if let Some(from) = part.start {
-                part.busy = true;
-                let asked = Asked {
-                    source: source.clone(),
-                    generation: part.generation,
-                    topic_id: part.topic_id,
-                    from: 0,
-                    epoch: 0,
-                };
-                let owner = known.and_then(|(route, _)| route.owner).filter(|_| part.attempt == 0);
-                if let Some((owner, at)) = owner.zip(start::at_hand(from)) {
-                    starts.entry(owner).or_default().push((asked, at));
-                } else {
-                    let client = shared.client.clone();
-                    self.tasks.spawn(async move {
-                        let found = start::resolve(&client, &asked.source, from).await;
-                        Done::Started(asked, found)
-                    });
-                }
-                continue;
-            }
-            match known.filter(|(_, g)| part.stale.is_none_or(|s| *g > s)) {
-                Some((route, _)) if !part.in_group && (1..route.topic_id).contains(&part.topic_id) => {
-                    recreated.push(source.clone());
-                }
-                // The owner of another topic of this name is no owner: either the cache or the group's assignment is behind.
-                Some((route, generation)) => {
-                    match route.owner.filter(|_| same_topic(part.topic_id, route.topic_id)) {
-                        Some(owner) => {
-                            part.topic_id = part.topic_id.max(route.topic_id);
-                            part.stale = None;
-                            let asked = Asked {
-                                source: source.clone(),
-                                generation: part.generation,
-                                topic_id: part.topic_id,
-                                from: part.fetch_at,
-                                epoch: route.epoch,
-                            };
-                            fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
-                        }
-                        None => {
-                            part.stale = Some(generation);
-                            let pause = shared.client.backoff().delay(part.attempt);
-                            part.attempt += 1;
-                            part.not_before = Some(now + pause);
-                            part.failing_since.get_or_insert(now);
-                            soonest(now + pause);
-                        }
-                    }
-                }
-                None => {
-                    let seen = stale.entry(source.topic.clone()).or_default();
-                    *seen = (*seen).max(part.stale.unwrap_or(0));
-                }
-            }
+            self.plan_partition(&mut plan, source, part, now);
         }
-        for source in recreated {
+        for source in std::mem::take(&mut plan.recreated) {
             self.restart(&mut state, source);
-            soonest(now);
+            plan.wake_by(now);
         }
+        self.resolve_starts(plan.starts);
+        self.refresh_topics(plan.stale);
+        for (line, wanted) in plan.fetches {
+            self.start_fetch(&mut state, line, wanted);
+        }
+        // A stream that nobody reads would fill the window of the connection, which others share.
+        self.tails.values_mut().for_each(Tail::close);
+        let next_check = self.check_topics(&state, now);
+        plan.wake.into_iter().chain(next_check).min()
+    }
+
+    /// Decides what a partition needs next: to wait, its start offset, or records.
+    fn plan_partition(&mut self, plan: &mut Plan, source: &TopicPartition, part: &mut Part, now: Instant) {
+        if !part.wants(now) {
+            if let Some(t) = part.not_before.filter(|_| !part.busy && !part.paused && !part.stopped) {
+                plan.wake_by(t);
+            }
+            return;
+        }
+        part.not_before = None;
+        match part.start {
+            Some(from) => self.plan_start(plan, source, part, from),
+            None => self.plan_fetch(plan, source, part, now),
+        }
+    }
+
+    /// Adds a start to its owner's shared request if possible, and otherwise resolves it in a task of its own.
+    fn plan_start(&mut self, plan: &mut Plan, source: &TopicPartition, part: &mut Part, from: Start) {
+        let known = self.shared.client.inner.topology.route(&source.topic, source.partition);
+        part.busy = true;
+        let asked = Asked {
+            source: source.clone(),
+            generation: part.generation,
+            topic_id: part.topic_id,
+            from: 0,
+            epoch: 0,
+        };
+        let owner = known.and_then(|(route, _)| route.owner).filter(|_| part.attempt == 0);
+        if let Some((owner, at)) = owner.zip(start::at_hand(from)) {
+            plan.starts.entry(owner).or_default().push((asked, at));
+        } else {
+            let client = self.shared.client.clone();
+            self.tasks.spawn(async move {
+                let found = start::resolve(&client, &asked.source, from).await;
+                Done::Started(asked, found)
+            });
+        }
+    }
+
+    /// Adds a partition to its owner's fetch, unless its route is outdated, has no owner or leads to a re-created topic.
+    fn plan_fetch(&self, plan: &mut Plan, source: &TopicPartition, part: &mut Part, now: Instant) {
+        let known = self.shared.client.inner.topology.route(&source.topic, source.partition);
+        let Some((route, generation)) = known.filter(|(_, g)| part.stale.is_none_or(|s| *g > s)) else {
+            let seen = plan.stale.entry(source.topic.clone()).or_default();
+            *seen = (*seen).max(part.stale.unwrap_or(0));
+            return;
+        };
+        if !part.in_group && (1..route.topic_id).contains(&part.topic_id) {
+            plan.recreated.push(source.clone());
+            return;
+        }
+        // The owner of another topic of this name is no owner: either the cache or the group's assignment is behind.
+        let Some(owner) = route.owner.filter(|_| same_topic(part.topic_id, route.topic_id)) else {
+            part.stale = Some(generation);
+            let pause = self.shared.client.backoff().delay(part.attempt);
+            part.attempt += 1;
+            part.not_before = Some(now + pause);
+            part.failing_since.get_or_insert(now);
+            plan.wake_by(now + pause);
+            return;
+        };
+        part.topic_id = part.topic_id.max(route.topic_id);
+        part.stale = None;
+        let asked = Asked {
+            source: source.clone(),
+            generation: part.generation,
+            topic_id: part.topic_id,
+            from: part.fetch_at,
+            epoch: route.epoch,
+        };
+        plan.fetches.entry(Line::of(owner, source)).or_default().push((part.turn, asked));
+    }
+
+    fn resolve_starts(&mut self, starts: BTreeMap<Arc<str>, Vec<(Asked, At)>>) {
         for (owner, all) in starts {
             for some in all.chunks(MAX_PER_CALL) {
-                let (client, owner, some) = (shared.client.clone(), owner.clone(), some.to_vec());
+                let (client, owner, some) = (self.shared.client.clone(), owner.clone(), some.to_vec());
                 self.tasks
                     .spawn(async move { Done::StartedTogether(start::together(&client, owner, some).await) });
             }
         }
+    }
+
+    fn refresh_topics(&mut self, stale: HashMap<Arc<str>, u64>) {
         for (topic, seen) in stale {
             if self.refreshing.insert(topic.clone()) {
-                let client = shared.client.clone();
+                let client = self.shared.client.clone();
                 self.tasks.spawn(async move {
                     let answer = client.inner.topology.refresh(&client, &topic, seen).await;
                     Done::Topic(topic, answer)
                 });
             }
         }
-        for (line, mut wanted) in fetches {
-            if self.fetching.contains_key(&line) || !state.has_room(&line) {
-                continue;
-            }
-            // Those that were served longest ago come first.
-            wanted.sort_by_key(|(turn, _)| *turn);
-            wanted.truncate(MAX_PARTITIONS);
-            let asked: Vec<Asked> = wanted.into_iter().map(|(_, a)| a).collect();
-            for a in &asked {
-                if let Some(part) = state.current(&a.source, a.generation) {
-                    part.busy = true;
-                }
-            }
-            let (task, list) = (shared.clone(), asked.clone());
-            let to = line.clone();
-            self.fetches += 1;
-            let number = self.fetches;
-            let mut tail = self.tails.remove(&line).unwrap_or_default();
-            let handle = self.tasks.spawn(async move {
-                let answer =
-                    fetch::fetch(&task.client, &task.config, &task.budget, &to.broker, &list, &mut tail)
-                        .await;
-                Done::Fetched(to, number, list, answer.map(|(fetched, share)| (fetched, share, tail)))
-            });
-            self.fetching.insert(line, (number, handle, asked));
+    }
+
+    /// Starts a line's next fetch, unless one is running or the line's buffer is full.
+    fn start_fetch(&mut self, state: &mut State, line: Line, mut wanted: Vec<(u64, Asked)>) {
+        if self.fetching.contains_key(&line) || !state.has_room(&line) {
+            return;
         }
-        // A stream that nobody reads would fill the window of the connection, which others share.
-        self.tails.values_mut().for_each(Tail::close);
-        if let Some(at) = self.follow_at.filter(|_| !state.partitions.is_empty()) {
-            if at <= now {
-                self.follow_at = None;
-                let topics: BTreeSet<_> = state.partitions.keys().map(|p| p.topic.clone()).collect();
-                let (client, max_age) = (shared.client.clone(), shared.config.follow_every);
-                self.tasks.spawn(async move {
-                    Done::Checked(client.inner.topology.check(&client, Vec::from_iter(topics), max_age).await)
-                });
-            } else {
-                soonest(at);
+        // Those that were served longest ago come first.
+        wanted.sort_by_key(|(turn, _)| *turn);
+        wanted.truncate(MAX_PARTITIONS);
+        let asked: Vec<Asked> = wanted.into_iter().map(|(_, a)| a).collect();
+        for a in &asked {
+            if let Some(part) = state.current(&a.source, a.generation) {
+                part.busy = true;
             }
         }
-        wake
+        let (task, list) = (self.shared.clone(), asked.clone());
+        let to = line.clone();
+        self.fetches += 1;
+        let number = self.fetches;
+        let mut tail = self.tails.remove(&line).unwrap_or_default();
+        let handle = self.tasks.spawn(async move {
+            let answer =
+                fetch::fetch(&task.client, &task.config, &task.budget, &to.broker, &list, &mut tail).await;
+            Done::Fetched(to, number, list, answer.map(|(fetched, share)| (fetched, share, tail)))
+        });
+        self.fetching.insert(line, (number, handle, asked));
+    }
+
+    /// Checks the assigned topics for changes if that is due. Otherwise returns when it will be.
+    fn check_topics(&mut self, state: &State, now: Instant) -> Option<Instant> {
+        let at = self.follow_at.filter(|_| !state.partitions.is_empty())?;
+        if at > now {
+            return Some(at);
+        }
+        self.follow_at = None;
+        let topics: BTreeSet<_> = state.partitions.keys().map(|p| p.topic.clone()).collect();
+        let (client, max_age) = (self.shared.client.clone(), self.shared.config.follow_every);
+        self.tasks.spawn(async move {
+            Done::Checked(client.inner.topology.check(&client, Vec::from_iter(topics), max_age).await)
+        });
+        None
     }
 
     fn done(&mut self, done: Done) {
