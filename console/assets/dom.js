@@ -59,13 +59,22 @@ export function show(element, children) {
 }
 
 /**
- * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once.
+ * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once, and `redraw()` renders the same data again.
  * After an error, the last content stays, dimmed, and `failed` is called.
  * @param {() => Promise<any>} load @param {(data: any) => unknown} render
  */
 export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } = {}) {
   const [status, content] = [h("div", {}), h("div", {}, muted("Loading…"))];
-  let [timer, latest, shown] = [0, 0, ""];
+  let [timer, latest, shown, current] = [0, 0, "", null];
+  function redraw() {
+    if (!current) return;
+    const next = h("div", {}, render(current.data));
+    // An unchanged page keeps its text selection and scroll position.
+    if (next.innerHTML !== shown) {
+      shown = next.innerHTML;
+      show(content, [...next.childNodes]);
+    }
+  }
   async function refresh() {
     clearTimeout(timer);
     const turn = ++latest;
@@ -73,17 +82,13 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
     try {
       const data = await load();
       if (turn !== latest) return;
-      const next = h("div", {}, render(data));
-      // An unchanged page keeps its text selection and scroll position.
-      if (next.innerHTML !== shown) {
-        shown = next.innerHTML;
-        show(content, [...next.childNodes]);
-      }
+      current = { data };
+      redraw();
       status.replaceChildren();
       content.className = "";
     } catch (error) {
       if (turn !== latest) return;
-      [content.className, waitMs] = ["stale", REFRESH_MS];
+      [content.className, waitMs, current] = ["stale", REFRESH_MS, null];
       failed();
       const advice = error.status === 404 ? "Choose a section above to see what exists." : "This page keeps trying.";
       const text = `${error.message.replace(/\.?$/, ".")} ${advice}`;
@@ -96,7 +101,7 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
     }, waitMs);
   }
   refresh();
-  return Object.assign(h("div", {}, status, content), { refresh });
+  return Object.assign(h("div", {}, status, content), { refresh, redraw });
 }
 
 /** Buttons that change `state.page`. @param {{page: number}} state @param {number} total @param {() => void} refresh */

@@ -8,6 +8,8 @@ import { age, bytes, count, duration, some } from "./format.js";
 /** The cluster's status costs a scan of all ledgers. */
 const STATUS_MS = 10_000;
 const STATES = { rw: "writable", ro: "read-only" };
+/** The meter changes color at 85%, where the alert fires, and at 95%, where a bookie becomes read-only by default. */
+const DISK_LEVELS = { optimum: 0, low: 84.5, high: 94.5 };
 
 function health(cluster) {
   const bookies = cluster.bookies.filter((b) => !["lost", "retired"].includes(b.state));
@@ -24,14 +26,26 @@ function health(cluster) {
     : h("p", { class: "health good" }, "Healthy: every partition has an owner, and every ledger has all its replicas.");
 }
 
-function members(cluster) {
+/** A bookie's disk use, or the free space in the metadata if the bookie has not reported its `disk`. */
+function diskUse(bookie, disk) {
+  if (!disk) return h("div", { class: "disk muted" }, `${bytes(bookie.freeBytes)} free at last report`);
+  const used = disk.totalBytes - disk.freeBytes;
+  const percent = Math.floor((100 * used) / disk.totalBytes);
+  const amount = `${bytes(used)} of ${bytes(disk.totalBytes)}`;
+  const labels = { "aria-label": `Disk use of ${bookie.name}`, "aria-valuetext": `${percent}%, ${amount}` };
+  return h("div", { class: "disk" },
+    h("div", {}, h("meter", { max: 100, ...DISK_LEVELS, value: percent, ...labels }), `${percent}%`),
+    h("span", { class: "muted" }, amount));
+}
+
+function members(cluster, disks) {
   const up = (ok, text) => h("span", { class: ok ? "good" : "bad" }, text);
   const { repair, offload } = cluster;
   return h("div", { class: "grid" },
     section("Brokers", table(["Name", "State", "Partitions"],
       cluster.brokers.map((b) => [b.name, up(b.live, b.live ? "up" : "down"), count(b.load)]))),
-    section("Bookies", table(["Name", "State", "Ledgers", "Disk free"],
-      cluster.bookies.map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), bytes(b.freeBytes)]))),
+    section("Bookies", table(["Name", "State", "Ledgers", "Disk use"],
+      cluster.bookies.map((b) => [b.name, up(b.live && b.state === "rw", b.live ? STATES[b.state] ?? b.state : "down"), count(b.load), diskUse(b, disks[b.id])]))),
     section("Metadata quorum", table(["Address", "Role"],
       cluster.quorum.map((m) => [m.address, up(m.reachable, m.reachable ? m.role : "unreachable")]))),
     section("Repairs", repair?.ledgers > 0
@@ -81,9 +95,18 @@ function transactions(list) {
 
 export function overview() {
   const summary = h("div", {});
-  const cluster = live(() => read("cluster"), (data) => {
+  let disks = {};
+  function load() {
+    // The page does not wait for the bookies. If the request fails, it shows the free space in the metadata.
+    read("disks").catch(() => ({})).then((reported) => {
+      disks = reported;
+      cluster.redraw();
+    });
+    return read("cluster");
+  }
+  const cluster = live(load, (data) => {
     summary.replaceChildren(health(data));
-    return members(data);
+    return members(data, disks);
   }, { everyMs: STATUS_MS, failed: () => summary.replaceChildren(h("p", { class: "health bad" }, "The cluster's health is unknown.")) });
   return [summary, traffic(), cluster, section("Open transactions", live(() => read("transactions"), transactions))];
 }

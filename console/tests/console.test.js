@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -42,6 +42,8 @@ const cli = (args, input = "") => execFileSync(BINARY, [`--server=${cluster.serv
 const see = (text) => page.getByText(text).first().waitFor();
 const click = (role, name, within = page) => within.getByRole(role, { name, exact: true }).first().click();
 const confirm = (name) => click("button", name, page.getByRole("dialog"));
+const meter = (bookie) => page.getByRole("meter", { name: `Disk use of ${bookie}` });
+const bookieRow = (bookie) => page.getByRole("row").filter({ hasText: bookie });
 const screenshot = (name) => page.screenshot({ path: `${name}.png` });
 
 before(async () => {
@@ -179,12 +181,30 @@ test("a group is shown and reset whichever broker coordinates it", async () => {
   }
 });
 
+test("the overview shows disk use, and does not wait for it", async () => {
+  let release;
+  const released = new Promise((resolve) => { release = resolve; });
+  const { bookies } = await (await fetch(`${cluster.url}api/cluster`)).json();
+  const { id } = bookies.find((bookie) => bookie.name === "bookie-0");
+  await page.route("**/api/disks?", async (route) => {
+    await released;
+    await route.fulfill({ json: { [id]: { totalBytes: 200 * 2 ** 30, freeBytes: 50 * 2 ** 30 } } });
+  });
+  await page.goto(cluster.url);
+  await bookieRow("bookie-0").getByText("free at last report").waitFor();
+  release();
+  assert.equal(await meter("bookie-0").getAttribute("value"), "75");
+  assert.equal(await meter("bookie-0").getAttribute("aria-valuetext"), "75%, 150 GiB of 200 GiB");
+  await page.unrouteAll({ behavior: "wait" });
+});
+
 test("the overview shows traffic, also in a narrow, dark window", async () => {
   await page.goto(cluster.url);
   const load = start(`--server=${cluster.server}`, "bench", "produce", "--rate=500", "--duration=5m");
   load.stderr.resume();
   await page.getByRole("img", { name: /^Records per second: in [1-9]/ }).waitFor();
   await page.getByRole("img", { name: /^Write latency: p50 \d/ }).waitFor();
+  await meter("bookie-0").waitFor();
   await screenshot("overview");
   await page.emulateMedia({ colorScheme: "dark" });
   await page.setViewportSize({ width: 380, height: 760 });
@@ -197,7 +217,7 @@ test("the overview shows traffic, also in a narrow, dark window", async () => {
 });
 
 test("actions are off unless enabled, and what a manifest owns says so", async () => {
-  cluster = await up("processes", "--processes", "--bookies=1", "--set=broker.console=read-only");
+  cluster = await up("processes", "--processes", "--bookies=2", "--set=broker.console=read-only");
   cli(["apply", "-f", "-"], "{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: owned}, spec: {clusterRef: {name: demo}, partitions: 1}}");
   await page.goto(`${cluster.url}topics/owned`);
   await see("read-only here");
@@ -207,6 +227,21 @@ test("actions are off unless enabled, and what a manifest owns says so", async (
   await see("read-only here");
   const send = () => fetch("/ui/api/publish", { method: "POST", headers: { "tidemill-console": "1" }, body: "name=owned" }).then((r) => r.text());
   assert.match(await page.evaluate(send), /actions are off/);
+});
+
+test("a frozen bookie shows its last reported free space, and the others their disk use", async () => {
+  const pid = Number(readFileSync(join(folder, "processes", "pids", "bookie-1.pid"), "utf8"));
+  process.kill(pid, "SIGSTOP");
+  try {
+    await page.goto(cluster.url);
+    await bookieRow("bookie-0").getByText(/^[\d.,]+ \w*B of [\d.,]+ \w+B$/).waitFor();
+    await bookieRow("bookie-1").getByText(/^[\d.,]+ \w*B free at last report$/).waitFor();
+    assert.equal(await page.getByRole("alert").count(), 0);
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+  await page.reload();
+  await meter("bookie-1").waitFor();
 });
 
 test("no page broke the content security policy or loaded anything from elsewhere", () => {

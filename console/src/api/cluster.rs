@@ -21,6 +21,7 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         members.sort_by_key(|(m, _)| &m.name);
         let describe = |(m, load): &(tidemill_types::Member, u64)| {
             json!({
+                "id": m.id.to_string(),
                 "name": m.name,
                 "address": address(&m.endpoint),
                 "zone": m.zone,
@@ -46,6 +47,15 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "repair": status.repair.map(|r| json!({ "ledgers": r.ledgers, "bytes": r.bytes, "stuck": r.stuck })),
         "offload": offload.map(|o| json!({ "url": o.url, "healthy": o.healthy, "error": o.error })),
     }))
+}
+
+/// The disk space of the bookies that respond, by id. It is separate from the status, which must not wait for a frozen bookie.
+pub(super) async fn disks(call: &Call<'_>) -> Reply {
+    let disks = call.broker.bookie_disks(&call.ctx).await?;
+    let entries = disks.into_iter().map(|(id, disk)| {
+        (id.to_string(), json!({ "totalBytes": disk.total_bytes, "freeBytes": disk.free_bytes }))
+    });
+    Ok(Value::Object(entries.collect()))
 }
 
 /// Counters of the brokers in this process. The page turns them into rates.

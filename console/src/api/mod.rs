@@ -108,6 +108,7 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply
             Ok(json!({ "broker": console.name, "actions": console.mode == ConsoleMode::Actions }))
         }
         (false, "cluster") => cluster::status(&call).await,
+        (false, "disks") => cluster::disks(&call).await,
         (false, "traffic") => cluster::traffic(&call),
         (false, "transactions") => cluster::transactions(&call).await,
         (false, "topics") => topics::list(&call),

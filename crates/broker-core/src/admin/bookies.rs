@@ -1,7 +1,9 @@
-//! Drains bookies, declares them lost and retires them.
+//! Describes bookies, drains them, declares them lost and retires them.
 
-use std::fmt::Display;
+use std::{fmt::Display, time::Duration};
 
+use futures::future::join_all;
+use tidemill_ledger::transport::DiskSpace;
 use tidemill_types::{
     BookieState, ErrorCode, LedgerRecord, Member, MemberId, MemberRole,
     meta::{Answer, Command, Query, Rejection},
@@ -18,8 +20,30 @@ use crate::{
 
 /// Ledgers that are listed individually.
 const EXAMPLES: usize = 100;
+/// How long a bookie may take to report its disk space.
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Broker {
+    /// Requests the disk space of all live bookies concurrently. One that does not respond within a second is left out.
+    ///
+    /// # Errors
+    /// The caller may not describe the cluster.
+    pub async fn bookie_disks(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<Vec<(MemberId, DiskSpace)>, RequestError> {
+        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
+        let bookies: Vec<MemberId> =
+            self.mirror.table().members().filter(|m| is_live_bookie(m)).map(|m| m.id).collect();
+        let deadline = ctx.deadline.at_most(DISK_TIMEOUT);
+        let requests = bookies.into_iter().map(|id| async move {
+            let space = deadline.bound(self.logs.ledgers.disk_space(id)).await.ok().flatten()?;
+            Some((id, space))
+        });
+        Ok(join_all(requests).await.into_iter().flatten().collect())
+    }
+
     /// Returns what still depends on a bookie, which is given by UUID or name.
     ///
     /// # Errors

@@ -17,7 +17,7 @@ use crate::{
         forced::{Refusal, Remains},
         lac::{LacRead, LacUnknown},
     },
-    transport::{GrpcTransport, Transport},
+    transport::{DiskSpace, GrpcTransport, Transport},
 };
 
 /// Recoveries that run at once.
@@ -146,6 +146,12 @@ impl LedgerClient {
     /// What each member holds of the ledger, as it says itself.
     pub async fn holdings(&self, record: &LedgerRecord) -> Vec<(BookieId, Holds)> {
         members::holdings(&self.shared, record).await
+    }
+
+    /// A bookie's disk space, or `None` if the request fails. The caller sets the timeout.
+    pub async fn disk_space(&self, bookie: BookieId) -> Option<DiskSpace> {
+        let target = self.shared.target(bookie)?;
+        self.shared.transport.disk_space(target).await
     }
 
     /// A reader of a CLOSED ledger (up to its last entry); of another one it reads nothing.

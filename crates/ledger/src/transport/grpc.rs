@@ -24,7 +24,7 @@ use tonic::transport::Channel;
 
 use self::crowd::Crowd;
 pub use self::{control::held, data::read_item};
-use super::{AddStream, NoStream, ReadItem, ReadSpec, Target, Transport};
+use super::{AddStream, DiskSpace, NoStream, ReadItem, ReadSpec, Target, Transport};
 use crate::core::{AddAnswer, FenceAnswer, ReadAnswer, Unknown, repair::Held};
 
 /// Largest message taken: a batch of reads with one largest entry on top.
@@ -146,6 +146,13 @@ impl Transport for GrpcTransport {
         match self.control(&target) {
             Ok(client) => control::ranges(client, target, ledger, first, last).boxed(),
             Err(_) => futures::future::ready(Held::Unknown).boxed(),
+        }
+    }
+
+    fn disk_space(&self, target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
+        match self.control(&target) {
+            Ok(client) => control::disk_space(client, target).boxed(),
+            Err(_) => futures::future::ready(None).boxed(),
         }
     }
 }

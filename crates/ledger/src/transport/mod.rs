@@ -73,6 +73,15 @@ pub struct ReadSpec {
 /// The answer about one entry; bytes are not checked yet.
 pub type ReadItem = (EntryId, ReadAnswer<Bytes>);
 
+/// The space on the file systems of a bookie's data directories.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Their size, which is above zero.
+    pub total_bytes: u64,
+    /// What the bookie can still write, at most `total_bytes`.
+    pub free_bytes: u64,
+}
+
 /// Why there is no stream. Always an unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no stream: {0:?}")]
@@ -119,5 +128,10 @@ pub trait Transport: Send + Sync + 'static {
     ) -> BoxFuture<'static, Held> {
         let _ = (target, ledger, first, last);
         Box::pin(std::future::ready(Held::Unknown))
+    }
+
+    /// The bookie's disk space, or `None` if it does not report any.
+    fn disk_space(&self, _target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
+        Box::pin(std::future::ready(None))
     }
 }

@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tidemill_proto::bookie::{
-    Code, FenceRequest, ListRangesRequest, ListRangesResponse, ReadLacRequest, RecoveryAddRequest,
-    WriteLacRequest, WriteLacsRequest, bookie_control_client::BookieControlClient,
+    Code, FenceRequest, GetInfoRequest, GetInfoResponse, Identity, ListRangesRequest, ListRangesResponse,
+    ReadLacRequest, RecoveryAddRequest, WriteLacRequest, WriteLacsRequest,
+    bookie_control_client::BookieControlClient,
 };
 use tidemill_types::{EntryId, EntryRange, LedgerId};
 use tokio::sync::oneshot::Sender;
 use tonic::transport::Channel;
 
-use super::{Target, codes, crowd::Question, identity};
+use super::{DiskSpace, Target, codes, crowd::Question, identity};
 use crate::core::{AddAnswer, FenceAnswer, Unknown, repair::Held};
 
 pub(super) async fn fence(
@@ -134,11 +135,43 @@ pub fn held(answer: &ListRangesResponse) -> Held {
     }
 }
 
+pub(super) async fn disk_space(
+    mut client: BookieControlClient<Channel>,
+    target: Target,
+) -> Option<DiskSpace> {
+    let expected = identity(&target);
+    let response = client.get_info(GetInfoRequest { identity: Some(expected.clone()) }).await;
+    reported_space(&response.ok()?.into_inner(), &expected)
+}
+
+/// Any bookie responds to `GetInfo`, including one that took over the address. One that is starting reports a size of zero.
+fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpace> {
+    let is_expected = info.identity.as_ref()?.bookie == expected.bookie;
+    (is_expected && info.total_bytes > 0).then_some(DiskSpace {
+        total_bytes: info.total_bytes,
+        free_bytes: info.free_bytes.min(info.total_bytes),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use tidemill_proto::bookie::Range;
 
     use super::*;
+
+    #[test]
+    fn disk_space_counts_only_from_the_expected_bookie_once_it_serves() {
+        let bookie = |n| Identity { bookie: vec![n; 16], ..Identity::default() };
+        let space = |identity, total_bytes, free_bytes| {
+            let info = GetInfoResponse { identity, total_bytes, free_bytes, ..GetInfoResponse::default() };
+            reported_space(&info, &bookie(1)).map(|s| (s.total_bytes, s.free_bytes))
+        };
+        assert_eq!(space(Some(bookie(1)), 100, 40), Some((100, 40)));
+        assert_eq!(space(Some(bookie(1)), 100, 101), Some((100, 100)));
+        assert_eq!(space(Some(bookie(1)), 0, 0), None);
+        assert_eq!(space(Some(bookie(2)), 100, 40), None);
+        assert_eq!(space(None, 100, 40), None);
+    }
 
     #[test]
     fn only_a_whole_answer_says_what_is_missing() {
