@@ -46,7 +46,9 @@ def test_a_topic_that_is_created_again_has_a_new_id(cluster, name):
 def test_a_producer_that_a_partition_does_not_know_starts_at_sequence_0(cluster, name):
     cluster.create(name)
     partition = Partition(cluster, name)
-    assert [partition.produce(batch(7_000_001, sequence)) for sequence in (5, 0)] == [(UNKNOWN_PRODUCER_ID, -1), (0, 0)]
+    # If sequence 1 were accepted first, the retry of sequence 0 would be reported as a duplicate and never written.
+    results = [partition.produce(batch(7_000_001, sequence)) for sequence in (1, 0, 1)]
+    assert results == [(UNKNOWN_PRODUCER_ID, -1), (0, 0), (0, 1)]
 
 
 def test_a_size_limit_drops_only_the_last_batches(cluster, name):

@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Instant};
 
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_partition_log::{
-    PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation, producers::producer_of,
+    PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation,
+    producers::{ExpiredProducer, producer_of},
 };
 use tidemill_record::Batch;
 use tidemill_types::PartitionId;
@@ -79,8 +80,13 @@ impl Append {
     }
 
     /// Hands the write to the log, where it continues even if the handle is dropped.
-    pub(super) fn submit(self, log: &Arc<PartitionLog>, room: Reservation) -> ProduceHandle {
-        log.submit(self.batches, room)
+    pub(super) fn submit(
+        self,
+        log: &Arc<PartitionLog>,
+        room: Reservation,
+        expired: ExpiredProducer,
+    ) -> ProduceHandle {
+        log.submit_with(self.batches, room, expired)
     }
 }
 

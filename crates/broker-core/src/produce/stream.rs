@@ -15,6 +15,7 @@ use futures::{
 };
 use tidemill_partition_log::{
     LogState, PartitionLog, ProduceError, ProduceHandle, ProduceOutcome, Reservation,
+    producers::ExpiredProducer,
 };
 use tidemill_types::PartitionId;
 use tokio::sync::mpsc;
@@ -313,7 +314,9 @@ impl Session {
         let Validated { correlation, topic, id, log, append } = frame;
         let frame = Frame { correlation, usage: append.usage };
         let state = match room {
-            Ok(room) => State::Waiting(append.submit(&log, room).map(Ok as fn(LogResult) -> LaneResult)),
+            Ok(room) => State::Waiting(
+                append.submit(&log, room, ExpiredProducer::Refuse).map(Ok as fn(LogResult) -> LaneResult),
+            ),
             Err(e) => State::Done(Ok(Err(e))),
         };
         self.push(&topic, id, frame, state);

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tidemill_partition_log::{LogState, ProduceHandle};
+use tidemill_partition_log::{LogState, ProduceHandle, producers::ExpiredProducer};
 use tidemill_record::partition_for_key;
 use tidemill_types::{Epoch, PartitionId};
 
@@ -14,7 +14,7 @@ use crate::{
     access::{Permission, Resource, authorize},
     api::{Flow, Payload, ProduceRequest, Produced},
     broker::Broker,
-    context::RequestContext,
+    context::{Listener, RequestContext},
     deadline::Deadline,
     error::RequestError,
     route::Topic,
@@ -111,7 +111,10 @@ impl Broker {
             return Err(RequestError::deadline_not_written());
         }
         let stamped_ms = append.stamped_ms();
-        let handle = append.submit(&log, room);
+        // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
+        let kafka = [Listener::KAFKA, Listener::KAFKA_EXTERNAL].contains(&ctx.listener);
+        let expired = if kafka { ExpiredProducer::Resume } else { ExpiredProducer::Refuse };
+        let handle = append.submit(&log, room, expired);
         Ok(PendingWrite { stamped_ms, handle, topic, id, epoch: log.epoch(), usage, deadline, in_flight })
     }
 

@@ -46,7 +46,7 @@ use self::{
 use crate::{
     BatchOutcome, Description, FetchError, ListedOffset, LogContext, LogCounters, LogState, OffsetSpec,
     ProduceError, ProduceOutcome, ReadResult,
-    producers::Sequenced,
+    producers::{ExpiredProducer, Sequenced},
     tier::{OffloadError, TierStatus},
 };
 
@@ -153,6 +153,12 @@ impl PartitionLog {
         self.appender.set_config(config);
     }
 
+    /// Whether full disks leave too few writable bookies for an append.
+    #[must_use]
+    pub fn disks_are_full(&self) -> bool {
+        self.appender.disks_are_full()
+    }
+
     /// Takes `bytes` of the in-flight budget; waits for it up to the configured time.
     ///
     /// # Errors
@@ -164,7 +170,17 @@ impl PartitionLog {
     /// Appends batches, each checked with [`tidemill_record::check()`], as one entry. Never waits: the order of calls is
     /// the order of offsets and of answers.
     pub fn submit(self: &Arc<Self>, batches: Vec<Batch>, reservation: Reservation) -> ProduceHandle {
-        self.appender.submit(batches, reservation)
+        self.submit_with(batches, reservation, ExpiredProducer::Refuse)
+    }
+
+    /// As [`PartitionLog::submit`], with a rule for producers that have expired.
+    pub fn submit_with(
+        self: &Arc<Self>,
+        batches: Vec<Batch>,
+        reservation: Reservation,
+        expired: ExpiredProducer,
+    ) -> ProduceHandle {
+        self.appender.submit(batches, reservation, expired)
     }
 
     /// [`PartitionLog::reserve`] and [`PartitionLog::submit`]. Order among calls that wait for the budget is the order in

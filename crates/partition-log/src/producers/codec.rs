@@ -13,6 +13,8 @@
 //! A producer: id (8), epoch (2), number of batches 1..=5 (1), then each batch in order: first sequence (4), last
 //! sequence (4), offset (8), append time in ms (8). Producers stand in order of their ids over all pieces.
 
+use std::collections::HashMap;
+
 use bytes::Bytes;
 use tidemill_runtime::defaults::PRODUCER_BATCHES;
 use tidemill_types::Offset;
@@ -66,18 +68,21 @@ impl Producers {
     /// The snapshot as of `as_of`: only batches below it. At least one piece, each at most [`MAX_PIECE_BYTES`] long.
     #[must_use]
     pub fn snapshot(&self, as_of: Offset) -> Vec<Bytes> {
-        let mut ids: Vec<i64> = self.map.keys().copied().collect();
+        // Expired producers are stored like the others. The next owner recognises them by their append times.
+        let expired: HashMap<i64, &Known> = self.expired.iter().map(|(id, last)| (*id, last)).collect();
+        let mut ids: Vec<i64> = self.map.keys().chain(expired.keys()).copied().collect();
         ids.sort_unstable();
+        ids.dedup();
         let mut pieces: Vec<(u32, Vec<u8>)> = vec![(0, vec![0; HEAD])];
         for id in ids {
-            let Some(known) = self.map.get(&id) else { continue };
-            let below = known.iter().take_while(|k| k.offset < as_of.0).count();
-            let Some(epoch) = below.checked_sub(1).and_then(|i| known.get(i)).map(|k| k.epoch) else {
-                continue;
-            };
-            let from = below.saturating_sub(PRODUCER_BATCHES);
-            let batches: Vec<&Known> =
-                known.iter().skip(from).take(below - from).filter(|k| k.epoch == epoch).collect();
+            let known = self.map.get(&id).into_iter().flatten();
+            let mut batches: Vec<&Known> = known.take_while(|k| k.offset < as_of.0).collect();
+            if batches.is_empty() {
+                batches.extend(expired.get(&id).copied().filter(|k| k.offset < as_of.0));
+            }
+            let Some(epoch) = batches.last().map(|k| k.epoch) else { continue };
+            batches.drain(..batches.len().saturating_sub(PRODUCER_BATCHES));
+            batches.retain(|k| k.epoch == epoch);
             if pieces.last().is_none_or(|(_, p)| p.len() + PRODUCER + BATCH * batches.len() > MAX_PIECE_BYTES)
             {
                 pieces.push((0, vec![0; HEAD]));

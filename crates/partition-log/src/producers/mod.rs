@@ -16,7 +16,10 @@ mod model;
 mod tests;
 mod transactions;
 
-use std::collections::{HashMap, VecDeque};
+use std::{
+    cmp::Reverse,
+    collections::{HashMap, VecDeque},
+};
 
 use tidemill_record::BatchHeader;
 use tidemill_runtime::defaults::PRODUCER_BATCHES;
@@ -28,6 +31,20 @@ pub(crate) use transactions::{decode_marker, encode_marker};
 
 /// Most producers of one partition.
 pub const MAX_PRODUCERS: usize = 1 << 20;
+/// Most expired producers whose last batch a partition keeps.
+const MAX_EXPIRED: usize = 256;
+
+/// How a write treats a producer that has expired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExpiredProducer {
+    /// It is unknown, so it has to start at sequence 0.
+    Refuse,
+    /// It may also continue after its last batch, if the partition still has that.
+    ///
+    /// Accepting any sequence would lose records: a batch could overtake one that was refused, and the retry of that one
+    /// would then count as a duplicate.
+    Resume,
+}
 
 /// Identity and sequence numbers of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +129,8 @@ struct Known {
 pub struct Producers {
     /// Never an empty list; batches in order of offset.
     map: HashMap<i64, VecDeque<Known>>,
+    /// The last batch of the most recently expired producers, newest first. An entry in `map` takes precedence.
+    expired: Box<[(i64, Known)]>,
     /// Newest epoch of producers from which nothing new is taken, and when that was said. Only in memory: a batch that another
     /// owner could still take was never sent to it.
     #[expect(
@@ -150,7 +169,18 @@ impl Producers {
     /// which a producer's last batch makes it forgotten.
     #[must_use]
     pub fn judge(&self, b: &Sequenced, high_watermark: Offset, expired_before: i64) -> Verdict {
-        match self.judge_open(b, high_watermark, expired_before) {
+        let known = self.map.get(&b.id).filter(|k| last_time(k) > expired_before);
+        self.unless_closed(b, Self::judge_after(known, b, high_watermark))
+    }
+
+    /// Evaluates a batch against its producer's last batches, however old they are.
+    pub(crate) fn judge_expired(&self, b: &Sequenced, high_watermark: Offset) -> Verdict {
+        let kept = self.expired.iter().find(|(id, _)| *id == b.id).map(|(_, last)| VecDeque::from([*last]));
+        self.unless_closed(b, Self::judge_after(self.map.get(&b.id).or(kept.as_ref()), b, high_watermark))
+    }
+
+    fn unless_closed(&self, b: &Sequenced, verdict: Verdict) -> Verdict {
+        match verdict {
             Verdict::Append if self.is_closed(b) => Verdict::Closed,
             verdict => verdict,
         }
@@ -176,8 +206,7 @@ impl Producers {
         self.map.get(&id).is_some_and(|k| last_time(k) > expired_before)
     }
 
-    fn judge_open(&self, b: &Sequenced, high_watermark: Offset, expired_before: i64) -> Verdict {
-        let known = self.map.get(&b.id).filter(|k| last_time(k) > expired_before);
+    fn judge_after(known: Option<&VecDeque<Known>>, b: &Sequenced, high_watermark: Offset) -> Verdict {
         let Some(last) = known.and_then(VecDeque::back) else {
             return if b.first == 0 { Verdict::Append } else { Verdict::UnknownProducer };
         };
@@ -221,6 +250,10 @@ impl Producers {
 
     fn note(&mut self, b: &Sequenced, offset: Offset, append_time_ms: i64, hwm: Offset, rebuilt: bool) {
         let known = self.map.entry(b.id).or_default();
+        // An expired producer starts over. Its old batches would make new ones with the same sequences look like duplicates.
+        if b.first == 0 && known.back().is_some_and(|k| b.epoch <= k.epoch && next(k.last) != 0) {
+            known.clear();
+        }
         known.push_back(Known {
             offset: offset.0,
             append_time_ms,
@@ -254,12 +287,20 @@ impl Producers {
 
     /// Whether one more producer may be known.
     pub(crate) fn has_room_for(&self, id: i64) -> bool {
-        self.map.len() < MAX_PRODUCERS || self.map.contains_key(&id)
+        self.map.len() + self.expired.len() < MAX_PRODUCERS || self.map.contains_key(&id)
     }
 
-    /// Forgets producers whose last batch has an append time at or below `expired_before` (ms).
+    /// Expires producers whose last batch has an append time at or below `expired_before` (ms). For the newest of them,
+    /// that batch is kept for [`ExpiredProducer::Resume`].
     pub fn expire(&mut self, expired_before: i64) {
-        self.map.retain(|_, k| last_time(k) > expired_before);
+        let mut expired = std::mem::take(&mut self.expired).into_vec();
+        // A producer that resumed stays here until its new batch expires, because that batch may not be written yet.
+        expired.retain(|(id, _)| self.map.get(id).is_none_or(|k| last_time(k) > expired_before));
+        let due = self.map.extract_if(|_, k| last_time(k) <= expired_before);
+        expired.extend(due.filter_map(|(id, known)| Some((id, *known.back()?))));
+        expired.sort_unstable_by_key(|(_, last)| Reverse(last.offset));
+        expired.truncate(MAX_EXPIRED);
+        self.expired = expired.into_boxed_slice();
         if let Some(closed) = &mut self.closed {
             closed.retain(|_, (_, at)| *at > expired_before);
             if closed.is_empty() {

@@ -71,6 +71,50 @@ fn expiry_is_by_append_time_and_gives_its_own_verdict() {
     assert!(p.is_empty());
 }
 
+fn restored(p: &Producers, as_of: i64) -> Producers {
+    let mut r = SnapshotReader::default();
+    assert_eq!(r.add(&p.snapshot(Offset(as_of))[0]), Ok(true));
+    r.finish()
+}
+
+#[test]
+fn only_the_newest_expired_producers_are_kept() {
+    let of = |id, first| Sequenced { id, epoch: 0, first, last: first };
+    let last = i64::try_from(MAX_EXPIRED).unwrap();
+    let mut p = Producers::default();
+    for id in 0..=last {
+        p.replay(&of(id, 0), Offset(id), id);
+        p.expire(id);
+    }
+    for p in [restored(&p, last + 1), p] {
+        let verdicts = [0, 1, last].map(|id| p.judge_expired(&of(id, 1), Offset(last + 1)));
+        assert_eq!(verdicts, [Verdict::UnknownProducer, Verdict::Append, Verdict::Append]);
+    }
+}
+
+#[test]
+fn a_resumed_producer_continues_after_its_last_written_batch() {
+    let mut p = Producers::default();
+    p.replay(&b(0, 0, 4), Offset(0), 1);
+    p.expire(1);
+    p.push(&b(0, 5, 5), Offset(5), 9, Offset(5));
+    p.expire(1);
+    assert_eq!(restored(&p, 5).judge_expired(&b(0, 5, 5), Offset(5)), Verdict::Append);
+    assert_eq!(restored(&p, 6).judge_expired(&b(0, 6, 6), Offset(6)), Verdict::Append);
+    p.expire(9);
+    assert!(matches!(p.judge_expired(&b(0, 5, 5), Offset(6)), Verdict::Duplicate { offset: Offset(5), .. }));
+    assert_eq!(restored(&p, 6).judge_expired(&b(0, 6, 6), Offset(6)), Verdict::Append);
+}
+
+#[test]
+fn an_expired_producer_that_starts_over_has_no_duplicates_from_before() {
+    let mut p = Producers::default();
+    p.replay(&b(0, 0, 4), Offset(0), 1);
+    assert_eq!(p.judge(&b(0, 0, 0), Offset(5), 1), Verdict::Append);
+    p.push(&b(0, 0, 0), Offset(5), 9, Offset(5));
+    assert_eq!(p.judge(&b(0, 1, 1), Offset(6), 1), Verdict::Append);
+}
+
 #[test]
 fn a_snapshot_leaves_out_what_stands_behind_its_place() {
     let mut p = Producers::default();

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use tidemill_partition_log::{ProduceError, WriteOutcome};
-use tidemill_types::{Offset, Replication, TopicConfig};
+use tidemill_partition_log::{ProduceError, WriteOutcome, producers::ExpiredProducer};
+use tidemill_types::{Offset, Replication, TopicConfig, meta::Command};
 
-use crate::cluster::{Cluster, batch, produce, settle, submit};
+use crate::cluster::{Cluster, NOW_MS, batch, produce, settle, submit};
 
 const PRODUCER: i64 = 7;
 
@@ -128,6 +128,38 @@ async fn bug_7_redpanda_22670_an_expired_producer_has_an_error_of_its_own_and_ca
     // With its next epoch, or a new id, it goes on at once.
     log.produce(vec![batch(&["b"], Some((PRODUCER, 1, 0)))]).await.unwrap();
     log.produce(vec![batch(&["c"], Some((PRODUCER + 1, 0, 0)))]).await.unwrap();
+}
+
+/// redpanda-data/redpanda#22757: some Kafka clients cannot recover from an error for an expired producer.
+#[tokio::test(start_paused = true)]
+async fn an_expired_producer_can_resume_only_after_its_last_batch_also_with_a_new_owner() {
+    let c = Cluster::with(|c| c.producer_expiry = Duration::from_secs(60));
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    log.produce(vec![at("a", 0)]).await.unwrap();
+    b.tick(&log, Duration::from_secs(61));
+    // The ledger of the second owner begins with a snapshot, which is all that the third one reads.
+    log.release().await;
+    c.quorum.own(Command::Tick { wall_ms: NOW_MS + 122_000, jump: true });
+    let b = c.broker(2);
+    let log = c.serve(&b).await;
+    b.tick(&log, Duration::from_secs(61));
+    assert_eq!(log.describe().producers, 0);
+    produce(&log, "x").await;
+    log.release().await;
+    let b = c.broker(3);
+    let log = c.serve(&b).await;
+    let resume = async |batch: tidemill_record::Batch| {
+        let room = log.reserve(batch.bytes.len()).await.unwrap();
+        log.submit_with(vec![batch], room, ExpiredProducer::Resume).await.map(|done| done.base_offset)
+    };
+    let unknown = |id| ProduceError::UnknownProducer { id };
+    assert_eq!(log.produce(vec![at("b", 1)]).await.unwrap_err(), unknown(PRODUCER));
+    assert_eq!(resume(batch(&["z"], Some((8, 0, 5)))).await, Err(unknown(8)));
+    assert_eq!(resume(at("c", 2)).await, Err(ProduceError::OutOfOrder { expected: 1, found: 2 }));
+    assert_eq!(resume(at("b", 1)).await, Ok(Offset(2)));
+    assert_eq!(resume(at("c", 2)).await, Ok(Offset(3)));
+    assert_eq!(resume(at("b", 1)).await, Ok(Offset(2)));
 }
 
 /// apache/kafka#13796: the first sequence was not checked when no state exists: a retry loop, or reordering.

@@ -19,13 +19,14 @@ use crate::{
         pending::{LogPosition, PendingEntry, Reservation, Waiter},
         tail::Tail,
     },
-    producers::Producers,
+    producers::{ExpiredProducer, Producers},
     roll_bytes,
 };
 
 /// A produce request that has no offsets yet.
 pub(super) struct Request {
     pub(super) batches: Vec<Batch>,
+    pub(super) expired: ExpiredProducer,
     pub(super) tx: oneshot::Sender<Result<ProduceOutcome, ProduceError>>,
     pub(super) reservation: Option<Reservation>,
 }

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     LogState, ProduceError, ProduceOutcome,
     partition::pending::{PendingEntry, ProduceHandle, Reservation, Waiter},
-    producers::{Sequenced, Verdict},
+    producers::{ExpiredProducer, Sequenced, Verdict},
 };
 
 /// How far the append time of a queued request may lag behind the clock.
@@ -43,6 +43,12 @@ impl Appender {
             Ok(Ok(permit)) => Ok(Reservation { _permit: permit }),
             _ => Err(ProduceError::Overloaded { retry_after: wait }),
         }
+    }
+
+    pub(in crate::partition) fn disks_are_full(&self) -> bool {
+        let bookies = self.owner.ctx.meta.bookies();
+        let ack_quorum = self.state.lock().config.replication.ack_quorum;
+        disks_are_full(&bookies.borrow(), ack_quorum)
     }
 
     /// Waits for disk space before anything is submitted, so nothing is written if the disks stay full. All requests
@@ -75,9 +81,10 @@ impl Appender {
         self: &Arc<Self>,
         batches: Vec<Batch>,
         reservation: Reservation,
+        expired: ExpiredProducer,
     ) -> ProduceHandle {
         let (tx, receiver) = oneshot::channel();
-        let request = Request { batches, tx, reservation: Some(reservation) };
+        let request = Request { batches, expired, tx, reservation: Some(reservation) };
         self.owner.ctx.calls.fetch_add(1, Ordering::Relaxed);
         let mut state = self.state.lock();
         match state.phase {
@@ -124,8 +131,7 @@ impl Appender {
             Some(entry) if now - entry.append_time_ms <= SHARED_TIME_MS => entry.append_time_ms,
             _ => now,
         };
-        let (base, admission) =
-            (state.sequenced.next_offset, self.admit(state, &request.batches, append_time_ms));
+        let (base, admission) = (state.sequenced.next_offset, self.admit(state, &request, append_time_ms));
         match admission {
             Err(e) => {
                 let _ = request.tx.send(Err(e));
@@ -171,16 +177,17 @@ impl Appender {
     fn admit(
         &self,
         state: &mut State,
-        batches: &[Batch],
+        request: &Request,
         append_time_ms: i64,
     ) -> Result<Admission, ProduceError> {
+        let batches = request.batches.as_slice();
         self.check_sizes(state, batches)?;
         let ids: Vec<i64> = match batches {
             [_] => Vec::new(),
             many => many.iter().filter_map(|b| Sequenced::of(&b.header)).map(|s| s.id).collect(),
         };
         let saved = state.producers.saved(ids.iter().copied());
-        let result = self.admit_each(state, batches, append_time_ms);
+        let result = self.admit_each(state, batches, request.expired, append_time_ms);
         if result.is_err() {
             state.producers.restore(saved);
         }
@@ -210,6 +217,7 @@ impl Appender {
         &self,
         state: &mut State,
         batches: &[Batch],
+        on_expired: ExpiredProducer,
         append_time_ms: i64,
     ) -> Result<Admission, ProduceError> {
         let hwm = self.tail.high_watermark();
@@ -222,7 +230,12 @@ impl Appender {
                 Some(s) if !state.producers.has_room_for(s.id) => {
                     return Err(ProduceError::Overloaded { retry_after: Duration::from_mins(1) });
                 }
-                Some(s) => state.producers.judge(s, hwm, expired),
+                Some(s) => match (state.producers.judge(s, hwm, expired), on_expired) {
+                    (Verdict::UnknownProducer, ExpiredProducer::Resume) => {
+                        state.producers.judge_expired(s, hwm)
+                    }
+                    (verdict, _) => verdict,
+                },
                 None => Verdict::Append,
             };
             let duplicate = |offset, append_time_ms, wait, rebuilt| Admission::Duplicate {

@@ -71,7 +71,8 @@ impl Appender {
             let Some(marker) = choose(self.writable_transactions(&mut state)?) else { return Ok(false) };
             let batch = encode_marker(marker)
                 .map_err(|_| ProduceError::UnknownProducer { id: marker.producer.id })?;
-            self.sequence(&mut state, Request { batches: vec![batch], tx, reservation });
+            let expired = crate::producers::ExpiredProducer::Refuse;
+            self.sequence(&mut state, Request { batches: vec![batch], expired, tx, reservation });
             self.drive_if_needed(&mut state);
         }
         ProduceHandle { receiver }.await.map(|_| true)
