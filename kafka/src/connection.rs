@@ -35,6 +35,9 @@ const MIN_FRAME: usize = 10;
 const MAX_IN_FLIGHT: usize = 64;
 /// The same for requests other than writes. They hold their decoded bodies while they wait.
 const MAX_WAITING_READS: usize = 2;
+/// This much of a request is read before the broker's memory is charged for it. Small requests therefore never wait for
+/// memory, and a client cannot take it from others just by announcing a large request.
+const UNCHARGED_BYTES: usize = 64 << 10;
 /// A response from this size on is charged to the broker's memory while it is sent.
 const CHARGE_FROM: usize = 64 << 10;
 /// A connection without requests is closed after this time, as in Kafka.
@@ -130,8 +133,7 @@ impl Connection {
                 ApiKey::Produce => None,
                 _ => waiting_reads.clone().acquire_owned().await.ok(),
             };
-            let mut charge = self.reserve(broker, len).await;
-            let frame = timeout(TRANSFER_TIMEOUT, read_rest(&mut input, start, len)).await??;
+            let (frame, mut charge) = self.read_frame(broker, &mut input, start, len).await?;
             self.settings.metrics.count_request(api);
             let (header, mut body) = RequestHeader::decode(api, frame)?;
             let call = Call {
@@ -142,7 +144,9 @@ impl Connection {
                 share_sessions: Arc::clone(&share_sessions),
             };
             if api == ApiKey::Produce {
-                charge.received();
+                if let Some(charge) = &mut charge {
+                    charge.received();
+                }
                 // Once they are submitted, the bytes are charged as unacknowledged writes instead.
                 place.send(dispatch::produce(call, &mut body).await?);
                 continue;
@@ -150,13 +154,36 @@ impl Connection {
             let pending = dispatch::other(call, &mut body)?;
             place.send(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
-                charge.received();
+                if let Some(charge) = &mut charge {
+                    charge.received();
+                }
                 // These wait for a long time, and what they keep is limited by the core.
                 let parks = matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
                 let _held = (turn, (!parks).then_some(charge));
                 pending.await
             }));
         }
+    }
+
+    /// Reads the frame of `len` bytes that began with `start`. Only a large one is charged.
+    async fn read_frame(
+        &self,
+        broker: &Broker,
+        input: &mut (impl AsyncRead + Unpin),
+        start: [u8; 4],
+        len: usize,
+    ) -> Result<(Bytes, Option<RequestCharge>), Closed> {
+        let uncharged = len.min(UNCHARGED_BYTES);
+        let mut frame = Vec::with_capacity(uncharged);
+        frame.extend_from_slice(&start);
+        timeout(TRANSFER_TIMEOUT, fill(input, &mut frame, uncharged)).await??;
+        if len == uncharged {
+            return Ok((frame.into(), None));
+        }
+        let charge = self.reserve(broker, len).await;
+        frame.reserve_exact(len - uncharged);
+        timeout(TRANSFER_TIMEOUT, fill(input, &mut frame, len)).await??;
+        Ok((frame.into(), Some(charge)))
     }
 
     /// Waits for memory. Meanwhile the socket is not read, which slows the client down.
@@ -207,16 +234,15 @@ async fn read_start(input: &mut (impl AsyncRead + Unpin)) -> Result<(ApiKey, usi
     Ok((api, within(if api == ApiKey::Produce { MAX_PRODUCE_FRAME } else { MAX_FRAME })?, start))
 }
 
-async fn read_rest(input: &mut (impl AsyncRead + Unpin), start: [u8; 4], len: usize) -> io::Result<Bytes> {
-    let mut frame = Vec::with_capacity(len);
-    frame.extend_from_slice(&start);
-    let mut rest = input.take((len - start.len()) as u64);
+/// Reads until `frame` has `len` bytes.
+async fn fill(input: &mut (impl AsyncRead + Unpin), frame: &mut Vec<u8>, len: usize) -> io::Result<()> {
+    let mut rest = input.take((len - frame.len()) as u64);
     while frame.len() < len {
-        if rest.read_buf(&mut frame).await? == 0 {
+        if rest.read_buf(frame).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }
-    Ok(frame.into())
+    Ok(())
 }
 
 async fn write_all(output: &mut (impl AsyncWrite + Unpin), buffers: &[Bytes]) -> Result<(), Closed> {

@@ -1,6 +1,7 @@
 """Details that clients rely on and bad input, with requests that are encoded here."""
 
 import re
+import select
 import socket
 import struct
 import urllib.request
@@ -204,6 +205,17 @@ def test_a_malformed_request_closes_only_its_connection(cluster, data):
     bad.socket.sendall(data)
     assert bad.is_closed()
     assert good.call(API_VERSIONS, 0, b"")[:2] == b"\0\0"
+
+
+def test_announcing_a_large_request_takes_no_memory_from_other_clients(partition):
+    stalled = [socket.create_connection(partition.socket.getpeername(), timeout=WAIT) for _ in range(4)]
+    for connection in stalled:
+        connection.sendall(struct.pack(">ihh", 100 << 20, PRODUCE, 3))
+    # The second request is large enough to be charged.
+    assert [partition.produce(batch() * count) for count in (1, 2000)] == [(0, 0), (0, 1)]
+    assert select.select(stalled, [], [], 0)[0] == [], "the writes waited until a connection was closed"
+    for connection in stalled:
+        connection.close()
 
 
 def test_rejected_requests_are_counted(cluster):

@@ -15,6 +15,13 @@ use crate::{
 
 /// One read-ahead takes at most this fraction of the free budget, so that many partitions can read ahead at once.
 const FREE_SHARE: usize = 16;
+/// A read may have this size even if the budget is used up. Waiting instead would let one slow ledger stall all others.
+const MIN_READ_BYTES: usize = 256 << 10;
+
+/// How much of `max_bytes` one read may ask for while `free` bytes of the budget are left.
+fn affordable(max_bytes: usize, free: usize) -> usize {
+    max_bytes.min((free / 2).max(MIN_READ_BYTES))
+}
 
 /// A background read of the entries after a run.
 pub(super) struct Prefetch {
@@ -29,7 +36,7 @@ impl Drop for Prefetch {
 }
 
 impl Reader<'_> {
-    /// Reads the entries after a run, more than `max_bytes` if the budget allows.
+    /// Reads the entries after a run, more or less than `max_bytes` depending on the free budget.
     pub(super) async fn read_run(
         &self,
         mut previous: Run,
@@ -49,8 +56,9 @@ impl Reader<'_> {
             read
         } else {
             let ahead = self.ctx.config.read_ahead_bytes.min(self.free_share());
-            let reading = self.try_reserve(ahead);
-            let want = if reading.is_some() { max_bytes.max(ahead) } else { max_bytes };
+            let free = self.ctx.catch_up.available_permits();
+            let want = affordable(max_bytes, free).max(ahead);
+            let _reading = self.try_reserve(want.min(free));
             handle.read_range(from, last, want).await.map_err(|e| fetch_error(&e, offset))?
         };
         // The result can exceed the requested size by up to one entry.
@@ -89,5 +97,18 @@ impl Reader<'_> {
 
     fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         u32::try_from(bytes).ok().and_then(|n| self.ctx.catch_up.clone().try_acquire_many_owned(n).ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrent_large_reads_shrink_to_the_budget() {
+        let (budget, asked) = (16 << 20, 50 << 20);
+        let total = (0..100).fold(0, |used, _| used + affordable(asked, usize::saturating_sub(budget, used)));
+        assert!(total <= budget + 100 * MIN_READ_BYTES, "{total} bytes");
+        assert_eq!([affordable(asked, 256 << 20), affordable(asked, 0)], [asked, MIN_READ_BYTES]);
     }
 }
