@@ -1,6 +1,9 @@
 //! Checks the bucket regularly, and writes the catalog when it is this broker's turn.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use tidemill_types::{ErrorCode, MemberRole};
 use tokio::time::Instant;
@@ -123,13 +126,13 @@ fn note(broker: &Broker, bucket: &Bucket, problem: Option<Problem>) {
 }
 
 impl Broker {
-    /// The state of the bucket as this broker last saw it, or `None` if the cluster has none.
+    /// The state of the bucket as this broker last saw it, or `None` if it has none and has not needed one.
     ///
     /// # Errors
     /// The request is not authorized.
     pub fn offload_status(&self, ctx: &RequestContext) -> Result<Option<OffloadStatus>, RequestError> {
         authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let Some(bucket) = &self.bucket else { return Ok(None) };
+        let Some(bucket) = &self.bucket else { return Ok(self.missing_bucket()) };
         let health = bucket.health.lock().clone();
         let (reason, error) = match health.problem {
             Some(problem) => (problem.reason, problem.message),
@@ -145,5 +148,20 @@ impl Broker {
             restored_from: bucket.record.sources.last().map(|source| source.location.clone()),
             offsets_moved: bucket.record.offsets_moved,
         }))
+    }
+
+    /// A broker without a bucket learns that the cluster has one when it fails to read an offloaded ledger.
+    fn missing_bucket(&self) -> Option<OffloadStatus> {
+        (self.logs.tier.counters().read_failures.load(Relaxed) > 0).then(|| OffloadStatus {
+            url: None,
+            healthy: false,
+            reason: "BucketNotFound",
+            error:
+                "records are in object storage, but this broker has none configured; start it with --offload"
+                    .to_owned(),
+            catalog_ms: None,
+            restored_from: None,
+            offsets_moved: 0,
+        })
     }
 }

@@ -180,3 +180,21 @@ fn a_cluster_writes_neither_to_another_prefix_nor_over_a_newer_state_of_itself()
     assert!(files(&wrong)? == before);
     Ok(())
 }
+
+#[test]
+fn a_cluster_that_misses_its_bucket_is_unhealthy_once_a_read_needs_it() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut cluster = start(1, &["--offload", text(dir.path())], &[])?;
+    cli(&cluster, "topic create orders --config local.retention.ms=0")?;
+    produce(&cluster, "orders", 0..10, 8)?;
+    move_to_bucket(&cluster, "orders")?;
+    cluster.stop()?;
+
+    cluster.set_args(&[]);
+    cluster.up()?;
+    wait_until(&cluster, "the missing bucket is reported", || {
+        assert_eq!(attempt(&cluster, "consume orders --until-end --timeout 1s", "")?.stdout, "");
+        let health = attempt(&cluster, "cluster health", "")?;
+        Ok(health.code != Some(0) && (health.stdout + &health.stderr).contains("start it with --offload"))
+    })
+}
