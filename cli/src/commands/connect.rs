@@ -163,7 +163,8 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
     if code == ErrorCode::DeadlineExceeded && code_at_end(why) == Some(ErrorCode::DiskFull) {
         return error.help(
             "free space on the bookies' disks or add bookies; until then, `consume` without --group, \
-             `topic truncate` and `topic delete` still work",
+             `topic truncate`, `topic delete`, `queue delete` and `queue purge` of a queue with its own topic \
+             still work",
         );
     }
     if let Some(help) = help(code) {

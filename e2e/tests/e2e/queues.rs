@@ -1,5 +1,6 @@
 //! Queues as users meet them: the CLI, manifests, the stream, and workers while processes are killed.
 
+mod full;
 mod kills;
 
 use std::{

@@ -54,6 +54,11 @@ impl<M: StateMachine> Handle<M> {
         *self.stage.borrow() == Stage::Serving
     }
 
+    /// Whether an operation with records would fail with `DISK_FULL`, and make the coordinator load its state again.
+    pub(crate) fn disks_are_full(&self) -> bool {
+        self.log.disks_are_full()
+    }
+
     /// Applies an operation and returns its result once its records are durable. An operation without records returns after
     /// an ownership check that began after it arrived.
     ///

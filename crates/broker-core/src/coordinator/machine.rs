@@ -32,6 +32,8 @@ pub(crate) trait StateMachine: Send + 'static {
     type Effects: Effects;
     /// Where a snapshot continues.
     type Cursor: Send;
+    /// Whether ticks and snapshots are skipped while the disks are full, so that the state stays loaded and can be read.
+    const PAUSES_ON_FULL_DISKS: bool = false;
 
     /// Applies the records of a stored batch whose offsets are at least `from`.
     fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String>;

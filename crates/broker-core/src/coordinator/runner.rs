@@ -127,6 +127,9 @@ impl<M: StateMachine> Runner<M> {
     }
 
     async fn tick(&mut self, as_of: Now, gap: Duration) -> Result<(), Stop> {
+        if M::PAUSES_ON_FULL_DISKS && self.log.disks_are_full() {
+            return Ok(());
+        }
         let stalled = gap > STALL;
         if stalled {
             tracing::warn!(partition = %self.log.id(), ?gap, "a coordinator was paused; its timeouts start again");

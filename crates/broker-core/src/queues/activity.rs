@@ -6,11 +6,13 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tidemill_partition_log::PartitionLog;
 use tidemill_queue::{Now, PartitionQueue, Store};
-use tidemill_types::{Epoch, GroupName, PartitionId};
+use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId};
 
 use super::{
     feed::Feeds,
+    full::disk_full,
     machine::{Changes, QueueMachine, queue_time},
     mover::Producer,
     state_topic,
@@ -21,7 +23,7 @@ use crate::{
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
-    route::name_of,
+    route::{Topic, name_of},
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -63,6 +65,23 @@ impl Activity {
         applied.await
     }
 
+    /// [`Self::update`] for an operation whose events follow from the partitions and the time, so that they can be derived
+    /// again. While the disks are full, they stay in the journal.
+    pub(super) async fn observe<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        if !self.handle.disks_are_full() {
+            return self.update(deadline, operation).await;
+        }
+        let name = self.name.clone();
+        let applied = self.handle.apply(deadline, move |machine, now| {
+            (Changes::default(), operation(&mut machine.store, &name, queue_time(now)))
+        });
+        applied.await
+    }
+
     /// [`Self::update`] for one partition. `None` if that is not open.
     pub(super) async fn update_partition<T: Send + 'static>(
         &self,
@@ -85,11 +104,25 @@ impl Broker {
         deadline: Deadline,
     ) -> Result<Arc<Activity>, RequestError> {
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
+        let (topic, log) = self.state_log(name, deadline).await?;
+        match self.queues.coordinators.get(&log, &name_of(&topic, log.id()), deadline).await {
+            Ok(handle) => Ok(self.activity_at(&handle, name)),
+            // A coordinator that has something to store at its start cannot finish loading.
+            Err(e) if e.code() == ErrorCode::NotReady && log.disks_are_full() => Err(disk_full(name)),
+            Err(e) => Err(e),
+        }
+    }
+
+    /// The state topic, and its partition that holds a queue which this broker coordinates.
+    pub(super) async fn state_log(
+        &self,
+        name: &GroupName,
+        deadline: Deadline,
+    ) -> Result<(Topic, Arc<PartitionLog>), RequestError> {
         let topic = self.topic(state_topic::NAME).map_err(|e| RequestError::not_ready(&e.to_string()))?;
         let id = state_topic::partition_of(&topic, name);
-        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
-        let handle = self.queues.coordinators.get(&log, &name_of(&topic, id), deadline).await?;
-        Ok(self.activity_at(&handle, name))
+        let log = self.ready_log(&topic, id, Epoch(0), deadline.at_most(COORDINATOR_TIMEOUT)).await?;
+        Ok((topic, log))
     }
 
     pub(super) fn activity_at(&self, handle: &Handle<QueueMachine>, name: &GroupName) -> Arc<Activity> {

@@ -226,10 +226,11 @@ impl Broker {
     }
 
     /// Removes all messages that were sent before the call, including leased ones, and returns their number. Other queues
-    /// and consumers of the topics are not affected.
+    /// and consumers of the topics are not affected. On full disks it truncates the topics, if they delete on acknowledgement
+    /// and no other queue reads them.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
+    /// `UNKNOWN_QUEUE`, `DISK_FULL`, or the coordinator or a partition did not respond in time.
     pub async fn purge_queue(
         self: &Arc<Self>,
         ctx: &RequestContext,

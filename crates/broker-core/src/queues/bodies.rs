@@ -101,6 +101,11 @@ impl BodyCache {
         state.chunks.range((id, offset + 1)..=(id, u64::MAX)).next()?.1.get(offset).cloned()
     }
 
+    /// Drops the chunks that end at or before `log_start`. Their bytes count until they would have been evicted.
+    pub(super) fn forget(&self, id: PartitionId, log_start: u64) {
+        self.state.lock().chunks.retain(|(partition, end), _| *partition != id || *end > log_start);
+    }
+
     /// The newest chunk stays even if it is larger than the cache.
     fn insert(&self, id: PartitionId, chunk: &Arc<Chunk>) {
         let bytes = 2 * ITEM_OVERHEAD + chunk.records.iter().map(|(_, record)| size(record)).sum::<usize>();

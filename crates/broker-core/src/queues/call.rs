@@ -58,7 +58,9 @@ impl Broker {
             };
             let unknown = matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
             in_doubt |= unknown;
-            if !error.code().retryable() || (unknown && !repeatable) {
+            // Full disks outlast a request. The client retries, and reports the cause at its timeout.
+            let full = error.code() == ErrorCode::DiskFull && !in_doubt;
+            if !error.code().retryable() || full || (unknown && !repeatable) {
                 return Err(error);
             }
             let waited = ctx.deadline.bound(tokio::time::sleep(retry.next_delay())).await;
@@ -130,6 +132,11 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Response, RequestError>> {
         match operation {
             Operation::Queue(name, operation) => Box::pin(async move {
+                if matches!(operation, QueueOperation::Purge)
+                    && self.state_log(&name, ctx.deadline).await?.1.disks_are_full()
+                {
+                    return Box::pin(self.purge_by_truncation(ctx, &name)).await;
+                }
                 let activity = self.activity(&name, ctx.deadline).await?;
                 match operation {
                     QueueOperation::Receive(receive) => Box::pin(self.deliver(ctx, &activity, receive)).await,

@@ -15,6 +15,7 @@ use super::{
     bodies::{self, signed},
     definition::{Definition, unknown_queue},
     feed::FAR_BEHIND,
+    full::disk_full,
     headers,
     machine::{Changes, queue_time},
     receipt::{Receipt, Receipts},
@@ -82,16 +83,30 @@ impl Broker {
             let max = fitting.clamp(1, receive.max_messages.max(1) as usize);
             let request = GrantRequest { max, lease_ms, attempt: receive.attempt };
             let (options, holder) = (queue.options.clone(), activity.clone());
-            let granted = activity.update(ctx.deadline, move |store, name, now| {
-                let (grants, full) = store.queue_mut(name).map_or((Vec::new(), false), |state| {
-                    (
-                        state.receive(request, &options, now),
-                        state.partitions.values().any(|p| p.is_full(&options)),
-                    )
+            let (leases, full) = if activity.handle.disks_are_full() {
+                // No lease can be stored, but a queue without messages to deliver needs none.
+                let is_ready = activity.observe(ctx.deadline, move |store, name, now| {
+                    store.queue_mut(name).is_some_and(|state| {
+                        state.advance(&options, now);
+                        state.is_ready(&options)
+                    })
                 });
-                (Undelivered { activity: holder, grants }, full)
-            });
-            let (leases, full) = granted.await?;
+                if is_ready.await? {
+                    return Err(disk_full(&activity.name));
+                }
+                (Undelivered { activity: holder, grants: Vec::new() }, false)
+            } else {
+                let granted = activity.update(ctx.deadline, move |store, name, now| {
+                    let (grants, full) = store.queue_mut(name).map_or((Vec::new(), false), |state| {
+                        (
+                            state.receive(request, &options, now),
+                            state.partitions.values().any(|p| p.is_full(&options)),
+                        )
+                    });
+                    (Undelivered { activity: holder, grants }, full)
+                });
+                granted.await?
+            };
             let found = !leases.grants.is_empty();
             let messages = self.read_messages(ctx, &queue, leases, receive.max_bytes as usize).await?;
             if !messages.is_empty() || (!found && wait.passed()) {
@@ -221,7 +236,7 @@ impl Broker {
     ) -> Result<Response, RequestError> {
         let queue = self.definition(&activity.name)?;
         let _ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
-        let first = activity.update(ctx.deadline, move |store, name, _| {
+        let first = activity.observe(ctx.deadline, move |store, name, _| {
             let mut first = Vec::new();
             for (id, partition) in store.queue(name).into_iter().flat_map(|state| &state.partitions) {
                 first.extend(

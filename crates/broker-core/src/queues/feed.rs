@@ -1,6 +1,6 @@
 //! Feeds new records of a partition into a queue. A feed runs while the queue is used or behind, so an idle queue has no task.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use tidemill_partition_log::{LogState, OffsetSpec};
 use tidemill_queue::{Message, PartitionQueue, stable_hash};
@@ -29,11 +29,16 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 /// A receive does not wait for a feed that is more records behind than this.
 pub(super) const FAR_BEHIND: u64 = 20_000;
 
+/// A partition with the offsets from its log start to its end.
+pub(super) type Extent = (PartitionId, Range<u64>);
+
 /// The running feeds of a queue.
 #[derive(Default)]
 pub(super) struct Feeds {
     /// The offset that each has reached, once its partition is open.
     cursors: BTreeMap<PartitionId, watch::Receiver<Option<u64>>>,
+    /// The log start that the queue was last trimmed to.
+    log_starts: BTreeMap<PartitionId, u64>,
     wanted_until: Option<Instant>,
 }
 
@@ -43,7 +48,41 @@ impl Feeds {
     }
 }
 
+impl Activity {
+    /// Removes the messages before `log_start` ahead of every later operation. A feed would notice only at its next read.
+    fn trim(&self, id: PartitionId, log_start: u64) -> Result<(), RequestError> {
+        let mut feeds = self.feeds.lock();
+        if log_start <= feeds.log_starts.get(&id).copied().unwrap_or(0) {
+            return Ok(());
+        }
+        let name = self.name.clone();
+        self.handle.submit(move |machine, now| {
+            if let Some(partition) = machine.store.partition_mut(&name, id) {
+                partition.trim(log_start, queue_time(now));
+            }
+            Changes { records: Vec::new(), touched: vec![name] }
+        })?;
+        feeds.log_starts.insert(id, log_start);
+        Ok(())
+    }
+}
+
 impl Broker {
+    /// The current extent of each partition of a queue.
+    pub(super) async fn extents(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Vec<Result<Extent, RequestError>> {
+        let queries: Vec<_> = queue
+            .partitions()
+            .flat_map(|id| [(id, OffsetSpec::Earliest), (id, OffsetSpec::Latest)])
+            .collect();
+        let found = self.partition_offsets(ctx, &queries).await;
+        let extents = queue.partitions().zip(found.as_chunks().0);
+        extents.map(|(id, [start, end])| Ok((id, unsigned(start.clone()?)..unsigned(end.clone()?)))).collect()
+    }
+
     /// Starts the feed of a partition unless it runs. If no request wants it, it ends once it has caught up.
     pub(super) fn feed(
         self: &Arc<Self>,
@@ -74,7 +113,8 @@ impl Broker {
     }
 
     /// Waits for a while until the queue has read everything that was appended before the call, except from partitions in
-    /// which it is more than `max_lag` records behind. Returns the end of each partition.
+    /// which it is more than `max_lag` records behind. Messages whose records were deleted leave the queue. Returns the end
+    /// of each partition.
     pub(super) async fn catch_up(
         self: &Arc<Self>,
         ctx: &RequestContext,
@@ -83,14 +123,14 @@ impl Broker {
         max_lag: u64,
     ) -> Vec<Result<(PartitionId, u64), RequestError>> {
         let cursors = self.follow(activity, queue);
-        let queries: Vec<_> = queue.partitions().map(|id| (id, OffsetSpec::Latest)).collect();
-        let ends = self.partition_offsets(ctx, &queries).await;
+        let extents = self.extents(ctx, queue).await;
         let deadline =
             ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)));
-        let mut results = Vec::with_capacity(ends.len());
-        for (((id, _), end), mut cursor) in queries.into_iter().zip(ends).zip(cursors) {
-            let end = end.map(unsigned);
-            if let Ok(end) = end {
+        let mut results = Vec::with_capacity(extents.len());
+        for (extent, mut cursor) in extents.into_iter().zip(cursors) {
+            let end =
+                extent.and_then(|(id, offsets)| activity.trim(id, offsets.start).map(|()| (id, offsets.end)));
+            if let Ok((_, end)) = end {
                 // A feed that is far behind is awaited only for its next read.
                 let mut first = None;
                 let done = move |at: &Option<u64>| {
@@ -98,7 +138,7 @@ impl Broker {
                 };
                 let _reached = deadline.bound(async { cursor.wait_for(done).await.is_ok() }).await;
             }
-            results.push(end.map(|end| (id, end)));
+            results.push(end);
         }
         results
     }

@@ -125,6 +125,7 @@ impl QueueMachine {
 impl StateMachine for QueueMachine {
     type Effects = Changes;
     type Cursor = GroupName;
+    const PAUSES_ON_FULL_DISKS: bool = true;
 
     fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
         let at = |e: &dyn std::fmt::Display| format!("batch at offset {}: {e}", batch.base_offset);

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_queue::{Queue, Reason, Runs, stable_hash};
+use tidemill_queue::{PartitionQueue, Queue, Reason, Runs, stable_hash};
 use tidemill_record::Record;
 use tidemill_types::{GroupName, PartitionId};
 
@@ -34,15 +34,26 @@ pub(super) fn stats(queue: Option<&Queue>, ends: impl Iterator<Item = (Partition
     stats
 }
 
+/// The messages in any state, and the unread records before `end`.
+pub(super) fn messages_before(partition: &PartitionQueue, end: u64) -> u64 {
+    let counts = partition.counts();
+    counts.available
+        + counts.in_flight
+        + counts.delayed
+        + counts.moving
+        + end.saturating_sub(partition.cursor())
+}
+
 impl Activity {
     pub(super) async fn needed(
         &self,
         ctx: &RequestContext,
         id: PartitionId,
     ) -> Result<Response, RequestError> {
-        let needed =
-            self.update_partition(ctx.deadline, id, |partition, _| partition.needed(MAX_NEEDED_RUNS)).await?;
-        let (runs, from) = needed.unwrap_or((Runs::default(), 0));
+        let needed = self.observe(ctx.deadline, move |store, name, _| {
+            store.partition(name, id).map(|partition| partition.needed(MAX_NEEDED_RUNS))
+        });
+        let (runs, from) = needed.await?.unwrap_or((Runs::default(), 0));
         Ok(Response::Needed(runs, from))
     }
 }
@@ -68,7 +79,7 @@ impl Broker {
     ) -> Result<Response, RequestError> {
         let (Definition { options, record, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let start_known = !start::is_relative(record.config.start_at);
-        let counted = activity.update(ctx.deadline, move |store, name, now| {
+        let counted = activity.observe(ctx.deadline, move |store, name, now| {
             if let Some(queue) = store.queue_mut(name) {
                 queue.advance(&options, now);
             }

@@ -17,6 +17,7 @@ mod dedup;
 mod definition;
 mod deliver;
 mod feed;
+mod full;
 mod headers;
 pub(crate) mod host;
 mod machine;

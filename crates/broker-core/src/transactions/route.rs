@@ -49,7 +49,10 @@ pub(super) async fn call<T: DeserializeOwned>(
         };
         let unknown = matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
         maybe_applied |= unknown;
-        let give_up = (unknown && !repeatable) || broker.stopping.is_cancelled();
+        // Full disks outlast a request. The client retries, and reports the cause at its timeout.
+        let full = error.code() == ErrorCode::DiskFull
+            && matches!(request, Request::Coordinator(_, Operation::Init(_)));
+        let give_up = full || (unknown && !repeatable) || broker.stopping.is_cancelled();
         if give_up || ctx.deadline.bound(retry.pause()).await.is_err() || ctx.deadline.passed() {
             return Err(match error.code() {
                 _ if maybe_applied => RequestError::outcome_unknown(error.to_string()),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_group::{Commit, Enrolment};
 use tidemill_transaction::{AbortReason, Coordinator, Entry, Init, Now, Participant, TransactionError};
-use tidemill_types::{Epoch, PartitionId};
+use tidemill_types::{Epoch, ErrorCode, PartitionId};
 
 use super::{
     machine::{TransactionMachine, now_of},
@@ -107,6 +107,13 @@ impl Broker {
         partition: PartitionId,
         operation: Operation,
     ) -> Result<Bytes, RequestError> {
+        // Checked first, because a failed append makes the coordinator load its state again.
+        if matches!(operation, Operation::Init(_))
+            && self.owned.log(partition).is_some_and(|log| log.disks_are_full())
+        {
+            let why = "the bookies' disks are full, so the state of a transaction cannot be stored";
+            return Err(RequestError::new(ErrorCode::DiskFull, why));
+        }
         let (topic, handle) = self.transaction_coordinator(partition, bounded_wait(ctx)).await?;
         let local = Local { broker: self, ctx, topic, partition, handle };
         match operation {

@@ -1,0 +1,111 @@
+//! Purging while the disks are full, when the coordinator cannot store an event.
+//!
+//! The purge moves the log start of the queue's partitions instead, which only changes the metadata. The queue then drops the
+//! messages as it does after any truncation.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{StreamExt, TryStreamExt, stream};
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
+
+use super::{
+    activity::step_context, bodies::signed, definition::Definition, feed::Extent, maintain,
+    trim::DELETE_ON_ACK, wire::Response,
+};
+use crate::{
+    broker::Broker, context::RequestContext, deadline::Deadline, error::RequestError, messages::forward,
+    route::Topic,
+};
+
+/// How long a purge waits for the coordinator to count the messages.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Partitions that are truncated at once.
+const CONCURRENCY: usize = 16;
+
+/// The error of an operation that has to store the state of a queue.
+pub(super) fn disk_full(name: &GroupName) -> RequestError {
+    let why = format!("the bookies' disks are full, so the state of queue {name} cannot be stored");
+    RequestError::new(ErrorCode::DiskFull, why)
+}
+
+impl Broker {
+    /// Deletes the records that an ordinary purge would leave to delete on acknowledgement. If that would keep any, it
+    /// deletes none.
+    pub(super) async fn purge_by_truncation(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<Response, RequestError> {
+        // The caller may manage the queue, and needs no permission for its topics.
+        let ctx = &step_context().with_deadline(ctx.deadline);
+        let queue = self.definition(name)?;
+        let extents: Vec<_> = self.extents(ctx, &queue).await.into_iter().collect::<Result<_, _>>()?;
+        let count = self.count_before_purge(ctx.deadline, name, &extents).await;
+        // A queue that was created before this point keeps its messages.
+        forward::refresh_metadata(self, ctx).await?;
+        queue.topics.iter().try_for_each(|topic| self.check_sole_reader(name, topic))?;
+        let truncations: Vec<_> = extents
+            .iter()
+            .map(|(id, offsets)| self.truncate_for_purge(ctx, &queue, *id, offsets.end))
+            .collect();
+        stream::iter(truncations).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
+        Ok(Response::Count(count))
+    }
+
+    fn check_sole_reader(&self, name: &GroupName, topic: &Topic) -> Result<(), RequestError> {
+        let readers = self.queues_of_topic(&topic.name);
+        let why = if !self.deletes_on_ack(topic.id) {
+            format!("it does not have {DELETE_ON_ACK}=true")
+        } else if !topic.deletes {
+            "its cleanup.policy is compact".to_owned()
+        } else if let Some(other) = readers.iter().find(|reader| *reader != name) {
+            format!("queue {other} reads it too")
+        } else if readers.is_empty() {
+            return Err(RequestError::not_ready("the queue was changed during the purge"));
+        } else {
+            return Ok(());
+        };
+        let topic = &topic.name;
+        let why =
+            format!("the bookies' disks are full, and a purge cannot truncate topic {topic} because {why}");
+        Err(RequestError::new(ErrorCode::DiskFull, why))
+    }
+
+    async fn truncate_for_purge(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        id: PartitionId,
+        end: u64,
+    ) -> Result<(), RequestError> {
+        let Some(topic) = queue.topic(id.topic) else { return Ok(()) };
+        Box::pin(self.delete_records(ctx, &topic.name, id.index, Some(signed(end)))).await?;
+        self.queues.bodies.forget(id, end);
+        Ok(())
+    }
+
+    /// The number of messages. If the coordinator does not respond, every record counts as one, because freeing space must
+    /// not depend on it.
+    async fn count_before_purge(&self, deadline: Deadline, name: &GroupName, extents: &[Extent]) -> u64 {
+        let deadline =
+            deadline.at_most(deadline.remaining().map_or(COUNT_TIMEOUT, |d| COUNT_TIMEOUT.min(d / 4)));
+        let counted = async {
+            let (activity, extents) = (self.activity(name, deadline).await?, extents.to_vec());
+            let count = activity.observe(deadline, move |store, name, now| {
+                let count = |(id, offsets): Extent| {
+                    let Some(partition) = store.partition_mut(name, id) else {
+                        return offsets.end.saturating_sub(offsets.start);
+                    };
+                    partition.trim(offsets.start, now);
+                    maintain::messages_before(partition, offsets.end)
+                };
+                extents.into_iter().map(count).sum()
+            });
+            count.await
+        };
+        counted.await.unwrap_or_else(|error: RequestError| {
+            tracing::debug!(queue = %name, %error, "a purge counts records instead of messages");
+            extents.iter().map(|(_, offsets)| offsets.end.saturating_sub(offsets.start)).sum()
+        })
+    }
+}
