@@ -8,10 +8,11 @@ import urllib.request
 
 import pytest
 from cluster import wait_until
+from confluent_kafka import Producer
 from helpers import WAIT
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, API_VERSIONS = 0, 1, 2, 3, 18
-LEADER_EPOCH, DESCRIBE_ACLS, DESCRIBE_LOG_DIRS = 23, 29, 35
+SASL_HANDSHAKE, LEADER_EPOCH, DESCRIBE_ACLS, DESCRIBE_LOG_DIRS = 17, 23, 29, 35
 
 
 def string(text):
@@ -205,6 +206,28 @@ def test_a_malformed_request_closes_only_its_connection(cluster, data):
     bad.socket.sendall(data)
     assert bad.is_closed()
     assert good.call(API_VERSIONS, 0, b"")[:2] == b"\0\0"
+
+
+def test_a_token_after_a_sasl_handshake_is_not_read_as_a_request(cluster):
+    # After version 0 of the handshake, a token has no header. This one would also be a valid ApiVersions request.
+    handshake = struct.pack(">hhih", SASL_HANDSHAKE, 0, 1, -1) + string("PLAIN")
+    token = struct.pack(">hhih", API_VERSIONS, 0, 2, -1)
+    connection = Connection(cluster.kafka)
+    connection.socket.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in (handshake, token)))
+    assert connection.is_closed()
+
+
+def test_a_client_that_expects_sasl_reports_that_it_is_not_offered(cluster):
+    errors = []
+    login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": "user"}
+    producer = Producer({"bootstrap.servers": cluster.kafka, "sasl.password": "x", "error_cb": errors.append, **login})
+
+    def refused():
+        producer.poll(0.05)
+        return any("SASL Handshake not supported" in error.str() for error in errors)
+
+    wait_until("the client's error", refused)
+    producer.close()
 
 
 def test_announcing_a_large_request_takes_no_memory_from_other_clients(partition):
