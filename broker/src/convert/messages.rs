@@ -59,7 +59,8 @@ pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, R
 }
 
 pub(crate) fn consumed(c: Consumed) -> v1::ConsumeResponse {
-    let mut response = v1::ConsumeResponse { token: c.token.into(), ..Default::default() };
+    let recreated_topics = c.recreated.iter().map(ToString::to_string).collect();
+    let mut response = v1::ConsumeResponse { token: c.token.into(), recreated_topics, ..Default::default() };
     for p in c.partitions {
         let (topic, partition) = (p.topic, p.partition);
         if let Some(gap) = p.gap.map(fetch::gap) {

@@ -151,7 +151,33 @@ async fn streams_follow_added_partitions_and_a_recreated_topic() {
     assert!(!refused.is_empty() && refused.iter().all(|r| r.error.as_ref().unwrap().code == "UNKNOWN_TOPIC"));
     publish(b, numbered(100..400)).await;
     for stream in &mut streams {
-        assert_numbered(&receive(stream, 300).await.0, 100..400);
+        let (mut records, mut warnings) = (Vec::new(), Vec::new());
+        while records.len() < 300 {
+            let response = next(stream).await;
+            assert!(records.is_empty() || response.recreated_topics.is_empty());
+            records.extend(response.records);
+            warnings.extend(response.recreated_topics);
+        }
+        assert_numbered(&records, 100..400);
+        assert_eq!(warnings, [TOPIC]);
     }
+    t.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_start_of_a_recreated_topic_is_committed_so_that_the_next_member_skips_nothing() {
+    let t = Three::start().await;
+    let b = &t.brokers[0];
+    let latest =
+        v1::ConsumeRequest { start_at: Some(v1::StartAt { at: Some(At::Latest(true)) }), ..in_group() };
+    let mut stream = consume(&t.brokers[1], latest.clone()).await;
+    b.admin().delete_topic(v1::DeleteTopicRequest { name: TOPIC.into() }).await.unwrap();
+    let create = v1::CreateTopicRequest { name: TOPIC.into(), partitions: 1, ..Default::default() };
+    eventually("the new topic", async || b.admin().create_topic(create.clone()).await.ok()).await;
+    b.owners_when(TOPIC, |owners| owners.len() == 1).await;
+    publish(b, numbered(0..50)).await;
+    receive(&mut stream, 50).await;
+    drop(stream);
+    assert_numbered(&receive(&mut consume(&t.brokers[2], latest).await, 50).await.0, 0..50);
     t.stop().await;
 }

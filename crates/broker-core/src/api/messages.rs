@@ -62,6 +62,8 @@ pub struct Consumed {
     pub partitions: Vec<ConsumedPartition>,
     /// Commits this response and all earlier ones. Empty without a group.
     pub token: Bytes,
+    /// Topics that were deleted and created again, and whose first records this response has.
+    pub recreated: Vec<Arc<str>>,
 }
 
 /// Consecutive records of one partition.

@@ -67,6 +67,8 @@ pub(super) struct Reader {
     holding: watch::Sender<Held>,
     /// Without a group: the topics and partition counts that are being read.
     topics: BTreeMap<TopicId, u32>,
+    /// The topics that the client knows. Any other has replaced one of them.
+    known: BTreeSet<TopicId>,
     started: Option<oneshot::Sender<()>>,
 
     demand: Option<Demand>,
@@ -99,6 +101,7 @@ impl Reader {
         Self {
             broker,
             ctx,
+            known: options.initial.keys().copied().collect(),
             options: Arc::new(options),
             positions: Positions::default(),
             membership: Membership::default(),
@@ -334,6 +337,7 @@ impl Reader {
             let (part, bytes, stop) = chunk.take(&mut room);
             self.positions.advance(chunk.id, chunk.next, if self.options.join.is_some() { bytes } else { 0 });
             if bytes > 0 {
+                response.recreated.extend(self.known.insert(chunk.id.topic).then(|| part.topic.clone()));
                 response.partitions.push(part);
                 self.sent.push(charge.clone());
             }

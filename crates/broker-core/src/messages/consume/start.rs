@@ -46,16 +46,19 @@ pub(super) async fn find(
     }
     let queries: Vec<_> = open.iter().map(|(grant, at)| (grant.0, spec(*at))).collect();
     let mut to_commit = Vec::new();
-    for ((grant, at), offset) in
+    for ((grant, _), offset) in
         open.into_iter().zip(broker.partition_offsets_with(&ctx, &queries, options.isolation).await)
     {
         match offset {
-            Ok(offset) if at == StartAt::Earliest || assignment.is_none() => found.push((grant, offset)),
+            Ok(offset) if start_at == StartAt::Earliest || assignment.is_none() => {
+                found.push((grant, offset))
+            }
             Ok(offset) => to_commit.push((grant, offset)),
             Err(error) => tracing::debug!(partition = %grant.0, %error, "cannot find the start offset yet"),
         }
     }
-    // The end of a partition moves. Without this commit, the next member would skip what was written in between.
+    // The end of a partition moves. Without this commit, the next member would skip what was written in between. The start
+    // of a new partition is committed too, because the next member does not know that it is new.
     if let Some(a) = assignment.filter(|_| !to_commit.is_empty()) {
         let offsets = to_commit.iter().map(|(grant, offset)| (grant.0, *offset)).collect();
         let token = Token {
