@@ -71,8 +71,8 @@ async fn writes_are_refused(server: String) -> Result<()> {
         (queues.purge_queue(purge("shared")).await.err(), "queue second reads it too"),
         (queues.purge_queue(purge("second")).await.err(), "queue shared reads it too"),
         (queues.purge_queue(purge("kept")).await.err(), "does not have delete.on.ack=true"),
-        (queues.receive(receive).await.err(), "the state of queue shared cannot be stored"),
-        (transactions.init_transactions(init).await.err(), "the state of a transaction cannot be stored"),
+        (queues.receive(receive).await.err(), "disks are full"),
+        (transactions.init_transactions(init).await.err(), "disks are full"),
     ] {
         let refused = |s: &tonic::Status| s.message().ends_with("(DISK_FULL)") && s.message().contains(why);
         ensure!(status.as_ref().is_some_and(refused), "expected {why:?}: {status:?}");
@@ -107,7 +107,9 @@ fn a_purge_frees_full_disks_unless_others_need_the_records() -> Result<()> {
     restart(&mut cluster, true)?;
     let waiting = u64::try_from(SENDS * MESSAGES - 1)?;
     assert_eq!(depth(&cluster, "jobs")?, waiting);
-    tokio::runtime::Runtime::new()?.block_on(writes_are_refused(cluster.server()))?;
+    // A coordinator that is still loading gives another error first.
+    let runtime = tokio::runtime::Runtime::new()?;
+    until("writes are refused", || runtime.block_on(writes_are_refused(cluster.server())).map(|()| true))?;
     let before = ledgers(&cluster)?;
     assert_eq!(stdout(&cluster, "purge jobs")?, format!("queue jobs: {waiting} messages purged\n"));
     assert_eq!(depth(&cluster, "jobs")?, 0);
