@@ -51,7 +51,7 @@ pub(super) async fn find(
     {
         match offset {
             Ok(offset) if start_at == StartAt::Earliest || assignment.is_none() => {
-                found.push((grant, offset))
+                found.push((grant, offset));
             }
             Ok(offset) => to_commit.push((grant, offset)),
             Err(error) => tracing::debug!(partition = %grant.0, %error, "cannot find the start offset yet"),
