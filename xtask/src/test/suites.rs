@@ -26,8 +26,11 @@ pub(super) struct Special {
     pub(super) needs: &'static [&'static Need],
 }
 
-pub(super) const PRIVILEGED: Special =
-    Special { package: E2E, filters: &["faults::full::", "chaos::apart::"], needs: &[&ROOT, &NETWORK_TOOLS] };
+pub(super) const PRIVILEGED: Special = Special {
+    package: E2E,
+    filters: &["faults::full::", "queues::full::", "chaos::apart::"],
+    needs: &[&ROOT, &NETWORK_TOOLS],
+};
 pub(super) const INSTRUCTIONS: Special = Special {
     package: "tidemill-bench",
     filters: &["the_write_path_costs_no_more_than_it_did"],
