@@ -90,7 +90,7 @@ pub async fn start_on(
     let counters = Counters::default();
     let part = supervisor.child();
     let core = Core::new(config, part.clone(), counters.clone());
-    let listener = net::bind("bookie", core.config.listen).await?;
+    let listener = net::bind("bookie", core.config.listen).await?.with_tls(net::tls::Protocol::Internal);
     let addr = listener.local_addr();
     let (router, switch) = server::build(&core).await?;
     // Served from the beginning, so that brokers hear "not ready" and tools see who is there.

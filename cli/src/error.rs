@@ -141,6 +141,8 @@ fn exit_of(code: ErrorCode) -> Exit {
         StatusClass::ResourceExhausted
         | StatusClass::Unavailable
         | StatusClass::DataLoss
+        | StatusClass::Unauthenticated
+        | StatusClass::PermissionDenied
         | StatusClass::Internal => Exit::Failed,
     }
 }

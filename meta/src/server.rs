@@ -5,7 +5,11 @@ use std::{sync::Arc, time::Duration};
 use openraft::async_runtime::WatchReceiver;
 use tidemill_metadata::codec::{MAX_REQUEST_LEN, MAX_RESULT_LEN};
 use tidemill_proto::{DESCRIPTORS, meta::meta_server::MetaServer, raft::raft_server::RaftServer};
-use tidemill_runtime::{Supervisor, defaults, net::Listener};
+use tidemill_runtime::{
+    Supervisor, defaults,
+    net::{ConnectionInfo, Listener, tls::Peer},
+};
+use tidemill_types::role::Role;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::{Server, server::Router};
 use tonic_health::{ServingStatus, server::HealthReporter};
@@ -66,7 +70,7 @@ pub(crate) async fn build(
         .add_service(health)
         .add_service(reflection)
         .add_service(meta)
-        .add_service(raft);
+        .add_service(tonic::service::interceptor::InterceptedService::new(raft, voters_only));
     Ok((router, switch))
 }
 
@@ -86,6 +90,14 @@ pub(crate) async fn serve(router: Router, listener: Listener, sup: Supervisor, s
             }
         },
         () = patience => tracing::info!("abandoning connections that were still open at the shutdown deadline"),
+    }
+}
+
+/// Other roles may use the quorum, but only its members may vote or replicate. Plain text gets here only where it is allowed.
+fn voters_only(request: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
+    match request.extensions().get::<ConnectionInfo>().map(|info| &info.peer) {
+        Some(peer) if *peer == Peer::Plaintext || peer.is(Role::Meta) => Ok(request),
+        _ => Err(tonic::Status::permission_denied("Raft requests need a certificate of the role meta")),
     }
 }
 

@@ -91,7 +91,7 @@ pub async fn start_on(
     metrics: &Metrics,
 ) -> Result<MetaHandle, MetaStartError> {
     config.check()?;
-    let listener = net::bind("meta", config.listen).await?;
+    let listener = net::bind("meta", config.listen).await?.with_tls(net::tls::Protocol::Internal);
     let addr = listener.local_addr();
     let sup = supervisor.child();
     let (on, dir, part) = (disk.clone(), config.data_dir.clone(), sup.clone());

@@ -36,7 +36,7 @@ impl MetaClient {
         if let Some(id) = config.cluster {
             let _first = cluster.set(id);
         }
-        let quorum = Quorum::new(config.addresses.clone(), config.attempt_timeout);
+        let quorum = Quorum::new(config.addresses.clone(), config.attempt_timeout, config.dialer.clone());
         Self {
             inner: Arc::new(Inner {
                 config,

@@ -12,6 +12,8 @@ pub struct MetaClientConfig {
     pub addresses: Vec<String>,
     /// The cluster that must answer; `None` = the first that answers, kept from then on.
     pub cluster: Option<ClusterId>,
+    /// Opens the connections. The default uses the certificate of the process, if it has one.
+    pub dialer: tidemill_runtime::net::Dialer,
     /// Boot time and wall time for the validity of sessions.
     pub clock: Arc<dyn Clock>,
     /// One try of one request.
@@ -33,6 +35,7 @@ impl MetaClientConfig {
         Self {
             addresses,
             cluster: None,
+            dialer: tidemill_runtime::net::Dialer::to(tidemill_types::role::Role::Meta),
             clock: Arc::new(SystemClock),
             attempt_timeout: Duration::from_secs(2),
             give_up_after: Duration::from_secs(15),

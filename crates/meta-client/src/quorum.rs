@@ -15,6 +15,7 @@ const MAX_ADDRESSES: usize = 64;
 /// The members and the connections to them.
 #[derive(Debug)]
 pub(crate) struct Quorum {
+    dialer: net::Dialer,
     connect_timeout: Duration,
     state: Mutex<State>,
 }
@@ -39,9 +40,10 @@ pub(crate) struct NotConnected {
 }
 
 impl Quorum {
-    pub(crate) fn new(addresses: Vec<String>, connect_timeout: Duration) -> Self {
+    pub(crate) fn new(addresses: Vec<String>, connect_timeout: Duration, dialer: net::Dialer) -> Self {
         let configured = addresses.len();
         Self {
+            dialer,
             connect_timeout,
             state: Mutex::new(State {
                 addresses,
@@ -118,7 +120,7 @@ impl Quorum {
         let endpoint =
             net::endpoint(address).map_err(|e| fail(e.to_string()))?.connect_timeout(self.connect_timeout);
         // Connecting here, not lazily: a connection that cannot be made proves that nothing was sent.
-        let channel = tokio::time::timeout(self.connect_timeout, net::connect(&endpoint))
+        let channel = tokio::time::timeout(self.connect_timeout, self.dialer.connect(&endpoint))
             .await
             .map_err(|_| fail("the connection attempt timed out".to_owned()))?
             .map_err(|e| fail(root_cause(&e)))?;
@@ -164,7 +166,7 @@ mod tests {
 
     #[test]
     fn hints_and_failures_move_the_choice() {
-        let q = Quorum::new(vec!["a:1".into(), "b:1".into()], Duration::from_secs(1));
+        let q = Quorum::new(vec!["a:1".into(), "b:1".into()], Duration::from_secs(1), net::Dialer::default());
         assert_eq!(q.leader_or_next().as_deref(), Some("b:1"));
         assert_eq!(q.leader_or_next().as_deref(), Some("a:1"));
         assert!(q.hint("a:1", &LeaderHint { node: 7, address: "c:1".into() }));

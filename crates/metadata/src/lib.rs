@@ -16,6 +16,7 @@ mod reject;
 mod restore;
 mod snapshot;
 mod state;
+mod users;
 
 pub use codec::{
     CodecError, decode_answer, decode_positions, decode_query, decode_request, decode_result, decode_view,

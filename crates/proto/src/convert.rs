@@ -61,6 +61,8 @@ fn grpc_code(class: StatusClass) -> Code {
         StatusClass::Unimplemented => Code::Unimplemented,
         StatusClass::DataLoss => Code::DataLoss,
         StatusClass::Internal => Code::Internal,
+        StatusClass::Unauthenticated => Code::Unauthenticated,
+        StatusClass::PermissionDenied => Code::PermissionDenied,
     }
 }
 

@@ -4,6 +4,7 @@
 pub mod convert;
 pub mod direct;
 pub mod publish;
+pub mod users;
 
 /// gRPC metadata with the id of the cluster that a request is meant for. A broker of another cluster refuses the request.
 pub const CLUSTER_ID: &str = "tidemill-cluster-id";

@@ -3,8 +3,18 @@
 use std::net::SocketAddr;
 
 use axum::{Router, extract::State, http::StatusCode, http::header, response::IntoResponse, routing::get};
+use axum::{extract::connect_info::Connected, serve::IncomingStream};
+use futures::StreamExt;
 
-use crate::{health::Health, net, shutdown::Supervisor, telemetry::Metrics};
+use crate::{
+    health::Health,
+    net::{self, ConnectionInfo, tls::Protocol},
+    shutdown::Supervisor,
+    telemetry::Metrics,
+};
+
+/// Delay after a failed accept, which usually means that the process is out of file descriptors.
+const ACCEPT_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
 #[derive(Clone)]
 struct Pages {
@@ -39,15 +49,17 @@ pub async fn serve_with(
     metrics: Metrics,
     routes: Router,
 ) -> Result<SocketAddr, net::BindError> {
-    let (listener, addr) =
-        net::bind_tcp(listen).await.map_err(|e| net::BindError::other("http", listen, &e))?;
+    let listener = net::bind("http", listen).await?.with_tls(Protocol::Monitoring);
+    let addr = listener.local_addr();
     let app = Router::new()
         .route("/", get(index))
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape))
         .with_state(Pages { health, metrics, title: title.to_owned() })
-        .merge(routes);
+        .merge(routes)
+        .into_make_service_with_connect_info::<ConnectionInfo>();
+    let listener = Port { incoming: listener.incoming(), addr };
     let token = sup.token().clone();
     sup.spawn("http", async move {
         let done = axum::serve(listener, app).with_graceful_shutdown(async move { token.cancelled().await });
@@ -56,6 +68,38 @@ pub async fn serve_with(
         }
     });
     Ok(addr)
+}
+
+struct Port {
+    incoming: net::Incoming,
+    addr: SocketAddr,
+}
+
+impl axum::serve::Listener for Port {
+    type Io = net::Socket;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (net::Socket, SocketAddr) {
+        loop {
+            match self.incoming.next().await {
+                // Handlers get the peer's address from `ConnectionInfo`.
+                Some(Ok(socket)) => return (socket, self.addr),
+                Some(Err(error)) => tracing::warn!(%error, "cannot accept an HTTP connection"),
+                None => std::future::pending().await,
+            }
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        Ok(self.addr)
+    }
+}
+
+impl Connected<IncomingStream<'_, Port>> for ConnectionInfo {
+    fn connect_info(stream: IncomingStream<'_, Port>) -> Self {
+        stream.io().info()
+    }
 }
 
 async fn index(State(p): State<Pages>) -> String {

@@ -31,6 +31,10 @@ pub enum StatusClass {
     DataLoss,
     /// A bug.
     Internal,
+    /// The caller has not proved who it is.
+    Unauthenticated,
+    /// The caller lacks a grant.
+    PermissionDenied,
 }
 
 macro_rules! codes {
@@ -195,6 +199,20 @@ codes! {
     Unsupported = "UNSUPPORTED", Unimplemented, false;
     /// A bug in Tidemill.
     Internal = "INTERNAL", Internal, false;
+    /// The request has no valid credentials.
+    Unauthenticated = "UNAUTHENTICATED", Unauthenticated, false;
+    /// The credentials of an open request expired, or the user's access changed. A new request is authenticated again.
+    AuthenticationExpired = "AUTHENTICATION_EXPIRED", Unauthenticated, true;
+    /// No grant of the caller allows the request.
+    PermissionDenied = "PERMISSION_DENIED", PermissionDenied, false;
+    /// The caller is over one of its quotas; the details carry a retry delay.
+    QuotaExceeded = "QUOTA_EXCEEDED", ResourceExhausted, true;
+    /// No user has this name.
+    UnknownUser = "UNKNOWN_USER", NotFound, false;
+    /// A user with this name exists.
+    UserExists = "USER_EXISTS", AlreadyExists, false;
+    /// A Kubernetes object manages the user, or another user has the identity.
+    UserClaimed = "USER_CLAIMED", FailedPrecondition, false;
 }
 
 impl fmt::Display for ErrorCode {

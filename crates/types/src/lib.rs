@@ -18,12 +18,14 @@ pub mod meta;
 pub mod partition;
 pub mod quorum;
 pub mod restore;
+pub mod role;
 mod safety_rules;
 pub mod settings;
 pub mod text;
 pub mod tier;
 pub mod topic;
 pub mod units;
+pub mod user;
 
 pub use claim::{Claim, OperatorEpoch, Tombstone, TopicControl};
 pub use cleanup::{Cleanup, CleanupPolicy};

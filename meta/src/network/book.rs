@@ -95,7 +95,8 @@ impl AddressBook {
         if let Some(c) = self.inner.channels.read().get(address) {
             return Ok(c.clone());
         }
-        let channel = net::lazy(&net::endpoint(address).map_err(|e| e.to_string())?);
+        let channel = net::Dialer::to(tidemill_types::role::Role::Meta)
+            .lazy(&net::endpoint(address).map_err(|e| e.to_string())?);
         self.inner.channels.write().insert(address.to_owned(), channel.clone());
         Ok(channel)
     }

@@ -53,6 +53,8 @@ impl Layer {
             | "tidemill-transaction"
             | "tidemill-queue"
             | "tidemill-kafka-wire"
+            | "tidemill-auth"
+            | "tidemill-certs"
             | "tidemill-group"
             | "tidemill-history"
             | "tidemill-chart"

@@ -62,7 +62,8 @@ impl GrpcTransport {
         }
         let e = net::endpoint(&net::host_port(&t.endpoint.host, t.endpoint.port))
             .map_err(|_| Unknown::Refused)?;
-        let (data, reads, control) = (net::lazy(&e), Crowd::new(net::lazy_bulk(&e)), net::lazy(&e));
+        let dialer = net::Dialer::to(tidemill_types::role::Role::Bookie);
+        let (data, reads, control) = (dialer.lazy(&e), Crowd::new(dialer.lazy_bulk(&e)), dialer.lazy(&e));
         let lacs = Crowd::new(control.clone());
         let links = Arc::new(Links { address: t.endpoint.clone(), data, reads, control, lacs });
         bookies.insert(t.bookie, links.clone());

@@ -49,11 +49,13 @@ const GARBAGE: u8 = 12;
 const RESTORE: u8 = 20;
 const IMPORT_PIECES: u8 = 21;
 const PENDING_OFFSETS: u8 = 22;
+const USERS_VERSION: u8 = 30;
+const USERS: u8 = 31;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {
     let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
-    let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0;
+    let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }
 

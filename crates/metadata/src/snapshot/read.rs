@@ -258,6 +258,11 @@ impl State {
                 (PENDING_OFFSETS, n) => {
                     state.restore.offsets = p.records(n, |g: GroupOffsets| (g.group.clone(), Arc::new(g)))?;
                 }
+                (super::USERS_VERSION, 1) => state.users.version = p.record()?,
+                (super::USERS, n) => {
+                    state.users.records =
+                        p.records(n, |u: tidemill_types::user::UserRecord| (u.name.clone(), Arc::new(u)))?;
+                }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }
         }

@@ -35,6 +35,8 @@ enum At {
     Restore,
     ImportPieces(Option<u32>),
     PendingOffsets(Option<GroupName>),
+    UsersVersion,
+    Users(Option<tidemill_types::user::UserName>),
     End,
     Done,
 }
@@ -160,13 +162,25 @@ impl Pieces {
                 })?
                 .then_some(At::PendingOffsets(None))
             }
-            At::PendingOffsets(_) if state.restore.offsets.len() == 0 => Some(At::End),
+            At::PendingOffsets(_) if state.restore.offsets.len() == 0 => Some(At::UsersVersion),
             At::PendingOffsets(after) => {
                 walk(buffer, full, PENDING_OFFSETS, &state.restore.offsets, after, |_, g, b| {
                     record(b, g.as_ref())
                 })?
-                .then_some(At::End)
+                .then_some(At::UsersVersion)
             }
+            At::UsersVersion => {
+                if state.users.version > 0 {
+                    section(buffer, super::USERS_VERSION, 1);
+                    record(buffer, &state.users.version)?;
+                }
+                Some(At::Users(None))
+            }
+            At::Users(_) if state.users.records.len() == 0 => Some(At::End),
+            At::Users(after) => walk(buffer, full, super::USERS, &state.users.records, after, |_, u, b| {
+                record(b, u.as_ref())
+            })?
+            .then_some(At::End),
         };
         if let Some(next) = next {
             self.at = next;

@@ -37,6 +37,10 @@ impl State {
             ControlQuery::Listeners => {
                 ControlAnswer::Listeners(self.listeners.iter().map(|(_, r)| r.as_ref().clone()).collect())
             }
+            ControlQuery::User(name) => ControlAnswer::User(self.users.get(name).map(Box::new)),
+            ControlQuery::Users { after, unless_version } => {
+                ControlAnswer::Users(self.users.page(after.as_ref(), *unless_version))
+            }
             ControlQuery::BookieStanding(bookie) => {
                 ControlAnswer::BookieStanding(self.bookie_standing(*bookie))
             }

@@ -29,8 +29,8 @@ use crate::reject::not_found;
 
 /// Highest feature level of this state machine. Raised when a command is added whose effect older code does not know:
 /// 1 ledgers and partitions, 2 configurations of groups, 3 control commands, 4 starts of many recoveries in one command,
-/// 5 key compaction, 6 partitions taken away before a session ends, 7 forced closes.
-pub const FEATURE_LEVEL: u32 = 9;
+/// 5 key compaction, 6 partitions taken away before a session ends, 7 forced closes, 10 users.
+pub const FEATURE_LEVEL: u32 = 10;
 /// Level of a state that was never raised.
 pub(crate) const FIRST_FEATURE_LEVEL: u32 = 2;
 
@@ -48,6 +48,7 @@ pub struct State {
     pub(crate) controls: CowMap<TopicId, Arc<TopicControl>>,
     /// Ids and addresses of the brokers that have advertised listeners.
     pub(crate) listeners: CowMap<MemberId, Arc<tidemill_types::BrokerListeners>>,
+    pub(crate) users: crate::users::Users,
     pub(crate) operator: OperatorEpoch,
     /// Of partitions that have objects in object storage.
     pub(crate) tiers: CowMap<PartitionId, Arc<TierRecord>>,
@@ -134,6 +135,10 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::AdvertiseListeners { .. }, .. }) => {
             tidemill_types::LISTENERS_LEVEL
         }
+        Command::Control(ControlCommand {
+            action: ControlAction::PutUser(_) | ControlAction::DeleteUser { .. },
+            ..
+        }) => tidemill_types::user::USERS_LEVEL,
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,

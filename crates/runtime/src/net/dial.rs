@@ -3,62 +3,142 @@
 use std::{io, net::SocketAddr};
 
 use hyper_util::rt::TokioIo;
+use tidemill_types::role::Role;
+use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Error, Uri};
-use tower::service_fn;
+use tower::{service_fn, util::BoxService};
 
-use super::loopback;
+use super::{
+    loopback,
+    tls::{ClientTls, Connector, RoleTls, TlsError},
+};
 use crate::world::{self, BoxIo};
 
-/// A channel that connects when it is used, and again after an error.
+/// Opens gRPC connections. The default uses plain text.
+#[derive(Clone, Debug, Default)]
+pub struct Dialer(pub(super) Option<Connector>);
+
+impl Dialer {
+    /// A dialer that uses TLS.
+    ///
+    /// # Errors
+    /// A certificate or key cannot be used.
+    pub fn with_tls(tls: &ClientTls) -> Result<Self, TlsError> {
+        Ok(Self(Some(Connector::new(tls)?)))
+    }
+
+    /// The dialer with which this process reaches servers of `role`: mutual TLS after [`RoleTls::install`], or else plain text.
+    #[must_use]
+    pub fn to(role: Role) -> Self {
+        RoleTls::of_process().map(|tls| tls.dialer(role)).unwrap_or_default()
+    }
+
+    /// Whether every connection is encrypted.
+    #[must_use]
+    pub fn is_encrypted(&self) -> bool {
+        self.0.as_ref().is_some_and(|tls| !tls.allows_plaintext)
+    }
+
+    /// A channel that connects when it is used, and again after an error.
+    #[must_use]
+    pub fn lazy(&self, endpoint: &Endpoint) -> Channel {
+        if self.is_ours_to_dial(endpoint) {
+            self.with_scheme(endpoint).connect_with_connector_lazy(self.connector())
+        } else {
+            endpoint.connect_lazy()
+        }
+    }
+
+    /// The same for one that brings much: see [`super::bulk`].
+    #[cfg(feature = "server")]
+    #[must_use]
+    pub fn lazy_bulk(&self, endpoint: &Endpoint) -> Channel {
+        match super::bulk::threads() {
+            Some(threads) => self.lazy(&endpoint.clone().executor(threads)),
+            None => self.lazy(endpoint),
+        }
+    }
+
+    /// A channel that is connected.
+    ///
+    /// # Errors
+    /// The connection was not made: nothing was sent.
+    pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
+        if self.is_ours_to_dial(endpoint) {
+            self.with_scheme(endpoint).connect_with_connector(self.connector()).await
+        } else {
+            endpoint.connect().await
+        }
+    }
+
+    fn is_ours_to_dial(&self, endpoint: &Endpoint) -> bool {
+        self.0.is_some() || world::simulated() || on_loopback(endpoint.uri()).is_some()
+    }
+
+    /// Proxies compare the `:scheme` of a request with its connection.
+    fn with_scheme(&self, endpoint: &Endpoint) -> Endpoint {
+        let authority = endpoint.uri().authority().filter(|_| self.is_encrypted());
+        match authority.and_then(|authority| format!("https://{authority}").parse().ok()) {
+            Some(origin) => endpoint.clone().origin(origin),
+            None => endpoint.clone(),
+        }
+    }
+
+    fn connector(&self) -> BoxService<Uri, TokioIo<BoxIo>, io::Error> {
+        let dialer = self.clone();
+        BoxService::new(service_fn(move |uri: Uri| {
+            let dialer = dialer.clone();
+            async move { dialer.open(&uri).await.map(TokioIo::new) }
+        }))
+    }
+
+    pub(super) async fn open(&self, uri: &Uri) -> io::Result<BoxIo> {
+        let io = dial(uri).await?;
+        let Some(tls) = &self.0 else { return Ok(io) };
+        match tls.handshake(bare_host(uri.host().unwrap_or_default()), io).await {
+            Err(error) if tls.allows_plaintext && error.kind() == io::ErrorKind::Unsupported => {
+                dial(uri).await
+            }
+            result => result,
+        }
+    }
+}
+
+/// [`Dialer::lazy`] in plain text.
 #[must_use]
 pub fn lazy(endpoint: &Endpoint) -> Channel {
-    if is_ours_to_dial(endpoint) {
-        endpoint.connect_with_connector_lazy(service_fn(dial))
-    } else {
-        endpoint.connect_lazy()
-    }
+    Dialer::default().lazy(endpoint)
 }
 
-/// The same for one that brings much: see [`super::bulk`].
-#[cfg(feature = "server")]
-#[must_use]
-pub fn lazy_bulk(endpoint: &Endpoint) -> Channel {
-    match super::bulk::threads() {
-        Some(threads) => lazy(&endpoint.clone().executor(threads)),
-        None => lazy(endpoint),
-    }
-}
-
-/// A channel that is connected.
+/// [`Dialer::connect`] in plain text.
 ///
 /// # Errors
 /// The connection was not made: nothing was sent.
 pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
-    if is_ours_to_dial(endpoint) {
-        endpoint.connect_with_connector(service_fn(dial)).await
-    } else {
-        endpoint.connect().await
-    }
-}
-
-fn is_ours_to_dial(endpoint: &Endpoint) -> bool {
-    world::simulated() || on_loopback(endpoint.uri()).is_some()
+    Dialer::default().connect(endpoint).await
 }
 
 fn on_loopback(uri: &Uri) -> Option<SocketAddr> {
     loopback::address(uri.host()?, uri.port_u16()?)
 }
 
-/// Connects where tonic's own connector does not do: over loopback, and over the simulated network.
-async fn dial(uri: Uri) -> io::Result<TokioIo<BoxIo>> {
-    if let Some(addr) = on_loopback(&uri).filter(|_| !world::simulated()) {
-        return Ok(TokioIo::new(Box::new(loopback::connect(addr).await?)));
-    }
+fn bare_host(host: &str) -> &str {
+    host.trim_start_matches('[').trim_end_matches(']')
+}
+
+/// Connects where tonic's own connector does not do: over loopback, below TLS, and over the simulated network.
+async fn dial(uri: &Uri) -> io::Result<BoxIo> {
     let refuse = |why| io::Error::new(io::ErrorKind::InvalidInput, format!("{uri}: {why}"));
-    let world = world::current().ok_or_else(|| refuse("this thread runs no simulation"))?;
-    let host = uri.host().ok_or_else(|| refuse("the address has no host"))?.to_owned();
+    let host = uri.host().ok_or_else(|| refuse("the address has no host"))?;
     let port = uri.port_u16().ok_or_else(|| refuse("the address has no port"))?;
-    let answer = world.connect(host, port);
-    drop(world);
-    answer.await.map(TokioIo::new)
+    let simulated = world::current().map(|world| world.connect(host.to_owned(), port));
+    if let Some(answer) = simulated {
+        return answer.await;
+    }
+    if let Some(addr) = on_loopback(uri) {
+        return Ok(Box::new(loopback::connect(addr).await?));
+    }
+    let stream = TcpStream::connect((bare_host(host), port)).await?;
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
 }

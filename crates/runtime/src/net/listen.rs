@@ -4,13 +4,16 @@ use std::{
     io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use futures::Stream;
 use tokio::net::{TcpListener, TcpSocket};
 
-use super::{Socket, loopback};
+use super::{
+    Socket, loopback,
+    tls::{Acceptor, Handshakes, Protocol, ServerTls},
+};
 use crate::world::{self, Bound};
 
 /// Connections that may wait to be accepted on an unspecified address.
@@ -49,6 +52,7 @@ impl BindError {
 pub struct Listener {
     addr: SocketAddr,
     inner: Inner,
+    acceptor: Option<Acceptor>,
 }
 
 enum Inner {
@@ -69,16 +73,27 @@ impl Listener {
         self.addr
     }
 
-    /// The connections that come in, with TCP_NODELAY.
+    /// Serves `protocol` with the certificates of the process. Without any, the listener stays in plain text.
+    #[must_use]
+    pub fn with_tls(self, protocol: Protocol) -> Self {
+        self.with_acceptor(ServerTls::of_process().and_then(|tls| tls.acceptor(protocol)))
+    }
+
+    pub(super) fn with_acceptor(self, acceptor: Option<Acceptor>) -> Self {
+        Self { acceptor, ..self }
+    }
+
+    /// The connections that come in, with TCP_NODELAY and after their handshake.
     #[must_use]
     pub fn incoming(self) -> Incoming {
-        Incoming { inner: self.inner }
+        Incoming { inner: self.inner, handshakes: self.acceptor.map(Handshakes::new) }
     }
 }
 
 /// The connections of a listener; an error concerns one connection that was not made.
 pub struct Incoming {
     inner: Inner,
+    handshakes: Option<Handshakes>,
 }
 
 impl std::fmt::Debug for Incoming {
@@ -91,16 +106,22 @@ impl Stream for Incoming {
     type Item = io::Result<Socket>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        match &mut self.inner {
-            Inner::Kernel(listener) => listener.poll_accept(cx).map(|accepted| {
-                Some(accepted.map(|(stream, _)| {
-                    // Small answers must not wait for more of them; a socket that refuses the option is only slower.
-                    if let Err(error) = stream.set_nodelay(true) {
-                        tracing::debug!(%error, "cannot set TCP_NODELAY");
-                    }
-                    Socket::Kernel(stream)
-                }))
-            }),
+        let Self { inner, handshakes } = &mut *self;
+        match inner {
+            Inner::Kernel(listener) => loop {
+                if let Some(Poll::Ready(socket)) = handshakes.as_mut().map(|all| all.poll_ready(cx)) {
+                    return Poll::Ready(Some(Ok(socket)));
+                }
+                let (stream, remote) = ready!(listener.poll_accept(cx))?;
+                // Small answers must not wait for more of them; a socket that refuses the option is only slower.
+                if let Err(error) = stream.set_nodelay(true) {
+                    tracing::debug!(%error, "cannot set TCP_NODELAY");
+                }
+                match handshakes {
+                    Some(handshakes) => handshakes.start(stream, remote),
+                    None => return Poll::Ready(Some(Ok(Socket::Kernel(stream)))),
+                }
+            },
             Inner::Simulated(bound) => {
                 bound.incoming.as_mut().poll_next(cx).map(|io| io.map(|io| io.map(Socket::Simulated)))
             }
@@ -114,17 +135,20 @@ impl Stream for Incoming {
 /// [`BindError`] with the reason in words.
 pub async fn bind(what: &str, addr: SocketAddr) -> Result<Listener, BindError> {
     let bound = match world::current().map(|w| w.bind(addr)) {
-        Some(binding) => binding.await.map(|b| Listener { addr: b.addr, inner: Inner::Simulated(b) }),
-        None => bind_tcp(addr)
-            .await
-            .inspect(|(l, _)| loopback::unpace(l, addr))
-            .map(|(l, addr)| Listener { addr, inner: Inner::Kernel(l) }),
+        Some(binding) => {
+            binding.await.map(|b| Listener { addr: b.addr, inner: Inner::Simulated(b), acceptor: None })
+        }
+        None => bind_tcp(addr).await.inspect(|(l, _)| loopback::unpace(l, addr)).map(|(l, addr)| Listener {
+            addr,
+            inner: Inner::Kernel(l),
+            acceptor: None,
+        }),
     };
     bound.map_err(|e| BindError::other(what, addr, &e))
 }
 
 /// Binds a socket of the kernel. Also returns `addr` with the port that was bound.
-pub(crate) async fn bind_tcp(addr: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
+async fn bind_tcp(addr: SocketAddr) -> io::Result<(TcpListener, SocketAddr)> {
     let listener = if addr.ip().is_unspecified() {
         match bind_dual_stack(addr.port()) {
             Err(error) if error.kind() != io::ErrorKind::AddrInUse => {

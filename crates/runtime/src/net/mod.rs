@@ -2,6 +2,8 @@
 
 mod address;
 #[cfg(feature = "server")]
+mod admission;
+#[cfg(feature = "server")]
 pub mod bulk;
 mod dial;
 #[cfg(feature = "server")]
@@ -13,21 +15,20 @@ mod probe;
 mod serve;
 #[cfg(feature = "server")]
 mod socket;
+pub mod tls;
 #[cfg(feature = "server")]
 mod watched;
 
-#[cfg(feature = "server")]
-pub(crate) use self::listen::bind_tcp;
 pub use self::{
     address::{AddressError, endpoint, host_port},
-    dial::{connect, lazy},
+    dial::{Dialer, connect, lazy},
     loopback::unpace,
 };
 #[cfg(feature = "server")]
 pub use self::{
-    dial::lazy_bulk,
+    admission::{AUTHENTICATION_TIMEOUT, Admission, Restricted},
     listen::{BindError, Incoming, Listener, bind},
     probe::is_refused,
     serve::{Disconnect, serve, serve_clients},
-    socket::Socket,
+    socket::{ConnectionInfo, Socket},
 };

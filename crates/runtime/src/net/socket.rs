@@ -8,11 +8,13 @@ use std::{
 };
 
 use tokio::{
-    io::{AsyncRead, AsyncWrite, ReadBuf},
+    io::{AsyncRead, AsyncWrite, BufReader, ReadBuf},
     net::TcpStream,
 };
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tokio_rustls::server::TlsStream;
+use tonic::transport::server::Connected;
 
+use super::tls::Peer;
 use crate::world::BoxIo;
 
 /// An accepted connection.
@@ -21,6 +23,8 @@ pub enum Socket {
     Kernel(TcpStream),
     /// Of a simulation.
     Simulated(BoxIo),
+    /// After a TLS handshake. Written bytes may stay in a buffer until they are flushed.
+    Tls(Box<TlsStream<BufReader<TcpStream>>>, Peer),
 }
 
 impl std::fmt::Debug for Socket {
@@ -29,22 +33,47 @@ impl std::fmt::Debug for Socket {
     }
 }
 
-impl Connected for Socket {
-    type ConnectInfo = TcpConnectInfo;
+/// What is known about an accepted connection. Every gRPC and HTTP request carries it as an extension.
+#[derive(Clone, Debug, Default)]
+pub struct ConnectionInfo {
+    /// The peer's address. A simulated connection has none.
+    pub remote_addr: Option<SocketAddr>,
+    /// What the handshake proved about the peer.
+    pub peer: Peer,
+}
 
-    fn connect_info(&self) -> TcpConnectInfo {
+impl Socket {
+    /// What the handshake proved about the peer.
+    #[must_use]
+    pub fn peer(&self) -> Peer {
+        if let Self::Tls(_, peer) = self { peer.clone() } else { Peer::Plaintext }
+    }
+
+    /// The TCP connection below it, unless it is simulated.
+    #[must_use]
+    pub fn tcp(&self) -> Option<&TcpStream> {
         match self {
-            Self::Kernel(stream) => {
-                // A dual-stack listener sees IPv4 peers as `::ffff:a.b.c.d`.
-                let canonical = |a: SocketAddr| SocketAddr::new(a.ip().to_canonical(), a.port());
-                let TcpConnectInfo { local_addr, remote_addr } = stream.connect_info();
-                TcpConnectInfo {
-                    local_addr: local_addr.map(canonical),
-                    remote_addr: remote_addr.map(canonical),
-                }
-            }
-            Self::Simulated(_) => TcpConnectInfo { local_addr: None, remote_addr: None },
+            Self::Kernel(stream) => Some(stream),
+            Self::Simulated(_) => None,
+            Self::Tls(stream, _) => Some(stream.get_ref().0.get_ref()),
         }
+    }
+
+    /// The peer's address and what is known about it.
+    #[must_use]
+    pub fn info(&self) -> ConnectionInfo {
+        // A dual-stack listener sees IPv4 peers as `::ffff:a.b.c.d`.
+        let canonical = |a: SocketAddr| SocketAddr::new(a.ip().to_canonical(), a.port());
+        let remote_addr = self.tcp().and_then(|stream| stream.peer_addr().ok()).map(canonical);
+        ConnectionInfo { remote_addr, peer: self.peer() }
+    }
+}
+
+impl Connected for Socket {
+    type ConnectInfo = ConnectionInfo;
+
+    fn connect_info(&self) -> ConnectionInfo {
+        self.info()
     }
 }
 
@@ -53,6 +82,7 @@ impl AsyncRead for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_read(cx, buf),
             Self::Simulated(s) => Pin::new(s).poll_read(cx, buf),
+            Self::Tls(s, _) => Pin::new(s).poll_read(cx, buf),
         }
     }
 }
@@ -62,6 +92,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_write(cx, buf),
             Self::Simulated(s) => Pin::new(s).poll_write(cx, buf),
+            Self::Tls(s, _) => Pin::new(s).poll_write(cx, buf),
         }
     }
 
@@ -73,6 +104,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_write_vectored(cx, bufs),
             Self::Simulated(s) => Pin::new(s).poll_write_vectored(cx, bufs),
+            Self::Tls(s, _) => Pin::new(s).poll_write_vectored(cx, bufs),
         }
     }
 
@@ -80,6 +112,7 @@ impl AsyncWrite for Socket {
         match self {
             Self::Kernel(s) => s.is_write_vectored(),
             Self::Simulated(s) => s.is_write_vectored(),
+            Self::Tls(s, _) => s.is_write_vectored(),
         }
     }
 
@@ -87,6 +120,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_flush(cx),
             Self::Simulated(s) => Pin::new(s).poll_flush(cx),
+            Self::Tls(s, _) => Pin::new(s).poll_flush(cx),
         }
     }
 
@@ -94,6 +128,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_shutdown(cx),
             Self::Simulated(s) => Pin::new(s).poll_shutdown(cx),
+            Self::Tls(s, _) => Pin::new(s).poll_shutdown(cx),
         }
     }
 }

@@ -56,6 +56,15 @@ pub enum ControlAction {
         /// The address of each listener, by name.
         addresses: std::collections::BTreeMap<String, crate::Endpoint>,
     },
+    /// Stores a user. Its `version` must be that of the stored record, or 0 for a new user. Requires feature level 10.
+    PutUser(Box<crate::user::UserRecord>),
+    /// Deletes a user. Requires feature level 10.
+    DeleteUser {
+        /// The user.
+        name: crate::user::UserName,
+        /// The version of its record.
+        version: u64,
+    },
 }
 
 /// The policy for a topic that already exists and is unclaimed.
@@ -130,7 +139,7 @@ pub enum ControlReply {
     Released(Vec<bool>),
     /// `RaiseFeatureLevel`: the current level.
     FeatureLevel(u32),
-    /// `AnnounceRestart`, `CheckEpoch`, `AdvertiseListeners`.
+    /// `AnnounceRestart`, `CheckEpoch`, `AdvertiseListeners`, `PutUser`, `DeleteUser`.
     Done,
 }
 
@@ -199,6 +208,15 @@ pub enum ControlQuery {
     BookieStanding(MemberId),
     /// The ids and listener addresses of brokers.
     Listeners,
+    /// One user.
+    User(crate::user::UserName),
+    /// A page of users, in order of name.
+    Users {
+        /// Start after this user.
+        after: Option<crate::user::UserName>,
+        /// Return no users if the table has this version.
+        unless_version: Option<u64>,
+    },
 }
 
 /// The response to a control query.
@@ -214,6 +232,10 @@ pub enum ControlAnswer {
     BookieStanding(Option<BookieStanding>),
     /// `Listeners`.
     Listeners(Vec<crate::BrokerListeners>),
+    /// `User`; `None`: no such user.
+    User(Option<Box<crate::user::UserRecord>>),
+    /// `Users`.
+    Users(crate::user::UserPage),
 }
 
 /// Counts from the ledger records about a bookie and its peers.

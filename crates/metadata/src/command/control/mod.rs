@@ -62,6 +62,8 @@ impl State {
             ControlAction::AdvertiseListeners { session, addresses } => {
                 self.advertise_listeners(*session, addresses)
             }
+            ControlAction::PutUser(user) => self.put_user(user),
+            ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),
         }
     }
 

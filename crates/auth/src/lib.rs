@@ -1,0 +1,16 @@
+//! Verifies credentials: generated tokens, JWTs, SCRAM exchanges and SigV4 signatures.
+//!
+//! The cryptography comes from libraries. This crate does not know which users exist or what they may do; the broker's core does.
+
+pub mod credential;
+
+/// Why credentials were not accepted. The text never contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    /// The credentials are wrong.
+    #[error("{0}")]
+    Rejected(String),
+    /// They cannot be checked now.
+    #[error("{0}")]
+    Unavailable(String),
+}

@@ -1,0 +1,102 @@
+//! The user table. A broker computes each new record; the state machine checks its version, its limits and that no identity
+//! belongs to two users.
+
+use std::{ops::Bound, sync::Arc};
+
+use tidemill_types::{
+    Version,
+    meta::{ControlReply, Rejection},
+    user::{MAX_USERS, USERS_LEVEL, UserName, UserPage, UserRecord},
+};
+
+use crate::{
+    State,
+    cow::CowMap,
+    reject::{conflict, invalid, not_found},
+};
+
+/// A page ends once it has this many users and grants together.
+const PAGE_ITEMS: usize = 4_000;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Users {
+    /// Incremented by every change.
+    pub(crate) version: u64,
+    pub(crate) records: CowMap<UserName, Arc<UserRecord>>,
+}
+
+impl Users {
+    pub(crate) fn get(&self, name: &UserName) -> Option<UserRecord> {
+        self.records.get(name).map(|user| user.as_ref().clone())
+    }
+
+    pub(crate) fn page(&self, after: Option<&UserName>, unless_version: Option<u64>) -> UserPage {
+        let mut page = UserPage { version: self.version, users: Vec::new(), more: false };
+        if unless_version == Some(self.version) {
+            return page;
+        }
+        let mut items = 0;
+        for (_, user) in self.records.range(after.map_or(Bound::Unbounded, Bound::Excluded)) {
+            if items >= PAGE_ITEMS {
+                page.more = true;
+                break;
+            }
+            items += 1 + user.grants.len() + user.identities.len();
+            page.users.push(user.as_ref().clone());
+        }
+        page
+    }
+
+    fn put(&mut self, user: &UserRecord) -> Result<(), Rejection> {
+        user.check().map_err(|e| invalid(e.field, format_args!("expected {}", e.allowed)))?;
+        let current = self.records.get(&user.name);
+        // A command that is sent again after a lost response finds its own result.
+        if current.is_some_and(|c| **c == UserRecord { version: c.version, ..user.clone() }) {
+            return Ok(());
+        }
+        let version = current.map_or(0, |c| c.version);
+        if version != user.version {
+            return Err(Rejection::VersionMismatch { current: Version(version) });
+        }
+        if current.is_none() && self.records.len() >= MAX_USERS {
+            return Err(invalid("users", format_args!("a cluster has at most {MAX_USERS}")));
+        }
+        for (name, other) in self.records.iter().filter(|(name, _)| **name != user.name) {
+            if let Some(shared) = user.identities.iter().find(|i| other.identities.contains(i)) {
+                return Err(conflict(format_args!("{shared} already belongs to user \"{name}\"")));
+            }
+        }
+        self.version += 1;
+        self.records
+            .insert(user.name.clone(), Arc::new(UserRecord { version: self.version, ..user.clone() }));
+        Ok(())
+    }
+
+    fn delete(&mut self, name: &UserName, version: u64) -> Result<(), Rejection> {
+        let current = self.records.get(name).ok_or_else(|| not_found("user", name))?.version;
+        if current != version {
+            return Err(Rejection::VersionMismatch { current: Version(current) });
+        }
+        self.version += 1;
+        self.records.remove(name);
+        Ok(())
+    }
+}
+
+impl State {
+    pub(crate) fn put_user(&mut self, user: &UserRecord) -> Result<ControlReply, Rejection> {
+        self.users_to_change()?.put(user).map(|()| ControlReply::Done)
+    }
+
+    pub(crate) fn delete_user(&mut self, name: &UserName, version: u64) -> Result<ControlReply, Rejection> {
+        self.users_to_change()?.delete(name, version).map(|()| ControlReply::Done)
+    }
+
+    fn users_to_change(&mut self) -> Result<&mut Users, Rejection> {
+        let level = self.counters.feature_level;
+        if level < USERS_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: USERS_LEVEL, level });
+        }
+        Ok(&mut self.users)
+    }
+}

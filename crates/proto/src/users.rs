@@ -1,0 +1,49 @@
+//! Conversions between the messages of the Users service and the types of `tidemill-types`.
+
+use tidemill_types::user::{Identity, Quotas};
+
+use crate::v1::{self, user_identity::Kind};
+
+impl From<Quotas> for v1::UserQuotas {
+    fn from(quotas: Quotas) -> Self {
+        let Quotas { bytes_in_per_second, bytes_out_per_second, requests_per_second, connections } = quotas;
+        Self { bytes_in_per_second, bytes_out_per_second, requests_per_second, connections }
+    }
+}
+
+impl From<v1::UserQuotas> for Quotas {
+    fn from(q: v1::UserQuotas) -> Self {
+        Self {
+            bytes_in_per_second: q.bytes_in_per_second,
+            bytes_out_per_second: q.bytes_out_per_second,
+            requests_per_second: q.requests_per_second,
+            connections: q.connections,
+        }
+    }
+}
+
+impl From<Identity> for v1::UserIdentity {
+    fn from(identity: Identity) -> Self {
+        let kind = match identity {
+            Identity::ServiceAccount { namespace, name } => {
+                Kind::ServiceAccount(format!("{namespace}/{name}"))
+            }
+            Identity::Oidc { issuer, subject } => Kind::Oidc(v1::OidcSubject { issuer, subject }),
+            Identity::Certificate { common_name } => Kind::Certificate(common_name),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+/// The identity in a message. `None` if it has no kind, or if a ServiceAccount is not written as `NAMESPACE/NAME`.
+#[must_use]
+pub fn identity(message: v1::UserIdentity) -> Option<Identity> {
+    Some(match message.kind? {
+        Kind::ServiceAccount(text) => {
+            let (namespace, name) = text.split_once('/').filter(|(_, name)| !name.contains('/'))?;
+            Identity::ServiceAccount { namespace: namespace.to_owned(), name: name.to_owned() }
+        }
+        Kind::Oidc(v1::OidcSubject { issuer, subject }) => Identity::Oidc { issuer, subject },
+        Kind::Certificate(common_name) => Identity::Certificate { common_name },
+    })
+}

@@ -1,0 +1,224 @@
+//! The server side of TLS.
+//!
+//! One port can serve plain text, clients with TLS and other roles. The first byte tells TLS from plain text. A role asks for the
+//! server name `ROLE.DOMAIN`, and must then present a certificate of the cluster's CA that names a role. No other connection ever
+//! has a role, whatever its certificate says.
+
+use std::{
+    io,
+    path::Path,
+    sync::{Arc, OnceLock},
+};
+
+use rustls::{
+    ServerConfig,
+    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+};
+use tidemill_types::role::Role;
+use tokio::{io::BufReader, net::TcpStream};
+use tokio_rustls::LazyConfigAcceptor;
+
+use super::{
+    ClientCertificate, Mode, Peer, READ_BUFFER, WRITE_BUFFER, peer,
+    pem::{Contents, Pem, Reloading, TlsError},
+    provider,
+};
+use crate::net::Socket;
+
+/// The first byte of a TLS handshake. No HTTP or Kafka request starts with it.
+const HANDSHAKE: u8 = 0x16;
+
+static PROCESS: OnceLock<Arc<ServerTls>> = OnceLock::new();
+
+/// The certificates of a process's listeners.
+#[derive(Debug)]
+pub struct ServerTls {
+    internal: Reloading<ServerConfig>,
+    clients: Reloading<ServerConfig>,
+    domain: String,
+    internal_mode: Mode,
+    http_mode: Mode,
+}
+
+impl ServerTls {
+    /// `dir` has the role's `ca.crt`, `tls.crt` and `tls.key`. Clients get `tls.crt` of `public_dir`, or else that of `dir`, and
+    /// may present a certificate that `client_ca` has signed.
+    ///
+    /// # Errors
+    /// A file cannot be used.
+    pub fn load(
+        dir: &Path,
+        public_dir: Option<&Path>,
+        client_ca: Option<&Path>,
+        domain: &str,
+        internal_mode: Mode,
+    ) -> Result<Self, TlsError> {
+        let files = |dir: &Path, ca: Option<&Path>| {
+            let paths = [dir.join("tls.crt"), dir.join("tls.key")].into_iter().chain(ca.map(Path::to_owned));
+            paths.map(Pem::File).collect()
+        };
+        let own_domain = domain.to_owned();
+        let internal = Reloading::new(files(dir, Some(&dir.join("ca.crt"))), move |files| {
+            if internal_mode != Mode::Off {
+                check_role(&files[0], &own_domain)?;
+            }
+            build(files, true)
+        })?;
+        let clients =
+            Reloading::new(files(public_dir.unwrap_or(dir), client_ca), |files| build(files, false))?;
+        Ok(Self { internal, clients, domain: domain.to_owned(), internal_mode, http_mode: Mode::Optional })
+    }
+
+    /// Sets what the HTTP port accepts. The default is both TLS and plain text.
+    #[must_use]
+    pub fn with_http(self, http_mode: Mode) -> Self {
+        Self { http_mode, ..self }
+    }
+
+    /// Makes these the certificates of the process. Call it before any listener starts.
+    ///
+    /// # Errors
+    /// The process already has some.
+    pub fn install(self) -> Result<(), TlsError> {
+        PROCESS.set(Arc::new(self)).map_err(|_| TlsError("the process already has a certificate".to_owned()))
+    }
+
+    /// The certificates of the process, if it has any.
+    #[must_use]
+    pub fn of_process() -> Option<&'static Arc<Self>> {
+        PROCESS.get()
+    }
+
+    /// Whether the roles of this process use mutual TLS.
+    #[must_use]
+    pub fn internal_mode() -> Mode {
+        PROCESS.get().map_or(Mode::Off, |tls| tls.internal_mode)
+    }
+
+    /// The acceptor of a listener for `protocol`. `None` if it serves plain text only.
+    #[must_use]
+    pub fn acceptor(self: &Arc<Self>, protocol: Protocol) -> Option<Acceptor> {
+        let mode = match protocol {
+            Protocol::Internal => self.internal_mode,
+            Protocol::Monitoring => self.http_mode,
+            Protocol::Kafka { plaintext: false } => Mode::Required,
+            Protocol::Broker | Protocol::Http | Protocol::Kafka { plaintext: true } => Mode::Optional,
+        };
+        let acceptor = Acceptor { tls: self.clone(), protocol, allows_plaintext: mode == Mode::Optional };
+        (mode != Mode::Off).then_some(acceptor)
+    }
+}
+
+/// What a listener serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// gRPC for roles only: the port of a bookie or of a quorum member.
+    Internal,
+    /// gRPC for clients and roles. Plain text gets through, so that the broker can refuse it with an error message.
+    Broker,
+    /// The Kafka protocol.
+    Kafka {
+        /// Whether plain text is accepted too.
+        plaintext: bool,
+    },
+    /// HTTP/1.1 for clients. Plain text gets through, as for [`Self::Broker`].
+    Http,
+    /// The HTTP port of a role.
+    Monitoring,
+}
+
+/// Runs the handshake of a listener's connections.
+#[derive(Clone, Debug)]
+pub struct Acceptor {
+    tls: Arc<ServerTls>,
+    protocol: Protocol,
+    allows_plaintext: bool,
+}
+
+impl Acceptor {
+    /// Waits for the client's first byte. Returns whether it starts a TLS handshake.
+    pub(super) async fn is_tls(stream: &TcpStream) -> io::Result<bool> {
+        let mut first = [0];
+        match stream.peek(&mut first).await? {
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok(first == [HANDSHAKE]),
+        }
+    }
+
+    pub(super) fn plaintext(&self, stream: TcpStream) -> io::Result<Socket> {
+        if self.allows_plaintext {
+            Ok(Socket::Kernel(stream))
+        } else {
+            Err(refused("this port requires TLS"))
+        }
+    }
+
+    pub(super) async fn handshake(&self, stream: TcpStream) -> io::Result<Socket> {
+        let io = BufReader::with_capacity(READ_BUFFER, stream);
+        let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), io).await?;
+        let tls = &self.tls;
+        let is_role_name = |name: &str| Role::ALL.iter().any(|role| role.dns_name(&tls.domain) == name);
+        let is_internal = match self.protocol {
+            Protocol::Internal => true,
+            Protocol::Broker => start.client_hello().server_name().is_some_and(is_role_name),
+            _ => false,
+        };
+        let mut config =
+            ServerConfig::clone(&if is_internal { &tls.internal } else { &tls.clients }.current());
+        config.alpn_protocols = match self.protocol {
+            Protocol::Internal | Protocol::Broker => vec![b"h2".to_vec()],
+            Protocol::Http | Protocol::Monitoring => vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()],
+            Protocol::Kafka { .. } => Vec::new(),
+        };
+        let stream =
+            start.into_stream_with(Arc::new(config), |c| c.set_buffer_limit(Some(WRITE_BUFFER))).await?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let peer = if is_internal {
+            let roles = certificate.map(|c| peer::roles(c, &tls.domain)).unwrap_or_default();
+            if roles.is_empty() {
+                return Err(refused(&format!("the certificate names no role in {}", tls.domain)));
+            }
+            Peer::Internal(roles.into())
+        } else {
+            let read =
+                |c| ClientCertificate::read(c).ok_or_else(|| refused("the certificate cannot be read"));
+            Peer::Client(certificate.map(read).transpose()?.map(Arc::new))
+        };
+        Ok(Socket::Tls(Box::new(stream), peer))
+    }
+}
+
+fn refused(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, why)
+}
+
+fn check_role(certificate: &Contents, domain: &str) -> Result<(), TlsError> {
+    if certificate.certificates()?.first().is_some_and(|own| !peer::roles(own, domain).is_empty()) {
+        return Ok(());
+    }
+    let example = Role::Broker.dns_name(domain);
+    Err(certificate.invalid(format_args!("it names no role; expected a DNS name such as {example}")))
+}
+
+/// `files` has the certificate, the key, and the CAs of peers if they may present certificates.
+fn build(files: &[Contents], requires_certificate: bool) -> Result<ServerConfig, TlsError> {
+    let verifier: Arc<dyn ClientCertVerifier> = match files.get(2) {
+        None => WebPkiClientVerifier::no_client_auth(),
+        Some(ca) => {
+            let builder = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider());
+            let builder = if requires_certificate { builder } else { builder.allow_unauthenticated() };
+            builder.build().map_err(|e| ca.invalid(e))?
+        }
+    };
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|e| TlsError(e.to_string()))?
+        .with_client_cert_verifier(verifier)
+        .with_single_cert(files[0].certificates()?, files[1].key()?)
+        .map_err(|e| files[1].invalid(format_args!("expected the key of the certificate ({e})")))?;
+    // Without resumption, every connection is verified against the current CAs.
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    config.ignore_client_order = true;
+    Ok(config)
+}

@@ -1,0 +1,114 @@
+//! The client side of TLS.
+
+use std::{io, sync::Arc};
+
+use rustls::{ClientConfig, RootCertStore, pki_types::ServerName};
+use tokio::io::BufReader;
+use tokio_rustls::TlsConnector;
+
+use super::{
+    READ_BUFFER, WRITE_BUFFER,
+    pem::{Contents, Pem, Reloading, TlsError},
+    provider,
+};
+use crate::world::BoxIo;
+
+/// How a client verifies servers, and its own certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientTls {
+    /// The CAs to trust. Defaults to those of the operating system.
+    pub ca: Option<Pem>,
+    /// The client's certificate and key.
+    pub certificate: Option<(Pem, Pem)>,
+    /// The name that the server's certificate must have. Defaults to the host that is dialled.
+    pub server_name: Option<String>,
+}
+
+/// Runs the handshake of gRPC connections.
+#[derive(Clone, Debug)]
+pub(in crate::net) struct Connector {
+    config: Arc<Reloading<ClientConfig>>,
+    server_name: Option<ServerName<'static>>,
+    /// A server without TLS is dialled again in plain text.
+    pub(in crate::net) allows_plaintext: bool,
+}
+
+impl Connector {
+    pub(in crate::net) fn new(tls: &ClientTls) -> Result<Self, TlsError> {
+        let own = tls.certificate.iter().flat_map(|(certificate, key)| [certificate, key]);
+        let sources = tls.ca.iter().chain(own).cloned().collect();
+        let config = Arc::new(Reloading::new(sources, build)?);
+        let server_name = tls.server_name.as_deref().map(server_name).transpose()?;
+        Ok(Self { config, server_name, allows_plaintext: false })
+    }
+
+    /// The same certificates, for servers that must have `name`.
+    pub(super) fn expecting(&self, name: &str, allows_plaintext: bool) -> Result<Self, TlsError> {
+        Ok(Self { config: self.config.clone(), server_name: Some(server_name(name)?), allows_plaintext })
+    }
+
+    /// The error has the kind `Unsupported` if the server does not speak TLS.
+    pub(in crate::net) async fn handshake(&self, host: &str, io: BoxIo) -> io::Result<BoxIo> {
+        let name =
+            self.server_name.clone().map_or_else(|| server_name(host), Ok).map_err(io::Error::other)?;
+        let io = BufReader::with_capacity(READ_BUFFER, io);
+        let connecting = TlsConnector::from(self.config.current())
+            .connect_with(name, io, |connection| connection.set_buffer_limit(Some(WRITE_BUFFER)));
+        Ok(Box::new(Box::pin(connecting).await.map_err(explain)?))
+    }
+}
+
+fn explain(error: io::Error) -> io::Error {
+    use io::ErrorKind::{ConnectionReset, UnexpectedEof, Unsupported};
+    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+        Some(rustls::Error::InvalidMessage(_)) => io::Error::new(Unsupported, "the server does not use TLS"),
+        Some(rustls::Error::InvalidCertificate(why)) => {
+            use rustls::CertificateError::{BadSignature, UnknownIssuer};
+            let why = match why {
+                UnknownIssuer | BadSignature => "it is not signed by a trusted CA".to_owned(),
+                other => other.to_string(),
+            };
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("the server's certificate was rejected: {why}"),
+            )
+        }
+        None if matches!(error.kind(), UnexpectedEof | ConnectionReset) => {
+            io::Error::new(Unsupported, "the server closed the connection during the TLS handshake")
+        }
+        _ => error,
+    }
+}
+
+fn server_name(name: &str) -> Result<ServerName<'static>, TlsError> {
+    ServerName::try_from(name.to_owned())
+        .map_err(|_| TlsError(format!("invalid server name {name:?}: expected a DNS name or an IP address")))
+}
+
+/// `files` has the CAs, then the certificate and the key. Both parts are optional.
+fn build(files: &[Contents]) -> Result<ClientConfig, TlsError> {
+    let (ca, own) = files.split_at(files.len() % 2);
+    let builder = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map_err(|e| TlsError(e.to_string()))?
+        .with_root_certificates(ca.first().map_or_else(system_roots, Contents::roots)?);
+    let mut config = match own {
+        [certificate, key] => builder
+            .with_client_auth_cert(certificate.certificates()?, key.key()?)
+            .map_err(|e| key.invalid(format_args!("expected the key of the certificate ({e})")))?,
+        _ => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    config.resumption = rustls::client::Resumption::disabled();
+    Ok(config)
+}
+
+fn system_roots() -> Result<Arc<RootCertStore>, TlsError> {
+    let found = rustls_native_certs::load_native_certs();
+    let mut roots = RootCertStore::empty();
+    if roots.add_parsable_certificates(found.certs).0 == 0 {
+        let why = found.errors.first().map(|e| format!(" ({e})")).unwrap_or_default();
+        return Err(TlsError(format!("the system has no CA certificates{why}: give a CA file")));
+    }
+    Ok(Arc::new(roots))
+}

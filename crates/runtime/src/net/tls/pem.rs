@@ -1,0 +1,159 @@
+//! Reads certificates and keys, and reads them again when their files change.
+
+use std::{
+    fmt,
+    fs::File,
+    io::Read,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+
+use rustls::{
+    RootCertStore,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+};
+use tidemill_types::text::UTF8_BOM;
+
+/// The largest PEM file, in bytes. A bundle of all public CAs has about a quarter of this.
+const MAX_BYTES: u64 = 1 << 20;
+/// Minimum time between two reads of the same files.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A certificate, key or TLS setting cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TlsError(pub(super) String);
+
+/// PEM text, or the file that holds it.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Pem {
+    /// A file. New connections use its current contents.
+    File(PathBuf),
+    /// The text itself.
+    Text(String),
+}
+
+impl fmt::Debug for Pem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "{path:?}"),
+            Self::Text(_) => f.write_str("the PEM text"),
+        }
+    }
+}
+
+impl Pem {
+    fn read(&self) -> Result<Contents, TlsError> {
+        let mut bytes = Vec::new();
+        match self {
+            Self::Text(text) => bytes.extend_from_slice(text.as_bytes()),
+            Self::File(path) => {
+                File::open(path)
+                    .and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes))
+                    .map_err(|e| TlsError(format!("cannot read {self:?}: {e}")))?;
+            }
+        }
+        if bytes.len() as u64 > MAX_BYTES {
+            return Err(TlsError(format!("{self:?} is too large: expected at most {MAX_BYTES} bytes")));
+        }
+        let bytes = bytes.strip_prefix(UTF8_BOM).unwrap_or(&bytes).to_vec();
+        Ok(Contents { source: format!("{self:?}"), bytes })
+    }
+}
+
+/// What a [`Pem`] held when it was read.
+#[derive(PartialEq, Eq)]
+pub(super) struct Contents {
+    source: String,
+    bytes: Vec<u8>,
+}
+
+impl Contents {
+    pub(super) fn invalid(&self, why: impl fmt::Display) -> TlsError {
+        TlsError(format!("cannot use {}: {why}", self.source))
+    }
+
+    pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+        match CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>() {
+            Ok(certificates) if !certificates.is_empty() => Ok(certificates),
+            _ => Err(self.invalid("expected one or more complete PEM certificates")),
+        }
+    }
+
+    pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
+        // The parser's error can quote a line of the key.
+        PrivateKeyDer::from_pem_slice(&self.bytes)
+            .map_err(|_| self.invalid("expected an unencrypted PEM private key"))
+    }
+
+    pub(super) fn roots(&self) -> Result<Arc<RootCertStore>, TlsError> {
+        let mut roots = RootCertStore::empty();
+        for certificate in self.certificates()? {
+            roots.add(certificate).map_err(|e| self.invalid(e))?;
+        }
+        Ok(Arc::new(roots))
+    }
+}
+
+type Build<T> = Box<dyn Fn(&[Contents]) -> Result<T, TlsError> + Send + Sync>;
+
+/// A value that is built from PEM files, and rebuilt when they change. Files that cannot be used leave the last value in place.
+pub(super) struct Reloading<T> {
+    sources: Vec<Pem>,
+    build: Build<T>,
+    state: Mutex<Loaded<T>>,
+}
+
+struct Loaded<T> {
+    value: Arc<T>,
+    contents: Vec<Contents>,
+    checked: Instant,
+    last_error: Option<TlsError>,
+}
+
+impl<T> fmt::Debug for Reloading<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.sources.fmt(f)
+    }
+}
+
+impl<T> Reloading<T> {
+    /// `build` gets the contents of `sources`, in their order.
+    pub(super) fn new(
+        sources: Vec<Pem>,
+        build: impl Fn(&[Contents]) -> Result<T, TlsError> + Send + Sync + 'static,
+    ) -> Result<Self, TlsError> {
+        let contents = read(&sources)?;
+        let value = Arc::new(build(&contents)?);
+        let state = Mutex::new(Loaded { value, contents, checked: Instant::now(), last_error: None });
+        Ok(Self { sources, build: Box::new(build), state })
+    }
+
+    pub(super) fn current(&self) -> Arc<T> {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.checked.elapsed() >= CHECK_INTERVAL {
+            state.checked = Instant::now();
+            let error = self.reload(&mut state).err();
+            if let Some(error) = error.as_ref().filter(|e| state.last_error.as_ref() != Some(e)) {
+                tracing::warn!(%error, "cannot reload the TLS files; using the previous ones");
+            }
+            state.last_error = error;
+        }
+        state.value.clone()
+    }
+
+    fn reload(&self, state: &mut Loaded<T>) -> Result<(), TlsError> {
+        let contents = read(&self.sources)?;
+        if contents != state.contents {
+            state.value = Arc::new((self.build)(&contents)?);
+            state.contents = contents;
+            tracing::info!(files = ?self.sources, "reloaded the TLS files");
+        }
+        Ok(())
+    }
+}
+
+fn read(sources: &[Pem]) -> Result<Vec<Contents>, TlsError> {
+    sources.iter().map(Pem::read).collect()
+}

@@ -1,0 +1,162 @@
+use std::{
+    net::SocketAddr,
+    path::Path,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use futures::StreamExt;
+use tempfile::TempDir;
+use tidemill_certs::{Authority, KeyedCertificate};
+use tidemill_types::role::Role;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::*;
+use crate::net::{Dialer, bind};
+
+const DOMAIN: &str = "test.internal";
+
+fn later() -> SystemTime {
+    SystemTime::now() + Duration::from_secs(3_600)
+}
+
+fn authority() -> Authority {
+    Authority::generate("test", later()).unwrap()
+}
+
+fn issue(ca: &Authority, role: Role) -> KeyedCertificate {
+    ca.issue_role(&[role], DOMAIN, &["127.0.0.1".to_owned()], later()).unwrap()
+}
+
+fn write(dir: &Path, trusted: &str, own: &KeyedCertificate) {
+    for (name, text) in [("ca.crt", trusted), ("tls.crt", &own.certificate), ("tls.key", &own.key.0)] {
+        std::fs::write(dir.join(name), text).unwrap();
+    }
+}
+
+/// Answers each connection's first byte with what it knows of the peer.
+async fn serve(ca: &Authority, role: Role, protocol: Protocol, mode: Mode) -> (SocketAddr, TempDir) {
+    let dir = TempDir::new().unwrap();
+    write(dir.path(), &ca.0.certificate, &issue(ca, role));
+    let tls = ServerTls::load(dir.path(), None, Some(&dir.path().join("ca.crt")), DOMAIN, mode).unwrap();
+    let listener = bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
+    let address = listener.local_addr();
+    let mut incoming = listener.with_acceptor(Arc::new(tls).acceptor(protocol)).incoming();
+    tokio::spawn(async move {
+        while let Some(Ok(mut socket)) = incoming.next().await {
+            if socket.read(&mut [0; 4_096]).await.is_ok() {
+                let peer = format!("{:?}", socket.peer());
+                socket.write_all(peer.as_bytes()).await.unwrap();
+                socket.shutdown().await.ok();
+            }
+        }
+    });
+    (address, dir)
+}
+
+async fn ask(dialer: &Dialer, address: SocketAddr) -> Result<String, String> {
+    let exchange = async {
+        let mut io = dialer.open(&format!("http://{address}").parse().unwrap()).await?;
+        io.write_all(b"?").await?;
+        io.flush().await?;
+        let mut peer = String::new();
+        io.read_to_string(&mut peer).await?;
+        if peer.is_empty() { Err(std::io::Error::other("closed")) } else { Ok(peer) }
+    };
+    exchange.await.map_err(|e| e.to_string())
+}
+
+fn settings(ca: &Authority, own: Option<&KeyedCertificate>) -> ClientTls {
+    let certificate = own.map(|c| (Pem::Text(c.certificate.clone()), Pem::Text(c.key.0.clone())));
+    ClientTls { ca: Some(Pem::Text(ca.0.certificate.clone())), certificate, server_name: None }
+}
+
+fn as_role(ca: &Authority, own: &KeyedCertificate, to: Role, mode: Mode) -> Dialer {
+    RoleTls::new(&settings(ca, Some(own)), DOMAIN, mode).unwrap().dialer(to)
+}
+
+#[tokio::test]
+async fn an_internal_port_accepts_only_roles_of_its_own_cluster() {
+    let ca = authority();
+    let (address, _dir) = serve(&ca, Role::Bookie, Protocol::Internal, Mode::Required).await;
+    let dial = |own: &KeyedCertificate| as_role(&ca, own, Role::Bookie, Mode::Required);
+    assert_eq!(ask(&dial(&issue(&ca, Role::Broker)), address).await.unwrap(), "Internal([Broker])");
+    for refused in [
+        dial(&ca.issue_client(&Role::Broker.dns_name(DOMAIN), later()).unwrap()),
+        dial(&ca.issue_role(&[], DOMAIN, &[format!("*.{DOMAIN}")], later()).unwrap()),
+        dial(&ca.issue_role(&[Role::Broker], "other.internal", &[], later()).unwrap()),
+        dial(
+            &ca.issue_role(&[Role::Broker], DOMAIN, &[], SystemTime::now() - Duration::from_secs(9)).unwrap(),
+        ),
+        dial(&issue(&authority(), Role::Broker)),
+        Dialer::with_tls(&settings(&ca, None)).unwrap(),
+        Dialer::default(),
+    ] {
+        assert!(ask(&refused, address).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_server_must_have_the_expected_name_and_ca() {
+    let ca = authority();
+    let (address, _dir) = serve(&ca, Role::Bookie, Protocol::Internal, Mode::Optional).await;
+    let own = issue(&ca, Role::Broker);
+    let error = ask(&as_role(&ca, &own, Role::Meta, Mode::Optional), address).await.unwrap_err();
+    assert!(error.contains("not valid for name \"meta.test.internal\""), "{error}");
+    let error = ask(&as_role(&authority(), &own, Role::Bookie, Mode::Optional), address).await.unwrap_err();
+    assert!(error.contains("not signed by a trusted CA"), "{error}");
+}
+
+#[tokio::test]
+async fn a_brokers_port_tells_its_peers_apart() {
+    let ca = authority();
+    let (address, _dir) = serve(&ca, Role::Broker, Protocol::Broker, Mode::Required).await;
+    let client = |own| Dialer::with_tls(&settings(&ca, own)).unwrap();
+    let (broker, alice) = (issue(&ca, Role::Broker), ca.issue_client("alice", later()).unwrap());
+    assert_eq!(ask(&Dialer::default(), address).await.unwrap(), "Plaintext");
+    assert_eq!(ask(&client(None), address).await.unwrap(), "Client(None)");
+    assert!(ask(&client(Some(&alice)), address).await.unwrap().contains("common_name: \"alice\""));
+    assert!(ask(&client(Some(&broker)), address).await.unwrap().starts_with("Client("));
+    assert!(ask(&as_role(&ca, &alice, Role::Broker, Mode::Required), address).await.is_err());
+    let peer = ask(&as_role(&ca, &broker, Role::Broker, Mode::Required), address).await.unwrap();
+    assert_eq!(peer, "Internal([Broker])");
+}
+
+#[tokio::test]
+async fn only_the_optional_mode_falls_back_to_plain_text() {
+    let ca = authority();
+    let (address, _dir) = serve(&ca, Role::Bookie, Protocol::Internal, Mode::Off).await;
+    let dial = |mode| as_role(&ca, &issue(&ca, Role::Broker), Role::Bookie, mode);
+    assert_eq!(ask(&dial(Mode::Optional), address).await.unwrap(), "Plaintext");
+    assert_eq!(ask(&dial(Mode::Required), address).await.unwrap_err(), "the server does not use TLS");
+}
+
+#[tokio::test]
+async fn new_files_are_used_and_broken_ones_are_not() {
+    let (old, new) = (authority(), authority());
+    let (address, dir) = serve(&old, Role::Broker, Protocol::Broker, Mode::Required).await;
+    let [old_client, new_client] = [&old, &new].map(|ca| Dialer::with_tls(&settings(ca, None)).unwrap());
+    std::fs::write(dir.path().join("tls.crt"), issue(&new, Role::Broker).certificate).unwrap();
+    let until = std::time::Instant::now() + Duration::from_millis(600);
+    while std::time::Instant::now() < until {
+        ask(&old_client, address).await.unwrap();
+    }
+    write(dir.path(), &new.0.certificate, &issue(&new, Role::Broker));
+    let reloaded = async { while ask(&new_client, address).await.is_err() {} };
+    tokio::time::timeout(Duration::from_secs(30), reloaded).await.unwrap();
+    assert!(ask(&old_client, address).await.is_err());
+}
+
+#[test]
+fn unusable_files_are_named() {
+    let (ca, dir) = (authority(), TempDir::new().unwrap());
+    let error = || ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Required).unwrap_err().to_string();
+    assert!(error().contains("tls.crt"), "{}", error());
+    write(dir.path(), &ca.0.certificate, &ca.issue_client("alice", later()).unwrap());
+    assert!(error().contains("names no role"), "{}", error());
+    write(dir.path(), "", &issue(&ca, Role::Meta));
+    assert!(error().contains("ca.crt\": expected one or more"), "{}", error());
+    let mixed = KeyedCertificate { key: ca.0.key.clone(), ..issue(&ca, Role::Meta) };
+    write(dir.path(), &ca.0.certificate, &mixed);
+    assert!(error().contains("tls.key\": expected the key of the certificate"), "{}", error());
+}
