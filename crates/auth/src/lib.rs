@@ -3,6 +3,7 @@
 //! The cryptography comes from libraries. This crate does not know which users exist or what they may do; the broker's core does.
 
 pub mod credential;
+pub mod jwt;
 
 /// Why credentials were not accepted. The text never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

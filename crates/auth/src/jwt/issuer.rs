@@ -1,0 +1,104 @@
+//! Keeps one issuer's keys and decides when to fetch them.
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::RwLock;
+use tokio::{sync::Mutex, time::Instant};
+
+use super::{keys::KeySet, quoted, source::Source, token::Token};
+use crate::AuthError;
+
+/// The time between successful fetches, and so the longest that a withdrawn key of a reachable issuer is accepted.
+const REFRESH: Duration = Duration::from_secs(300);
+const FIRST_RETRY: Duration = Duration::from_secs(1);
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
+
+pub(super) struct Issuer {
+    source: Source,
+    cooldown: Duration,
+    /// The result of the last successful fetch. Reading it never waits for a fetch.
+    keys: RwLock<Option<Arc<KeySet>>>,
+    /// Locked for the whole of a fetch.
+    last_fetch: Arc<Mutex<Option<Fetch>>>,
+}
+
+#[derive(Clone, Copy)]
+struct Fetch {
+    ended: Instant,
+    succeeded: bool,
+}
+
+impl Issuer {
+    pub(super) fn new(source: Source, cooldown: Duration) -> Self {
+        Self { source, cooldown, keys: RwLock::new(None), last_fetch: Arc::default() }
+    }
+
+    /// The keys to check `token` with. They are fetched first if the token's key is not among them.
+    pub(super) async fn keys_for(self: &Arc<Self>, token: &Token<'_>) -> Result<Arc<KeySet>, AuthError> {
+        if let Some(keys) = self.cached(token)?.filter(|keys| keys.has_key_of(token)) {
+            return Ok(keys);
+        }
+        let fetched = self.refresh(self.cooldown).await;
+        self.cached(token)?.filter(|keys| fetched || keys.has_key_of(token)).ok_or_else(|| {
+            // The caller is not authenticated, so addresses and file names stay in the log.
+            AuthError::Unavailable(format!(
+                "cannot fetch the keys to verify a token of issuer {}; the broker's log has the reason",
+                quoted(token.issuer())
+            ))
+        })
+    }
+
+    pub(super) async fn keep_fresh(self: &Arc<Self>) {
+        let mut retry = FIRST_RETRY;
+        loop {
+            if self.refresh(Duration::ZERO).await {
+                retry = FIRST_RETRY;
+                tokio::time::sleep(REFRESH).await;
+            } else {
+                tokio::time::sleep(retry).await;
+                retry = (retry * 2).min(LONGEST_RETRY);
+            }
+        }
+    }
+
+    fn cached(&self, token: &Token<'_>) -> Result<Option<Arc<KeySet>>, AuthError> {
+        match &*self.keys.read() {
+            Some(keys) if keys.issuer != token.issuer() => Err(token.unknown_issuer()),
+            keys => Ok(keys.clone()),
+        }
+    }
+
+    /// Fetches the keys, unless a fetch is running or ended less than `max_age` ago. Returns whether that fetch succeeded.
+    pub(super) async fn refresh(self: &Arc<Self>, max_age: Duration) -> bool {
+        let asked = Instant::now();
+        let mut last = Arc::clone(&self.last_fetch).lock_owned().await;
+        if let Some(fetch) = *last
+            && asked < fetch.ended + max_age
+        {
+            return fetch.succeeded;
+        }
+        // The fetch has its own task. Otherwise callers that give up would cancel it and escape the rate limit.
+        let issuer = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            let succeeded = issuer.fetch().await;
+            *last = Some(Fetch { ended: Instant::now(), succeeded });
+            succeeded
+        });
+        task.await.unwrap_or(false)
+    }
+
+    async fn fetch(&self) -> bool {
+        match self.source.fetch().await {
+            Ok(keys) => {
+                if let Some(old) = self.keys.write().replace(Arc::new(keys)) {
+                    old.mark_replaced();
+                }
+                true
+            }
+            Err(error) => {
+                tracing::warn!(url = self.source.url(), %error, "cannot fetch the keys of a token issuer");
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The public keys of one issuer, as one fetch returned them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use jsonwebtoken::{
+    Algorithm, AlgorithmFamily, DecodingKey,
+    jwk::{Jwk, KeyOperations, PublicKeyUse},
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{quoted, token::Token};
+use crate::AuthError::{self, Rejected};
+
+const MAX_KEYS: usize = 100;
+
+/// A JWK set. Its keys are parsed one by one, so that a key of an unknown type does not hide the others.
+#[derive(Deserialize)]
+pub(super) struct Published {
+    keys: Vec<Value>,
+}
+
+pub(super) struct KeySet {
+    /// The `iss` claim of the tokens that these keys sign.
+    pub(super) issuer: String,
+    keys: Vec<Key>,
+    current: AtomicBool,
+}
+
+struct Key {
+    id: Option<String>,
+    /// The only algorithm allowed with this key, if the issuer names one.
+    algorithm: Option<Algorithm>,
+    public: DecodingKey,
+}
+
+impl Key {
+    /// Returns `None` for anything but a public key for signatures.
+    fn parse(value: &Value) -> Option<Self> {
+        let jwk = Jwk::deserialize(value).ok()?;
+        let public = DecodingKey::from_jwk(&jwk).ok()?;
+        let algorithm = value.get("alg").and_then(Value::as_str).map(str::parse).transpose().ok()?;
+        let usable = public.family() != AlgorithmFamily::Hmac
+            && jwk.common.public_key_use.is_none_or(|usage| usage == PublicKeyUse::Signature)
+            && jwk.common.key_operations.is_none_or(|list| list.contains(&KeyOperations::Verify));
+        usable.then_some(Self { id: jwk.common.key_id, algorithm, public })
+    }
+
+    fn allows(&self, algorithm: Algorithm) -> bool {
+        self.public.family() == algorithm.family() && self.algorithm.is_none_or(|only| only == algorithm)
+    }
+}
+
+impl KeySet {
+    pub(super) fn new(issuer: String, published: &Published) -> Result<Self, String> {
+        let count = published.keys.len();
+        if count > MAX_KEYS {
+            return Err(format!("the issuer publishes {count} keys; the limit is {MAX_KEYS}"));
+        }
+        let keys = published.keys.iter().filter_map(Key::parse).collect();
+        Ok(Self { issuer, keys, current: AtomicBool::new(true) })
+    }
+
+    /// Whether no later fetch has replaced these keys.
+    pub(super) fn is_current(&self) -> bool {
+        self.current.load(Ordering::Acquire)
+    }
+
+    pub(super) fn mark_replaced(&self) {
+        self.current.store(false, Ordering::Release);
+    }
+
+    pub(super) fn has_key_of(&self, token: &Token<'_>) -> bool {
+        self.named_by(token).next().is_some()
+    }
+
+    /// Tries at most one key, so that a forged token costs one signature check.
+    pub(super) fn check_signature(&self, token: &Token<'_>) -> Result<(), AuthError> {
+        if !self.has_key_of(token) {
+            return Err(Rejected(format!(
+                "the token is signed with an unknown key: issuer {} does not publish the key {}",
+                quoted(&self.issuer),
+                quoted(token.key_id.as_deref().unwrap_or_default())
+            )));
+        }
+        let mut candidates = self.named_by(token).filter(|key| key.allows(token.algorithm));
+        let Some(key) = candidates.next() else {
+            let algorithm = token.algorithm;
+            return Err(Rejected(format!(
+                "the token's algorithm {algorithm:?} does not match the issuer's key"
+            )));
+        };
+        if token.key_id.is_none() && candidates.next().is_some() {
+            return Err(Rejected(
+                "the token needs a key id (kid), because its issuer has several keys".to_owned(),
+            ));
+        }
+        let message = token.message.as_bytes();
+        match jsonwebtoken::crypto::verify(token.signature, message, &key.public, token.algorithm) {
+            Ok(true) => Ok(()),
+            Ok(false) | Err(_) => Err(Rejected("the token's signature is not valid".to_owned())),
+        }
+    }
+
+    fn named_by(&self, token: &Token<'_>) -> impl Iterator<Item = &Key> {
+        self.keys.iter().filter(move |key| token.key_id.is_none() || key.id == token.key_id)
+    }
+}

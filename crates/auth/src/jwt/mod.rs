@@ -1,0 +1,149 @@
+//! Verifies the JWTs of Kubernetes ServiceAccounts and OIDC issuers against the keys that the issuers publish.
+//!
+//! Keys come only from configured addresses. A token selects one of the configured issuers and never names an address.
+
+mod issuer;
+mod keys;
+mod source;
+#[cfg(test)]
+mod tests;
+mod token;
+
+use std::{
+    fmt,
+    path::PathBuf,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use quick_cache::sync::Cache;
+use tidemill_types::user::Identity;
+
+use self::{issuer::Issuer, keys::KeySet, source::Source, token::Token};
+use crate::{AuthError, credential};
+
+/// How many verified tokens are remembered.
+const CACHED_TOKENS: usize = 10_000;
+/// After a fetch, tokens with unknown keys cause no other fetch from that issuer for this long.
+const COOLDOWN: Duration = Duration::from_secs(5);
+
+/// Whose tokens are accepted.
+#[derive(Clone, Debug, Default)]
+pub struct VerifierConfig {
+    /// The value that a token's `aud` claim must contain.
+    pub audience: String,
+    /// The Kubernetes cluster whose ServiceAccounts are trusted.
+    pub kubernetes: Option<KubernetesIssuer>,
+    /// The trusted OIDC issuers, exactly as their tokens name them.
+    pub oidc_issuers: Vec<String>,
+    /// CA certificates that are trusted for the OIDC issuers in addition to the system's.
+    pub oidc_ca_file: Option<PathBuf>,
+}
+
+/// A Kubernetes API server.
+#[derive(Clone, Debug)]
+pub struct KubernetesIssuer {
+    /// Its URL.
+    pub url: String,
+    /// A directory with `token` and `ca.crt`. Both are read again for each fetch.
+    pub dir: PathBuf,
+}
+
+/// What a valid token proves.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verified {
+    /// Whom the issuer vouches for.
+    pub identity: Identity,
+    /// When the token stops being valid.
+    pub expires: SystemTime,
+}
+
+/// Verifies tokens and keeps the issuers' keys.
+pub struct Verifier {
+    audience: String,
+    kubernetes: Option<Arc<Issuer>>,
+    oidc: Vec<(String, Arc<Issuer>)>,
+    /// By the token's digest, with the keys that verified it.
+    verified: Cache<[u8; 32], (Verified, Arc<KeySet>)>,
+}
+
+impl fmt::Debug for Verifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Verifier").field("audience", &self.audience).finish_non_exhaustive()
+    }
+}
+
+impl Verifier {
+    /// Validates `config`. It does not use the network.
+    ///
+    /// # Errors
+    /// A URL is not allowed, the CA file cannot be used, or there is an issuer but no audience.
+    pub fn new(config: &VerifierConfig) -> Result<Self, AuthError> {
+        Self::with_cooldown(config, COOLDOWN).map_err(AuthError::Rejected)
+    }
+
+    fn with_cooldown(config: &VerifierConfig, cooldown: Duration) -> Result<Self, String> {
+        let has_issuers = config.kubernetes.is_some() || !config.oidc_issuers.is_empty();
+        if has_issuers && config.audience.is_empty() {
+            return Err("the token audience must not be empty".to_owned());
+        }
+        if let Some(file) = &config.oidc_ca_file {
+            source::read_authorities(file)?;
+        }
+        let issuer = |source| Arc::new(Issuer::new(source, cooldown));
+        let oidc = config.oidc_issuers.iter().map(|name| {
+            Source::oidc(name, config.oidc_ca_file.clone()).map(|source| (name.clone(), issuer(source)))
+        });
+        Ok(Self {
+            audience: config.audience.clone(),
+            kubernetes: config.kubernetes.as_ref().map(Source::kubernetes).transpose()?.map(issuer),
+            oidc: oidc.collect::<Result<_, _>>()?,
+            verified: Cache::new(if has_issuers { CACHED_TOKENS } else { 1 }),
+        })
+    }
+
+    /// Verifies a token. It waits for the network only if the token's key is not known.
+    ///
+    /// # Errors
+    /// [`AuthError::Unavailable`] if the token's key is not known and its issuer's keys cannot be fetched, and
+    /// [`AuthError::Rejected`] for every token that is not valid.
+    pub async fn verify(&self, token: &str) -> Result<Verified, AuthError> {
+        token::check_size(token)?;
+        let digest = credential::digest(token);
+        if let Some((verified, keys)) = self.verified.get(&digest)
+            && keys.is_current()
+            && SystemTime::now() < verified.expires
+        {
+            return Ok(verified);
+        }
+
+        let token = Token::parse(token)?;
+        let oidc = self.oidc.iter().find(|(name, _)| name == token.issuer()).map(|(_, issuer)| issuer);
+        // Only the API server knows its issuer name, so any other token may be a ServiceAccount's.
+        let issuer = oidc.or(self.kubernetes.as_ref()).ok_or_else(|| token.unknown_issuer())?;
+        let keys = issuer.keys_for(&token).await?;
+        keys.check_signature(&token)?;
+        let expires = token.check_claims(&self.audience, SystemTime::now())?;
+        let identity = if oidc.is_some() { token.oidc_subject() } else { token.service_account() }?;
+        let verified = Verified { identity, expires };
+        self.verified.insert(digest, (verified.clone(), keys));
+        Ok(verified)
+    }
+
+    /// Fetches every issuer's keys now and then every few minutes, and retries failures sooner. It never returns.
+    pub async fn keep_fresh(&self) {
+        let issuers = self.kubernetes.iter().chain(self.oidc.iter().map(|(_, issuer)| issuer));
+        let loops: Vec<_> = issuers.map(Issuer::keep_fresh).collect();
+        futures::future::join_all(loops).await;
+        std::future::pending::<()>().await;
+    }
+}
+
+/// Text from outside as it may appear in a message: shortened, escaped and in quotes.
+fn quoted(text: &str) -> String {
+    const MAX_CHARS: usize = 100;
+    match text.char_indices().nth(MAX_CHARS) {
+        Some((end, _)) => format!("{:?}...", &text[..end]),
+        None => format!("{text:?}"),
+    }
+}
