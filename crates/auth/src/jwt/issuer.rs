@@ -69,7 +69,7 @@ impl Issuer {
     }
 
     /// Fetches the keys, unless a fetch is running or ended less than `max_age` ago. Returns whether that fetch succeeded.
-    pub(super) async fn refresh(self: &Arc<Self>, max_age: Duration) -> bool {
+    async fn refresh(self: &Arc<Self>, max_age: Duration) -> bool {
         let asked = Instant::now();
         let mut last = Arc::clone(&self.last_fetch).lock_owned().await;
         if let Some(fetch) = *last
