@@ -19,6 +19,7 @@ use tidemill_types::{
 };
 
 use crate::harness::*;
+use crate::users;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect()
@@ -64,11 +65,12 @@ names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger L
     Groups Control Partitions Tier Restore; );
 names!(name_of_action, ControlAction:
     CheckEpoch;
-    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims;
-    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners);
+    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims PutUser;
+    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel; );
-names!(name_of_control_query, ControlQuery: Operator Listeners; TopicsNamed Try BookieStanding; Topics);
-names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Listeners; );
+names!(name_of_control_query, ControlQuery: Operator Listeners; TopicsNamed Try BookieStanding User;
+    Topics Users);
+names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Listeners User Users; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
@@ -80,10 +82,10 @@ const VARIANTS: [(&str, usize); 11] = [
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 10),
+    ("action", 12),
     ("control-reply", 7),
-    ("control-query", 6),
-    ("control-answer", 5),
+    ("control-query", 8),
+    ("control-answer", 7),
 ];
 
 struct Samples {
@@ -315,6 +317,8 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
         (None, ControlAction::RaiseFeatureLevel { level: 3 }),
         (Some(300), ControlAction::CheckEpoch),
         (None, crate::listeners::advertise(SessionId(300), "kafka", 9092)),
+        (None, users::put(users::full())),
+        (None, users::delete("checkout", 300)),
     ]
 }
 
@@ -366,6 +370,8 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlQuery::Try(Box::new(ControlCommand { epoch: Some(300), action })),
         ControlQuery::BookieStanding(member(1)),
         ControlQuery::Listeners,
+        ControlQuery::User(users::user_name("checkout")),
+        ControlQuery::Users { after: Some(users::user_name("checkout")), unless_version: Some(300) },
     ] {
         let name = name_of_control_query(&query);
         s.add("control-query", name, &Query::Control(query), encode_query, decode_query);
@@ -386,6 +392,8 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlAnswer::Tried(Ok(ControlReply::Done)),
         ControlAnswer::BookieStanding(Some(standing)),
         ControlAnswer::Listeners(crate::listeners::records(&advertising_cluster().state)),
+        ControlAnswer::User(users::get(&cluster_with_users().state, "checkout")),
+        ControlAnswer::Users(users::page(&cluster_with_users().state, None, None)),
     ] {
         let name = name_of_control_answer(&answer);
         s.add("control-answer", name, &Answer::Control(answer), encode_answer, decode_answer);
@@ -573,6 +581,15 @@ fn advertising_cluster() -> Cluster {
     c
 }
 
+/// With the snapshot sections of users.
+fn cluster_with_users() -> Cluster {
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 10 });
+    c.control(users::put(users::full()));
+    c.control(users::put(users::plain("plain")));
+    c
+}
+
 /// With everything that only version 2 of a snapshot has.
 fn controlled_cluster() -> Cluster {
     let mut c = sample_cluster();
@@ -622,6 +639,12 @@ fn golden_bytes() {
     let controlled = controlled_cluster();
     s.lines.insert("snapshot/3".into(), controlled.state.snapshot().encode().unwrap());
     s.lines.insert("snapshot/listeners".into(), advertising_cluster().state.snapshot().encode().unwrap());
+    let mut with_users = cluster_with_users();
+    let user_table = users::page(&with_users.state, None, None);
+    s.lines.insert("snapshot/users".into(), with_users.state.snapshot().encode().unwrap());
+    with_users.control(users::delete("checkout", 1));
+    with_users.control(users::delete("plain", 2));
+    s.lines.insert("snapshot/users-emptied".into(), with_users.state.snapshot().encode().unwrap());
 
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/all/golden.txt");
     let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -651,6 +674,7 @@ fn golden_bytes() {
     assert_eq!(state.view(), controlled.state.view());
     assert!(state.topic_controls().eq(controlled.state.topic_controls()));
     assert_eq!(state.operator(), controlled.state.operator());
+    assert_eq!(users::page(&State::decode(&golden["snapshot/users"]).unwrap(), None, None), user_table);
 }
 
 #[test]

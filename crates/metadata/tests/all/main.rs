@@ -25,3 +25,4 @@ mod size;
 mod snapshot;
 mod tier;
 mod topics;
+mod users;

@@ -58,6 +58,7 @@ It lists every type in the quorum's commands, responses, events and snapshots. [
             "Garbage",
             "RestoreRecord",
             "GroupOffsets",
+            "UserRecord",
         ],
     },
     Page {

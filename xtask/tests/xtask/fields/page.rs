@@ -21,6 +21,7 @@ A value is the concatenation of its parts. There is no padding, and there are no
 | `i16`, `i32`, `i64` | zigzag, then varint: 0, -1, 1, -2 are written as 0, 1, 2, 3 |
 | `String` | length in bytes as varint, then UTF-8 |
 | `Uuid` | `10` (the length as varint), then its 16 bytes |
+| N bytes | exactly N, without a length |
 | optional X | `00`; or `01`, then X |
 | list of X | the count as varint, then each element |
 | map of K to V | the count as varint, then each key and value in ascending key order |
@@ -114,6 +115,7 @@ fn shown(of: &Of, types: &BTreeMap<String, Type>) -> String {
     let inner = |of: &Of| shown(of, types);
     match of {
         Of::Nothing => "nothing".to_owned(),
+        Of::Bytes(count) => format!("{count} bytes"),
         Of::Name(name) => match types.get(name).map(|t| &t.body) {
             None | Some(Body::Same(_)) => format!("`{name}`"),
             Some(_) => format!("[`{name}`](#{})", name.to_lowercase()),
@@ -133,7 +135,7 @@ fn walk<'a>(
     met: &mut Vec<(&'a str, &'a Type)>,
 ) -> anyhow::Result<()> {
     match of {
-        Of::Nothing => Ok(()),
+        Of::Nothing | Of::Bytes(_) => Ok(()),
         Of::Optional(of) | Of::List(of) => walk(of, types, met),
         Of::Map(a, b) | Of::Either(a, b) => {
             walk(a, types, met)?;

@@ -13,6 +13,8 @@ pub(crate) enum Of {
     Nothing,
     /// A number, a string, or a type with a name.
     Name(String),
+    /// A fixed number of bytes.
+    Bytes(usize),
     Optional(Box<Of>),
     List(Box<Of>),
     Map(Box<Of>, Box<Of>),
@@ -106,7 +108,7 @@ fn fields(fields: &Fields) -> anyhow::Result<Vec<Field>> {
 
 /// The doc comment as one line. Fails on a serde attribute that may change the bytes.
 fn doc(attributes: &[Attribute]) -> anyhow::Result<String> {
-    let harmless = ["transparent", r#"try_from="String",into="String""#];
+    let harmless = ["transparent", r#"try_from="String""#, r#"try_from="String",into="String""#];
     if let Some(other) = arguments(attributes, "serde").find(|a| !harmless.contains(&a.as_str())) {
         bail!("the page cannot describe what `#[serde({other})]` does to the bytes");
     }
@@ -134,6 +136,12 @@ fn convert(ty: &syn::Type) -> Of {
     let segment = match ty {
         syn::Type::Paren(inner) => return convert(&inner.elem),
         syn::Type::Slice(slice) => return Of::List(Box::new(convert(&slice.elem))),
+        syn::Type::Array(array) => match (convert(&array.elem), &array.len) {
+            (Of::Name(name), Expr::Lit(ExprLit { lit: Lit::Int(length), .. })) if name == "u8" => {
+                return length.base10_parse().map_or_else(|_| Of::Name(format!("[u8; {length}]")), Of::Bytes);
+            }
+            _ => None,
+        },
         syn::Type::Tuple(tuple) if tuple.elems.is_empty() => return Of::Nothing,
         syn::Type::Tuple(tuple) => return Of::Tuple(tuple.elems.iter().map(convert).collect()),
         syn::Type::Path(path) => path.path.segments.last(),
@@ -147,7 +155,7 @@ fn convert(ty: &syn::Type) -> Of {
         _ => None,
     });
     match (name.as_str(), parts.next(), parts.next()) {
-        ("Box" | "Arc", Some(a), None) => *a,
+        ("Box" | "Arc" | "Secret", Some(a), None) => *a,
         ("Option", Some(a), None) => Of::Optional(a),
         ("Vec" | "BTreeSet", Some(a), None) => Of::List(a),
         ("Result", Some(a), Some(b)) => Of::Either(a, b),

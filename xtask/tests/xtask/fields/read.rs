@@ -38,6 +38,7 @@ fn many<'a>(
 pub(super) fn value<'a>(types: &Types, of: &Of, bytes: &'a [u8]) -> anyhow::Result<&'a [u8]> {
     match of {
         Of::Nothing => Ok(bytes),
+        Of::Bytes(count) => Ok(take(bytes, *count)?.1),
         Of::Name(name) => named(types, name, bytes).with_context(|| name.clone()),
         Of::List(of) => many(bytes, |b| value(types, of, b)),
         Of::Map(k, v) => many(bytes, |b| value(types, v, value(types, k, b)?)),
@@ -135,6 +136,8 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             20 => "RestoreRecord",
             21 => "(u32, Vec<u8>)",
             22 => "GroupOffsets",
+            30 => "u64",
+            31 => "UserRecord",
             other => bail!("section {other}"),
         };
         for _ in 0..count {
