@@ -1,16 +1,20 @@
 //! Builds the core's request context from a gRPC request.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use http::HeaderMap;
+use http::{Extensions, HeaderMap};
 use tidemill_broker_core::{Deadline, Listener, RequestContext, RequestError, quoted};
 use tidemill_runtime::net::Disconnect;
 use tonic::{Request, Status};
 
-use crate::convert::error::status;
+use crate::{authentication::Connection, convert::error::status};
 
 /// Metadata on a request from another broker, which must not be forwarded again.
 pub(crate) const FORWARDED: &str = "tidemill-asked";
+/// Metadata on a request from another broker: the name of the principal that it has authenticated.
+pub(crate) const PRINCIPAL: &str = "tidemill-principal";
+/// The longest method name in the audit log, in bytes.
+const MAX_OPERATION: usize = 100;
 /// Metadata with a Kubernetes operator's epoch, in decimal.
 const OPERATOR_EPOCH: &str = "tidemill-operator-epoch";
 /// The broker responds this much before the caller's deadline, so that the caller still learns the outcome.
@@ -18,15 +22,32 @@ const MARGIN: Duration = Duration::from_millis(20);
 /// A longer timeout counts as none.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
+/// A request extension: the method's name for the audit log.
+#[derive(Clone)]
+pub(crate) struct Operation(Arc<str>);
+
+impl Operation {
+    pub(crate) fn of(path: &str) -> Self {
+        let name = path.trim_start_matches('/');
+        Self(name[..name.floor_char_boundary(MAX_OPERATION)].into())
+    }
+}
+
 /// The context of a request.
 pub(crate) fn of<T>(request: &Request<T>) -> RequestContext {
-    // The server's outer layer stores the deadline when the headers arrive.
-    let deadline =
-        request.extensions().get().copied().unwrap_or_else(|| deadline(request.metadata().as_ref()));
+    of_parts(request.metadata().as_ref(), request.extensions())
+}
+
+/// The context of a request that is not decoded yet.
+pub(crate) fn of_parts(headers: &HeaderMap, extensions: &Extensions) -> RequestContext {
+    // The server's outer layers store the deadline and the principal when the headers arrive.
+    let deadline = extensions.get().copied().unwrap_or_else(|| deadline(headers));
     RequestContext {
-        remote: request.remote_addr(),
-        disconnect: request.extensions().get::<Disconnect>().map(|d| d.0.clone()),
-        forwarded: request.metadata().contains_key(FORWARDED),
+        principal: extensions.get().cloned().unwrap_or_default(),
+        operation: extensions.get::<Operation>().map(|operation| operation.0.clone()),
+        remote: extensions.get::<Arc<Connection>>().and_then(|connection| connection.info.remote_addr),
+        disconnect: extensions.get::<Disconnect>().map(|d| d.0.clone()),
+        forwarded: headers.contains_key(FORWARDED),
         ..RequestContext::anonymous(Listener::GRPC, deadline)
     }
 }

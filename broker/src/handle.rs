@@ -72,10 +72,10 @@ pub async fn start_with_fronts(
     metrics: &Metrics,
 ) -> Result<BrokerHandle, BrokerError> {
     config.check()?;
-    let listener = net::bind("broker", config.listen).await?;
+    let listener = net::bind("broker", config.listen).await?.with_tls(net::tls::Protocol::Broker);
     let addr = listener.local_addr();
     let tasks = supervisor.child();
-    let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone());
+    let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone())?;
     let tokens = lifecycle.tokens();
     let server = server::start(&lifecycle.slot(), listener, tokens.close_server.clone(), &tasks).await?;
     let context = FrontContext { slot: lifecycle.slot(), tokens: tokens.clone(), metrics: metrics.clone() };

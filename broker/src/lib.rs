@@ -3,6 +3,7 @@
 //! A service in `service` decodes a request, calls one operation of the core and encodes the result. It holds no domain rule.
 //! The API is documented in `docs/protocol`, and running a broker in `docs/ops/broker.md`.
 
+mod authentication;
 mod charged;
 mod context;
 mod convert;

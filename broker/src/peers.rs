@@ -24,7 +24,7 @@ use tidemill_proto::v1::{
     producer_client::ProducerClient, transaction_peers_client::TransactionPeersClient,
 };
 use tidemill_runtime::net;
-use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
+use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId, role::Role};
 use tonic::{
     Request, Response, Status,
     metadata::{AsciiMetadataValue, MetadataValue},
@@ -32,7 +32,7 @@ use tonic::{
 };
 
 use crate::{
-    context::FORWARDED,
+    context::{FORWARDED, PRINCIPAL},
     convert::{error, fetch, forward, group, offload, topic},
 };
 
@@ -85,7 +85,8 @@ impl GrpcPeers {
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }
-        let channel = net::lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
+        let channel =
+            net::Dialer::to(Role::Broker).lazy(&net::endpoint(address).map_err(|e| unreachable(address, e))?);
         if channels.len() >= MAX_CHANNELS {
             channels.clear();
         }
@@ -103,6 +104,8 @@ impl GrpcPeers {
     ) -> Result<R, RequestError> {
         let mut request = Request::new(message);
         request.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
+        let principal = ctx.principal.name().parse().map_err(|e| unreachable(address, e))?;
+        request.metadata_mut().insert(PRINCIPAL, principal);
         if let Some(cluster) = self.cluster.get() {
             request.metadata_mut().insert(tidemill_proto::CLUSTER_ID, cluster.clone());
         }

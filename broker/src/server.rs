@@ -1,6 +1,6 @@
 //! The gRPC server: services, health, reflection, transport settings.
 
-use futures::future::BoxFuture;
+use futures::{TryStreamExt, future::BoxFuture};
 use tidemill_broker_core::{BrokerSlot, Frontend};
 use tidemill_proto::{
     DESCRIPTORS,
@@ -10,6 +10,7 @@ use tidemill_proto::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         groups_server::GroupsServer, metadata_server::MetadataServer, producer_server::ProducerServer,
         transaction_peers_server::TransactionPeersServer, transactions_server::TransactionsServer,
+        users_server::UsersServer,
     },
 };
 use tidemill_runtime::{
@@ -26,6 +27,7 @@ use tonic_health::{
 use tower::{Layer, util::MapResponseLayer};
 
 use crate::{
+    authentication::{Authenticated, Connection},
     charged,
     error::BrokerError,
     request_body::ChargedRequests,
@@ -40,6 +42,7 @@ use crate::{
         queue_peer::{self, QueuePeerService},
         queues::{BoundedQueues, QueuesService},
         transactions::TransactionService,
+        users::UsersService,
     },
     typed::TypedErrors,
 };
@@ -59,7 +62,7 @@ type Control = ControlServer<ControlService>;
 type Groups = GroupsServer<GroupService>;
 
 /// The services that health checks and reflection report.
-const SERVICES: [&str; 9] = [
+const SERVICES: [&str; 10] = [
     BoundedServer::NAME,
     Producer::NAME,
     BoundedQueues::NAME,
@@ -69,6 +72,7 @@ const SERVICES: [&str; 9] = [
     Metadata::NAME,
     Admin::NAME,
     Control::NAME,
+    UsersServer::<UsersService>::NAME,
 ];
 
 /// The running gRPC server.
@@ -146,6 +150,11 @@ pub(crate) async fn start(
                 .accept_compressed(Gzip)
                 .max_decoding_message_size(MAX_MESSAGE),
         )
+        .add_service(
+            UsersServer::new(UsersService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
         // A forwarded request can be larger than the client's own.
         .add_service(
             TransactionPeersServer::new(TransactionService(slot.clone()))
@@ -160,8 +169,10 @@ pub(crate) async fn start(
         .add_service(reflection_alpha);
     let services =
         TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
-    let services = ChargedRequests(services, slot.clone());
-    let serve = net::serve_clients(listener.incoming(), services, MAX_STREAMS, close.cancelled_owned());
+    let services = Authenticated(ChargedRequests(services, slot.clone()), slot.access().clone());
+    let access = slot.access().clone();
+    let incoming = listener.incoming().map_ok(move |socket| Connection::accept(socket, &access));
+    let serve = net::serve_clients(incoming, services, MAX_STREAMS, close.cancelled_owned());
     let closed = server.closed.clone().drop_guard();
     tasks.spawn_until_stop("broker server", async move {
         serve.await;

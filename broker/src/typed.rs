@@ -59,16 +59,22 @@ where
             return std::future::ready(Ok(status(error).into_http())).boxed();
         }
         request.extensions_mut().insert(deadline);
-        let plain_clients = ["/tidemill.v1.Messages/", "/tidemill.v1.Queues/"];
-        let is_messages = plain_clients.iter().any(|service| request.uri().path().starts_with(service));
+        let render = renderer(request.uri().path());
         let answer = self.0.call(request);
         async move {
             let mut answer = answer.await?;
-            retype(answer.headers_mut(), if is_messages { crate::convert::messages::status } else { status });
+            retype(answer.headers_mut(), render);
             Ok(answer)
         }
         .boxed()
     }
+}
+
+/// The form of errors that the clients of the method at `path` expect.
+pub(crate) fn renderer(path: &str) -> fn(RequestError) -> Status {
+    let plain_clients = ["/tidemill.v1.Messages/", "/tidemill.v1.Queues/"];
+    let is_messages = plain_clients.iter().any(|service| path.starts_with(service));
+    if is_messages { crate::convert::messages::status } else { status }
 }
 
 /// An error without a message has its status in the headers.

@@ -78,6 +78,8 @@ pub(crate) struct Global {
     /// [default: none]
     #[arg(long, global = true, value_name = "BROKER=ADDRESS", value_parser = detour)]
     pub(crate) connect_to: Vec<(String, String)>,
+    #[command(flatten)]
+    pub(crate) role: crate::tls::RoleCertificate,
     /// Timeout for one request, including retries. Produced records use --delivery-timeout instead.
     #[arg(long, global = true, default_value = "30s", value_name = "DURATION", value_parser = units::parse_duration)]
     pub(crate) timeout: std::time::Duration,
@@ -179,6 +181,9 @@ pub(crate) struct UpArgs {
     /// Address on which the first broker serves the SQS API, or "off". [default: 127.0.0.1:9324 if that port is free]
     #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
     pub(crate) sqs: Option<Listen>,
+    /// Serve TLS only and require credentials. Writes tls/ca.crt and admin.token into the data directory.
+    #[arg(long)]
+    pub(crate) secure: bool,
     /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=32))]
     pub(crate) bookies: u8,

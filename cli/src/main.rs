@@ -9,6 +9,7 @@ mod output;
 mod progress;
 mod roles;
 mod signals;
+mod tls;
 mod up;
 
 use std::process::ExitCode;

@@ -113,7 +113,7 @@ impl ClientError {
 fn may_have_taken_effect(code: ErrorCode) -> bool {
     use ErrorCode as C;
     match code {
-        C::OutcomeUnknown | C::DeadlineExceeded | C::Internal => true,
+        C::OutcomeUnknown | C::DeadlineExceeded | C::Internal | C::AuthenticationExpired => true,
         C::UnknownTopic
         | C::UnknownPartition
         | C::TopicExists
@@ -171,6 +171,12 @@ fn may_have_taken_effect(code: ErrorCode) -> bool {
         | C::TopicNotEmpty
         | C::StaleOperatorEpoch
         | C::FeatureLevelTooLow
+        | C::Unauthenticated
+        | C::PermissionDenied
+        | C::QuotaExceeded
+        | C::UnknownUser
+        | C::UserExists
+        | C::UserClaimed
         | C::Unsupported => false,
     }
 }

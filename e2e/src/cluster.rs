@@ -165,7 +165,7 @@ impl Cluster {
     pub fn ready(&mut self, limit: Duration) -> Result<()> {
         let end = Instant::now() + limit;
         loop {
-            if let Ok((200, _)) = http::get(self.http, "/readyz") {
+            if let Ok((200, _)) = self.readiness() {
                 return Ok(());
             }
             let ended = self.up.as_mut().and_then(|c| c.try_wait().transpose()).transpose()?;
@@ -173,11 +173,18 @@ impl Cluster {
                 bail!("tidemill up ended: {status}\n{}", self.logs());
             }
             if Instant::now() >= end {
-                let why = http::get(self.http, "/readyz").map(|(_, b)| b).unwrap_or_default();
+                let why = self.readiness().map(|(_, b)| b).unwrap_or_default();
                 bail!("not ready after {limit:?}: {why}\n{}", self.logs());
             }
             std::thread::park_timeout(Duration::from_millis(5));
         }
+    }
+
+    fn readiness(&self) -> Result<(u16, String)> {
+        if self.args.iter().any(|arg| arg == "--secure") {
+            return crate::security::https_get(self.http, &self.data().join("tls/ca.crt"), "/readyz");
+        }
+        http::get(self.http, "/readyz")
     }
 
     /// What the next [`Cluster::up`] starts.

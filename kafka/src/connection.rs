@@ -80,7 +80,8 @@ pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontC
     let remote = remote.map(|at| std::net::SocketAddr::new(at.ip().to_canonical(), at.port()));
     let disconnect = CancellationToken::new();
     let anonymous = RequestContext::anonymous(settings.listener, Deadline::NONE);
-    let ctx = RequestContext { remote, disconnect: Some(disconnect.clone()), ..anonymous };
+    let principal = front.slot.access().without_credentials(&socket.peer()).unwrap_or_default();
+    let ctx = RequestContext { principal, remote, disconnect: Some(disconnect.clone()), ..anonymous };
     let connection = Connection { front, settings, ctx };
     match disconnect.run_until_cancelled(connection.run(socket)).await {
         None | Some(Ok(())) => {}

@@ -101,6 +101,12 @@ impl Service {
         check_head(head)?;
         let broker = self.context.slot.get()?;
         let ctx = RequestContext {
+            principal: self
+                .context
+                .slot
+                .access()
+                .without_credentials(&Default::default())
+                .unwrap_or_default(),
             disconnect: head.extensions.get::<Disconnect>().map(|disconnect| disconnect.0.clone()),
             ..RequestContext::anonymous(Listener("sqs"), Deadline::NONE)
         };

@@ -11,3 +11,4 @@ pub(crate) mod producer;
 pub(crate) mod queue_peer;
 pub(crate) mod queues;
 pub(crate) mod transactions;
+pub(crate) mod users;

@@ -122,6 +122,9 @@ pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
     ) {
         context::apply(&mut cli.global, matches)?;
     }
+    if !matches!(cli.command, Command::Up(_)) {
+        cli.global.role.install()?;
+    }
     match cli.command {
         Command::Up(args) => up::run(&cli.global, args),
         Command::Meta(flags) => roles::run::<roles::meta::Meta>(&cli.global, flags, matches),

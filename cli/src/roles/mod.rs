@@ -39,6 +39,8 @@ pub(crate) struct RoleFlags {
     /// HTTP address for /metrics, /livez, /readyz and a broker's console. [default: disabled]
     #[arg(long, value_parser = tidemill_types::units::parse_listen_address)]
     pub(crate) http: Option<SocketAddr>,
+    #[command(flatten)]
+    pub(crate) tls: crate::tls::ListenerCertificate,
     /// End when standard input ends.
     #[arg(long, hide = true)]
     pub(crate) exit_with_parent: bool,
@@ -109,7 +111,7 @@ fn layers<R: Role>(flags: &RoleFlags, given: &[(&str, String)]) -> Result<Layers
         layers.file(file).map_err(config_error)?;
     }
     let vars = std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?)));
-    layers.env(vars, &OTHER_VARIABLES).map_err(config_error)?;
+    layers.env(vars, &[&OTHER_VARIABLES[..], &crate::tls::VARIABLES].concat()).map_err(config_error)?;
     for (key, value) in given {
         layers.flag(key, value).map_err(config_error)?;
     }
@@ -138,6 +140,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
         return R::check(&config);
     }
     logs::start(global, logs::level(global, logs::SERVER))?;
+    flags.tls.install(&global.role)?;
     let runtime = runtime_on(R::CORES_PER_WORKER)?;
     if R::SERVES_READERS {
         bulk_threads(&runtime)?;

@@ -10,6 +10,7 @@ mod members;
 mod pages;
 mod plan;
 mod ready;
+mod secure;
 mod voters;
 
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
@@ -31,7 +32,7 @@ use crate::{
 /// Runs until a signal.
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
-    logs::start(global, logs::level(global, "warn"))?;
+    logs::start(global, logs::level(global, "warn,audit=info"))?;
     let runtime = roles::runtime()?;
     if !args.processes {
         roles::bulk_threads(&runtime)?;
@@ -60,6 +61,11 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
         () = sup.token().cancelled() => return Err(bootstrap::stopped(&sup)),
     }
     layout.save()?;
+    let files = secure::Files::of(layout.root());
+    files.warn_if_open(args, &plan);
+    if args.secure {
+        files.install(args, &plan)?;
+    }
     let metrics = Metrics::new();
     let pages = Supervisor::new(health.clone());
     pages::announce(args, &plan, &metrics);
@@ -103,6 +109,7 @@ impl Cluster {
                 sup.health().has("start");
                 if !global.quiet {
                     announce(args, plan, id);
+                    secure::Files::of(layout.root()).announce(args);
                 }
                 let applied = tokio::select! {
                     applied = manifests(args, plan) => applied,
@@ -154,7 +161,10 @@ impl Cluster {
     ) -> Result<(), CliError> {
         match &mut self.here {
             None => members.iter().try_for_each(|m| {
-                let spec = child::Spec { name: m.name.clone(), args: m.args() };
+                let mut spec = child::Spec { name: m.name.clone(), args: m.args() };
+                if args.secure {
+                    spec.args.extend(secure::Files::of(layout.root()).member_flags());
+                }
                 child::run(&self.processes[role], layout.root(), spec, args.restart)
             }),
             Some(here) => {
@@ -196,10 +206,11 @@ fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {
     if let Some(what) = weak(args.bookies) {
         output::note(&format!("warning: {what}"));
     }
+    let scheme = pages::scheme(args);
     let hint = if args.listen.port() == tidemill_runtime::defaults::PORT_GRPC {
         String::new()
     } else {
-        format!("--server http://{first} ")
+        format!("--server {scheme}://{first} ")
     };
     output::note(&format!(
         "tidemill serves on {first} (cluster {id}, {}, {}, data in {}); try: tidemill {hint}topic create orders --partitions 8",
@@ -213,11 +224,11 @@ fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {
         output::note("Kafka is off because its default port is in use; choose an address with --kafka");
     }
     if let Some(address) = plan.brokers.first().and_then(|broker| broker.key("sqs-listen")) {
-        output::note(&format!("SQS endpoint: http://{address}"));
+        output::note(&format!("SQS endpoint: {scheme}://{address}"));
     } else if args.sqs.is_none() {
         output::note("SQS is off because its default port is in use; choose an address with --sqs");
     }
-    output::note(&format!("console: http://{}/ui/", args.http));
+    output::note(&format!("console: {scheme}://{}/ui/", args.http));
 }
 
 /// What so few bookies cannot do.

@@ -50,5 +50,9 @@ fn all(plan: &Plan) -> impl Iterator<Item = &Member> {
 }
 
 fn page(args: &UpArgs, m: &Member) -> Option<String> {
-    args.processes.then(|| format!("http://{}/metrics", m.http))
+    args.processes.then(|| format!("{}://{}/metrics", scheme(args), m.http))
+}
+
+pub(super) fn scheme(args: &UpArgs) -> &'static str {
+    if args.secure { "https" } else { "http" }
 }

@@ -52,10 +52,13 @@ impl Plan {
                 ("meta".to_owned(), meta_list.clone()),
             ]
         })?;
-        let mut brokers = members(args.brokers, "broker", layout, |_, _| {
+        let mut brokers = members(args.brokers, "broker", layout, |layout, _| {
             let mut keys = vec![("meta".to_owned(), meta_list.clone())];
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
             keys.extend(args.bucket.broker_keys());
+            if args.secure {
+                keys.extend(super::secure::Files::of(layout.root()).broker_keys());
+            }
             if args.http.ip().is_loopback() {
                 keys.push(("console".to_owned(), "actions".to_owned()));
             }

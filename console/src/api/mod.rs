@@ -92,7 +92,11 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply
         ConsoleMode::ReadOnly if is_action => return disabled("the console's actions are off", "actions"),
         ConsoleMode::ReadOnly | ConsoleMode::Actions => {}
     }
-    let ctx = RequestContext::anonymous(Listener("console"), Deadline::within(TIMEOUT));
+    let principal = console.slot.access().without_credentials(&Default::default()).unwrap_or_default();
+    let ctx = RequestContext {
+        principal,
+        ..RequestContext::anonymous(Listener("console"), Deadline::within(TIMEOUT))
+    };
     let form = if is_action {
         let body = ctx.deadline.bound(to_bytes(request.into_body(), MAX_FORM)).await;
         let allowed = format!("a form of at most {MAX_FORM} bytes");

@@ -9,6 +9,7 @@ use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    access::Access,
     config::BrokerConfig,
     error::{RequestError, quoted},
     groups::state::Groups,
@@ -23,6 +24,7 @@ use crate::{
 /// A broker that has found its metadata quorum. Its methods are the operations that fronts call.
 pub struct Broker {
     pub(crate) config: BrokerConfig,
+    pub(crate) access: Arc<Access>,
     pub(crate) cluster: ClusterId,
     pub(crate) member: MemberId,
     pub(crate) client: MetaClient,
@@ -71,12 +73,19 @@ impl Broker {
 #[derive(Clone)]
 pub struct BrokerSlot {
     broker: Arc<OnceLock<Arc<Broker>>>,
+    access: Arc<Access>,
     stopping: CancellationToken,
 }
 
 impl BrokerSlot {
-    pub(crate) fn new(stopping: CancellationToken) -> Self {
-        Self { broker: Arc::default(), stopping }
+    pub(crate) fn new(access: Access, stopping: CancellationToken) -> Self {
+        Self { broker: Arc::default(), access: Arc::new(access), stopping }
+    }
+
+    /// Authenticates callers. It is there before the broker is.
+    #[must_use]
+    pub fn access(&self) -> &Arc<Access> {
+        &self.access
     }
 
     pub(crate) fn set(&self, broker: Arc<Broker>) {

@@ -53,6 +53,20 @@ pub struct BrokerConfig {
     pub kafka_auto_create_topics: bool,
     /// Start without the Kafka listener if `kafka-listen` cannot be bound.
     pub kafka_optional: bool,
+    /// Who has to authenticate.
+    pub auth: crate::AuthMode,
+    /// A file with the token of the built-in user `admin`.
+    pub auth_admin_token_file: Option<String>,
+    /// The audience that ServiceAccount and OIDC tokens must have.
+    pub auth_audience: String,
+    /// The Kubernetes API server whose ServiceAccount tokens are accepted.
+    pub auth_kubernetes_url: Option<String>,
+    /// A folder with the `token` and `ca.crt` for reading that server's public keys.
+    pub auth_kubernetes_dir: Option<String>,
+    /// The URLs of the OIDC issuers whose tokens are accepted.
+    pub auth_oidc_issuers: Vec<String>,
+    /// The CAs of these issuers. Defaults to those of the system.
+    pub auth_oidc_ca_file: Option<String>,
     /// Name of the broker, such as `broker-0`. It must be unique in the cluster.
     pub name: String,
     /// Failure zone of the broker. Empty if unknown.
@@ -146,6 +160,13 @@ impl Default for BrokerConfig {
             kafka_external_advertise: None,
             kafka_auto_create_topics: false,
             kafka_optional: false,
+            auth: crate::AuthMode::Off,
+            auth_admin_token_file: None,
+            auth_audience: "tidemill".to_owned(),
+            auth_kubernetes_url: None,
+            auth_kubernetes_dir: None,
+            auth_oidc_issuers: Vec::new(),
+            auth_oidc_ca_file: None,
             name: "broker-0".to_owned(),
             zone: String::new(),
             meta: vec![format!("127.0.0.1:{}", defaults::PORT_GRPC)],

@@ -1,17 +1,10 @@
 //! What the core knows about a request besides its payload.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, sync::Arc};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::deadline::Deadline;
-
-/// Who sent a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Principal {
-    /// A caller on a listener without authentication.
-    Anonymous,
-}
+use crate::{access::Principal, deadline::Deadline};
 
 /// The name of the listener on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +26,8 @@ pub struct RequestContext {
     pub principal: Principal,
     /// Where it arrived.
     pub listener: Listener,
+    /// The name of the RPC, Kafka API or SQS action, for the audit log.
+    pub operation: Option<Arc<str>>,
     /// When the caller stops waiting.
     pub deadline: Deadline,
     /// The caller's network address, if known.
@@ -46,11 +41,12 @@ pub struct RequestContext {
 }
 
 impl RequestContext {
-    /// A request from an unauthenticated client.
+    /// A request that is not authenticated. It is denied everything until it gets a principal from [`crate::Access`].
     #[must_use]
     pub fn anonymous(listener: Listener, deadline: Deadline) -> Self {
         Self {
-            principal: Principal::Anonymous,
+            principal: Principal::default(),
+            operation: None,
             listener,
             deadline,
             remote: None,
@@ -58,6 +54,11 @@ impl RequestContext {
             operator_epoch: None,
             forwarded: false,
         }
+    }
+
+    /// A request of the broker itself.
+    pub(crate) fn system(deadline: Deadline) -> Self {
+        Self { principal: Principal::SYSTEM, ..Self::anonymous(Listener::GRPC, deadline) }
     }
 
     /// The same request with another deadline.

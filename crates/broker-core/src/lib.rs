@@ -51,10 +51,11 @@ mod topic_config;
 pub mod topic_settings;
 mod transactions;
 
+pub use access::{Access, AuthMode, ConnectionPermit, Credentials, Method, Principal, Profile, Quota};
 pub use broker::{Broker, BrokerSlot};
 pub use config::{BrokerConfig, ConfigError};
 pub use console::ConsoleMode;
-pub use context::{Listener, Principal, RequestContext};
+pub use context::{Listener, RequestContext};
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};
 pub use fronts::{Front, FrontContext, Fronts, RequestCharge};

@@ -81,18 +81,20 @@ pub struct Lifecycle {
 
 impl Lifecycle {
     /// Prepares a broker whose gRPC server is `bound` to an address. Its tasks run under `tasks`, which it stops at its end.
-    #[must_use]
+    ///
+    /// # Errors
+    /// The `auth` keys cannot work.
     pub fn new(
         config: BrokerConfig,
         bound: SocketAddr,
         clock: Arc<dyn Clock>,
         peers: Arc<dyn Peers>,
         tasks: Supervisor,
-    ) -> Self {
+    ) -> Result<Self, crate::ConfigError> {
         let tokens = StopTokens::default();
-        let slot = BrokerSlot::new(tokens.stopping.clone());
+        let slot = BrokerSlot::new(crate::Access::new(&config)?, tokens.stopping.clone());
         let endpoint = config.endpoint(bound);
-        Self { config, clock, endpoint, tasks, metrics: BrokerMetrics::new(), peers, slot, tokens }
+        Ok(Self { config, clock, endpoint, tasks, metrics: BrokerMetrics::new(), peers, slot, tokens })
     }
 
     /// Where fronts find the broker.
@@ -153,6 +155,9 @@ impl Lifecycle {
                 "listener addresses",
                 crate::listeners::advertise(broker.clone(), addresses),
             );
+        }
+        if self.config.auth != crate::AuthMode::Off {
+            self.tasks.spawn_until_stop("users", broker.access.clone().run(broker.client.clone()));
         }
         self.slot.set(broker.clone());
         self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.clone()));
@@ -267,6 +272,7 @@ impl Lifecycle {
         let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
         let logs = LogContext::with_bucket(ledgers, access, clock.clone(), session, log_config, tier);
         Arc::new(Broker {
+            access: self.slot.access().clone(),
             cluster,
             member: member_id(cluster, &config.name),
             mirror: client.view(),

@@ -71,7 +71,7 @@ pub(crate) async fn advertise(broker: Arc<Broker>, addresses: BTreeMap<String, E
             tokio::time::sleep(wait).await;
             continue;
         };
-        let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::within(QUORUM_TIMEOUT));
+        let ctx = RequestContext::system(Deadline::within(QUORUM_TIMEOUT));
         let action = ControlAction::AdvertiseListeners { session, addresses: addresses.clone() };
         match broker.control(&ctx, "advertise the Kafka listeners", action).await {
             Ok(_) => {

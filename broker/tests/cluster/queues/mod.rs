@@ -25,8 +25,12 @@ use crate::harness::{Cluster, eventually, within};
 const LONG: (&str, &str) = (keys::LEASE, "3600000");
 const RELEASE: Settlement = Settlement::Release { delay: None, error: None, not_started: false };
 
+/// A client of an open listener.
+static ANONYMOUS: std::sync::OnceLock<tidemill_broker_core::Principal> = std::sync::OnceLock::new();
+
 fn ctx() -> RequestContext {
-    RequestContext::anonymous(Listener::GRPC, Deadline::within(Duration::from_secs(90)))
+    let request = RequestContext::anonymous(Listener::GRPC, Deadline::within(Duration::from_secs(90)));
+    RequestContext { principal: ANONYMOUS.get().unwrap().clone(), ..request }
 }
 
 struct Node {
@@ -46,7 +50,9 @@ impl Node {
             tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, vec![front], &sup, &metrics);
         let handle = started.await.unwrap();
         within("a broker", sup.health().ready()).await;
-        let core = slot.await.unwrap().get().unwrap().clone();
+        let slot = slot.await.unwrap();
+        ANONYMOUS.get_or_init(|| slot.access().without_credentials(&Default::default()).unwrap());
+        let core = slot.get().unwrap().clone();
         Self { core, handle, sup, metrics }
     }
 

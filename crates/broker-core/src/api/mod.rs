@@ -18,3 +18,4 @@ pub use self::{
     admin::*, control::*, fetch::*, group_overview::*, groups::*, messages::*, offload::*, produce::*,
     queue::*, share::*, transactions::*,
 };
+pub use crate::access::users::{AppliedUser, CredentialAction, Precondition, UserInfo, UserSpec};

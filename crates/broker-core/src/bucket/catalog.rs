@@ -15,7 +15,7 @@ use tidemill_types::{
 
 use super::Bucket;
 use crate::{
-    Broker, Deadline, Listener, RequestContext, RequestError,
+    Broker, Deadline, RequestContext, RequestError,
     access::{Permission, Resource},
 };
 
@@ -145,7 +145,7 @@ impl Broker {
         if !bucket.pending_groups.lock().is_empty() {
             return Err(RequestError::not_ready("committed offsets are being restored"));
         }
-        let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::within(OFFSETS_TIMEOUT));
+        let ctx = RequestContext::system(Deadline::within(OFFSETS_TIMEOUT));
         // The offsets topic is created with the first group.
         let partitions = self.topic(OFFSETS_TOPIC).map_or(0, |topic| topic.count.get());
         let requests = stream::iter(0..partitions).map(|index| self.export_offsets(&ctx, index));

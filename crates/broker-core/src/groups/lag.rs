@@ -13,12 +13,7 @@ use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt};
 
 use super::machine::GroupMachine;
-use crate::{
-    broker::Broker,
-    context::{Listener, RequestContext},
-    deadline::Deadline,
-    metrics::lag::LagLabels,
-};
+use crate::{broker::Broker, context::RequestContext, deadline::Deadline, metrics::lag::LagLabels};
 
 /// How often the metric is updated.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -58,7 +53,7 @@ async fn update(broker: &Broker) {
     }
     let ids: Vec<PartitionId> =
         committed.keys().map(|(_, p)| *p).collect::<BTreeSet<_>>().into_iter().collect();
-    let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::within(TIMEOUT));
+    let ctx = RequestContext::system(Deadline::within(TIMEOUT));
     let found = broker.partition_ranges(&ctx, &ids).await;
     let ranges: BTreeMap<_, _> =
         ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();

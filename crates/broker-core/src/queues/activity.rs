@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     broker::Broker,
-    context::{Listener, RequestContext},
+    context::RequestContext,
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
@@ -47,7 +47,7 @@ pub(super) struct Activity {
 
 /// The context of one step of a background task.
 pub(super) fn step_context() -> RequestContext {
-    RequestContext::anonymous(Listener::GRPC, Deadline::within(STEP_TIMEOUT))
+    RequestContext::system(Deadline::within(STEP_TIMEOUT))
 }
 
 impl Activity {

@@ -12,7 +12,7 @@ use super::{
     wire::{self, Operation, QueueOperation, Request, Response},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::require_broker,
     broker::Broker,
     context::RequestContext,
     error::RequestError,
@@ -34,7 +34,7 @@ impl Broker {
         ctx: &RequestContext,
         request: &[u8],
     ) -> Result<Bytes, RequestError> {
-        authorize(ctx, Permission::Manage, Resource::Cluster)?;
+        require_broker(ctx)?;
         let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
         let ctx = ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
         let current = ctx.deadline.at_most(ATTEMPT).bound(self.mirror.at_least(Revision(revision))).await;

@@ -9,7 +9,7 @@ use tidemill_types::PartitionId;
 use super::{machine::now_of, route::send, wire::Request};
 use crate::{
     broker::Broker,
-    context::{Listener, RequestContext},
+    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
     messages::forward::{BACKOFF, Target, refresh_metadata},
@@ -24,7 +24,7 @@ const WARN_EVERY: u32 = 100;
 
 /// The context of a request that a broker makes by itself.
 pub(super) fn own_request() -> RequestContext {
-    RequestContext::anonymous(Listener::GRPC, Deadline::within(TIMEOUT))
+    RequestContext::system(Deadline::within(TIMEOUT))
 }
 
 /// Sends the marker until every participant has confirmed it, then completes the transaction. It never gives up (T4).

@@ -15,7 +15,7 @@ use super::{
     wire::{Operation, Request, Stage, decode, encode},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::require_broker,
     api::{
         ProducerDescription, TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionalId,
     },
@@ -60,7 +60,7 @@ impl Broker {
         ctx: &RequestContext,
         request: Bytes,
     ) -> Result<Bytes, RequestError> {
-        authorize(ctx, Permission::Manage, Resource::Cluster)?;
+        require_broker(ctx)?;
         self.serve_transaction(ctx, decode(&request)?).await
     }
 

@@ -43,9 +43,10 @@ impl Admission {
 ///
 /// Reading pauses at the limit instead of failing, because a client may send a large request right after its credentials.
 #[derive(Debug)]
-pub struct Restricted<I> {
+pub struct Restricted<I, T = ()> {
     io: I,
     bounds: Option<Bounds>,
+    info: T,
 }
 
 #[derive(Debug)]
@@ -63,9 +64,24 @@ impl<I> Restricted<I> {
             bytes_left: max_bytes,
             deadline: Box::pin(sleep(AUTHENTICATION_TIMEOUT)),
         });
-        Self { io, bounds }
+        Self { io, bounds, info: () }
     }
 
+    /// Sets the extension that [`super::serve`] gives to each request of the connection.
+    pub fn with_info<T>(self, info: T) -> Restricted<I, T> {
+        Restricted { io: self.io, bounds: self.bounds, info }
+    }
+}
+
+impl<I, T: Clone + Send + Sync + 'static> tonic::transport::server::Connected for Restricted<I, T> {
+    type ConnectInfo = T;
+
+    fn connect_info(&self) -> T {
+        self.info.clone()
+    }
+}
+
+impl<I, T> Restricted<I, T> {
     /// Writes are checked too, or a peer that does not read could keep the connection open.
     fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let Some(bounds) = &mut self.bounds else { return Ok(()) };
@@ -79,7 +95,7 @@ impl<I> Restricted<I> {
     }
 }
 
-impl<I: AsyncRead + Unpin> AsyncRead for Restricted<I> {
+impl<I: AsyncRead + Unpin, T: Unpin> AsyncRead for Restricted<I, T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.check(cx)?;
@@ -96,7 +112,7 @@ impl<I: AsyncRead + Unpin> AsyncRead for Restricted<I> {
     }
 }
 
-impl<I: AsyncWrite + Unpin> AsyncWrite for Restricted<I> {
+impl<I: AsyncWrite + Unpin, T: Unpin> AsyncWrite for Restricted<I, T> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.check(cx)?;
         Pin::new(&mut self.io).poll_write(cx, buf)

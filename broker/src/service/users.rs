@@ -1,0 +1,127 @@
+//! `Users`: users with their grants and quotas, and the caller's own identity.
+
+use std::time::UNIX_EPOCH;
+
+use tidemill_broker_core::{
+    BrokerSlot, RequestError,
+    api::{CredentialAction, Precondition, UserInfo, UserSpec},
+};
+use tidemill_proto::{
+    users,
+    v1::{self, users_server::Users},
+};
+use tidemill_types::{
+    Claim,
+    user::{Grant, MAX_GRANTS, MAX_IDENTITIES, UserName},
+};
+use tonic::{Request, Response};
+
+use super::dispatch::{Reply, call_admin};
+use crate::{context, convert::optional};
+
+/// The service.
+pub(crate) struct UsersService(pub(crate) BrokerSlot);
+
+#[tonic::async_trait]
+impl Users for UsersService {
+    async fn apply_user(&self, request: Request<v1::ApplyUserRequest>) -> Reply<v1::ApplyUserResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let action = match v1::CredentialAction::try_from(r.credential) {
+                Ok(v1::CredentialAction::Unspecified) => CredentialAction::Keep,
+                Ok(v1::CredentialAction::Generate) => CredentialAction::Generate,
+                Ok(v1::CredentialAction::Remove) => CredentialAction::Remove,
+                Err(_) => {
+                    return Err(RequestError::invalid("credential", r.credential, "a CredentialAction"));
+                }
+            };
+            let precondition = match (r.create_only, r.update_only) {
+                (false, false) => Precondition::None,
+                (true, false) => Precondition::Absent,
+                (false, true) => Precondition::Present,
+                (true, true) => {
+                    return Err(RequestError::invalid("update_only", true, "false with create_only"));
+                }
+            };
+            let spec = spec(r.user.ok_or_else(|| RequestError::missing("user", "a user"))?)?;
+            let applied = broker.apply_user(&ctx, &spec, action, precondition).await?;
+            let (token, sqs_secret_key) =
+                applied.secrets.map(|(token, key)| (token.0, key.0)).unwrap_or_default();
+            let (created, changed) = (applied.created, applied.changed);
+            Ok(v1::ApplyUserResponse {
+                user: Some(user(applied.user)),
+                created,
+                changed,
+                token,
+                sqs_secret_key,
+            })
+        })
+        .await
+    }
+
+    async fn delete_user(&self, request: Request<v1::DeleteUserRequest>) -> Reply<v1::DeleteUserResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.delete_user(&ctx, &UserName::new(&r.name)?, optional(r.owner).as_deref()).await?;
+            Ok(v1::DeleteUserResponse {})
+        })
+        .await
+    }
+
+    async fn describe_user(&self, request: Request<v1::DescribeUserRequest>) -> Reply<v1::User> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            broker.describe_user(&ctx, &UserName::new(&r.name)?).await.map(user)
+        })
+        .await
+    }
+
+    async fn list_users(&self, request: Request<v1::ListUsersRequest>) -> Reply<v1::ListUsersResponse> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let after = optional(r.after).map(UserName::try_from).transpose()?;
+            let (users, more) = broker.list_users(&ctx, after).await?;
+            Ok(v1::ListUsersResponse { users: users.into_iter().map(user).collect(), more })
+        })
+        .await
+    }
+
+    async fn who_am_i(&self, request: Request<v1::WhoAmIRequest>) -> Reply<v1::WhoAmIResponse> {
+        let profile = context::of(&request).principal.profile();
+        let expires = profile.expires.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+        Ok(Response::new(v1::WhoAmIResponse {
+            name: profile.name,
+            method: profile.method.as_str().to_owned(),
+            grants: profile.grants.iter().map(Grant::to_string).collect(),
+            quotas: Some(profile.quotas.into()),
+            expires_ms: expires.as_millis().try_into().unwrap_or(i64::MAX),
+        }))
+    }
+}
+
+fn spec(user: v1::User) -> Result<UserSpec, RequestError> {
+    RequestError::check_count("grants", user.grants.len(), 0, MAX_GRANTS)?;
+    RequestError::check_count("identities", user.identities.len(), 0, MAX_IDENTITIES)?;
+    let identity = |(i, identity)| {
+        let allowed = "a service_account as NAMESPACE/NAME, an oidc subject or a certificate's common name";
+        users::identity(identity).ok_or_else(|| RequestError::missing(&format!("identities[{i}]"), allowed))
+    };
+    let mut grants = Vec::new();
+    for text in &user.grants {
+        grants.extend(Grant::parse(text)?);
+    }
+    Ok(UserSpec {
+        name: UserName::new(&user.name)?,
+        identities: user.identities.into_iter().enumerate().map(identity).collect::<Result<_, _>>()?,
+        grants,
+        quotas: user.quotas.unwrap_or_default().into(),
+        claim: user.claim.map(|claim| Claim { uid: claim.uid, owner: claim.owner }),
+    })
+}
+
+fn user(UserInfo { spec, credential_id }: UserInfo) -> v1::User {
+    v1::User {
+        name: spec.name.to_string(),
+        identities: spec.identities.into_iter().map(Into::into).collect(),
+        grants: spec.grants.iter().map(Grant::to_string).collect(),
+        quotas: Some(spec.quotas.into()),
+        claim: spec.claim.map(|claim| v1::UserClaim { uid: claim.uid, owner: claim.owner }),
+        credential_id: credential_id.unwrap_or_default(),
+    }
+}

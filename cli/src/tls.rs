@@ -1,0 +1,85 @@
+//! The flags that give a process its role certificate.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use tidemill_runtime::net::tls::{Mode, RoleTls, ServerTls, TlsError};
+use tidemill_types::role::DEFAULT_TRUST_DOMAIN;
+
+use crate::error::CliError;
+
+/// The variables of these flags.
+pub(crate) const VARIABLES: [&str; 6] = [
+    "TIDEMILL_TLS_DIR",
+    "TIDEMILL_TLS_DOMAIN",
+    "TIDEMILL_INTERNAL_TLS",
+    "TIDEMILL_TLS_PUBLIC_DIR",
+    "TIDEMILL_TLS_CLIENT_CA_FILE",
+    "TIDEMILL_HTTP_TLS",
+];
+
+/// How a process connects to the roles of a cluster.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct RoleCertificate {
+    /// Folder with a role's certificate: ca.crt, tls.crt and tls.key. Changed files are reloaded. [default: none]
+    #[arg(long, global = true, env = "TIDEMILL_TLS_DIR", value_name = "DIR")]
+    pub(crate) tls_dir: Option<PathBuf>,
+    /// Trust domain: a certificate names its role with the DNS name ROLE.DOMAIN.
+    #[arg(long, global = true, env = "TIDEMILL_TLS_DOMAIN", value_name = "DOMAIN", default_value = DEFAULT_TRUST_DOMAIN)]
+    pub(crate) tls_domain: String,
+    /// Mutual TLS between the roles, with --tls-dir: off, optional (during a rolling update) or required.
+    #[arg(
+        long,
+        global = true,
+        env = "TIDEMILL_INTERNAL_TLS",
+        value_name = "MODE",
+        default_value = "required"
+    )]
+    pub(crate) internal_tls: Mode,
+}
+
+/// What a role's listeners offer to clients.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ListenerCertificate {
+    /// Folder with the tls.crt and tls.key that clients see. [default: --tls-dir]
+    #[arg(long, env = "TIDEMILL_TLS_PUBLIC_DIR", value_name = "DIR")]
+    pub(crate) tls_public_dir: Option<PathBuf>,
+    /// CA certificates that sign client certificates. [default: none]
+    #[arg(long, env = "TIDEMILL_TLS_CLIENT_CA_FILE", value_name = "FILE")]
+    pub(crate) tls_client_ca_file: Option<PathBuf>,
+    /// TLS on the HTTP port, with --tls-dir: off, optional or required.
+    #[arg(long, env = "TIDEMILL_HTTP_TLS", value_name = "MODE", default_value = "optional")]
+    pub(crate) http_tls: Mode,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
+fn unusable(error: TlsError) -> CliError {
+    CliError::usage("TLS", error.to_string())
+}
+
+impl RoleCertificate {
+    /// Makes the process dial roles with this certificate, if there is one.
+    pub(crate) fn install(&self) -> Result<(), CliError> {
+        let Some(dir) = &self.tls_dir else { return Ok(()) };
+        RoleTls::from_dir(dir, &self.tls_domain, self.internal_tls)
+            .and_then(RoleTls::install)
+            .map_err(unusable)
+    }
+}
+
+impl ListenerCertificate {
+    /// Makes the listeners of the process serve TLS, if it has a role certificate.
+    pub(crate) fn install(&self, role: &RoleCertificate) -> Result<(), CliError> {
+        let (public, client_ca) = (self.tls_public_dir.as_deref(), self.tls_client_ca_file.as_deref());
+        let Some(dir) = &role.tls_dir else {
+            if public.is_some() || client_ca.is_some() || self.http_tls == Mode::Required {
+                let why = "--tls-public-dir, --tls-client-ca-file and --http-tls required need --tls-dir";
+                return Err(CliError::usage("TLS", why));
+            }
+            return Ok(());
+        };
+        ServerTls::load(dir, public, client_ca, &role.tls_domain, role.internal_tls)
+            .and_then(|tls| tls.with_http(self.http_tls).install())
+            .map_err(unusable)
+    }
+}

@@ -1,0 +1,274 @@
+//! This broker's copy of the user table, with what each user currently uses.
+//!
+//! The copy stays in use while the quorum is unreachable.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, OnceLock},
+    time::{Duration, SystemTime},
+};
+
+use parking_lot::{Mutex, RwLock};
+use tidemill_meta_client::MetaClient;
+use tidemill_types::{
+    meta::{ControlAnswer, ControlQuery},
+    user::{Identity, UserName, UserRecord},
+};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    audit::Auditor,
+    principal::{Caller, Kind, Method, Principal},
+    quota::Usage,
+};
+use crate::{deadline::Deadline, error::RequestError};
+
+/// Time between two reads of the table's version. It bounds how long a revoked user keeps its access.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
+/// Minimum time between two reads, however many unknown credentials arrive.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// Timeout for one page.
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// One user on this broker.
+pub(super) struct Account {
+    pub(super) name: UserName,
+    record: RwLock<Arc<UserRecord>>,
+    /// Shared by all authentications since the user last lost any access.
+    revoked: Mutex<CancellationToken>,
+    pub(super) usage: Usage,
+    pub(super) auditor: Auditor,
+}
+
+impl Account {
+    fn new(record: UserRecord) -> Arc<Self> {
+        Arc::new(Self {
+            name: record.name.clone(),
+            record: RwLock::new(Arc::new(record)),
+            revoked: Mutex::default(),
+            usage: Usage::default(),
+            auditor: Auditor::default(),
+        })
+    }
+
+    pub(super) fn record(&self) -> Arc<UserRecord> {
+        self.record.read().clone()
+    }
+
+    fn update(&self, new: UserRecord) {
+        let old = self.record();
+        let keeps_access = old.version == new.version
+            || (old.signing_key == new.signing_key
+                && (old.credential.is_none() || old.credential == new.credential)
+                && old.identities.iter().all(|identity| new.identities.contains(identity))
+                && old.grants.iter().all(|grant| new.grants.iter().any(|wider| wider.covers(grant))));
+        *self.record.write() = Arc::new(new);
+        if !keeps_access {
+            self.revoke();
+        }
+    }
+
+    fn revoke(&self) {
+        std::mem::take(&mut *self.revoked.lock()).cancel();
+    }
+}
+
+/// How to find a user.
+#[derive(Clone, Copy)]
+pub(super) enum Key<'a> {
+    Name(&'a str),
+    TokenDigest(&'a [u8; 32]),
+    Identity(&'a Identity),
+}
+
+/// A user as it was at one moment. A later revocation also ends the principal that is made from it.
+pub(super) struct Found {
+    pub(super) record: Arc<UserRecord>,
+    account: Arc<Account>,
+    revoked: CancellationToken,
+}
+
+impl Found {
+    /// Call it once the caller has proved that it is this user.
+    pub(super) fn principal(self, method: Method, expires: Option<SystemTime>) -> Principal {
+        Principal(Kind::User(Arc::new(Caller {
+            account: self.account,
+            method,
+            expires,
+            revoked: self.revoked,
+        })))
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    version: Option<u64>,
+    by_name: HashMap<UserName, Arc<Account>>,
+    by_digest: HashMap<[u8; 32], Arc<Account>>,
+    by_identity: HashMap<Identity, Arc<Account>>,
+}
+
+pub(super) struct Accounts {
+    /// The user of the administrator's token file. It hides a stored user of its name.
+    pub(super) built_in: Option<UserRecord>,
+    table: RwLock<Table>,
+    quorum: OnceLock<MetaClient>,
+    /// When the last read began, and its result. It is locked during a read.
+    last_read: tokio::sync::Mutex<Option<(Instant, Result<(), RequestError>)>>,
+}
+
+impl Accounts {
+    pub(super) fn new(built_in: Option<UserRecord>) -> Self {
+        let accounts = Self {
+            built_in,
+            table: RwLock::default(),
+            quorum: OnceLock::new(),
+            last_read: Default::default(),
+        };
+        accounts.replace(None, Vec::new());
+        accounts
+    }
+
+    /// Keeps the copy current. It never returns.
+    pub(super) async fn follow(&self, quorum: MetaClient) {
+        self.quorum.get_or_init(|| quorum);
+        let mut is_failing = false;
+        loop {
+            let result = self.refresh().await;
+            if let Some(error) = result.as_ref().err().filter(|_| !is_failing) {
+                tracing::warn!(%error, "cannot read the users; using the last known ones");
+            }
+            is_failing = result.is_err();
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Finds a user. An unknown one is looked up in the quorum, so that a new credential works on every broker at once.
+    pub(super) async fn find(&self, key: Key<'_>) -> Result<Option<Found>, RequestError> {
+        if let Some(found) = self.cached(key) {
+            return Ok(Some(found));
+        }
+        Box::pin(self.refresh()).await.map(|()| self.cached(key))
+    }
+
+    fn cached(&self, key: Key<'_>) -> Option<Found> {
+        let table = self.table.read();
+        let account = match key {
+            Key::Name(name) => table.by_name.get(name),
+            Key::TokenDigest(digest) => table.by_digest.get(digest),
+            Key::Identity(identity) => table.by_identity.get(identity),
+        }?;
+        let revoked = account.revoked.lock().clone();
+        Some(Found { record: account.record(), account: account.clone(), revoked })
+    }
+
+    /// Brings the copy up to the moment of this call. Concurrent callers share one read.
+    pub(super) async fn refresh(&self) -> Result<(), RequestError> {
+        let asked = Instant::now();
+        let mut last = self.last_read.lock().await;
+        if let Some((began, result)) = last.as_ref() {
+            if *began > asked {
+                return result.clone();
+            }
+            tokio::time::sleep_until(*began + MIN_INTERVAL).await;
+        }
+        let began = Instant::now();
+        let result = self.read().await;
+        *last = Some((began, result.clone()));
+        result
+    }
+
+    async fn read(&self) -> Result<(), RequestError> {
+        const ACTION: &str = "read the users";
+        let quorum = self
+            .quorum
+            .get()
+            .ok_or_else(|| RequestError::not_ready("it is waiting for the metadata quorum"))?;
+        let known = self.table.read().version;
+        let (mut users, mut first_version) = (Vec::<UserRecord>::new(), None);
+        loop {
+            let after = users.last().map(|user| user.name.clone());
+            let query = ControlQuery::Users { unless_version: known.filter(|_| after.is_none()), after };
+            let answer = Deadline::within(READ_TIMEOUT).bound(quorum.control_query(query)).await;
+            let answer = answer.map_err(|_| RequestError::not_ready("it cannot read the users"))?;
+            let (ControlAnswer::Users(page), _) = answer.map_err(|e| RequestError::quorum(ACTION, &e))?
+            else {
+                return Err(RequestError::unexpected_response(ACTION));
+            };
+            // If the table changes between two pages, the older version makes the next poll read it again.
+            if Some(*first_version.get_or_insert(page.version)) == known {
+                return Ok(());
+            }
+            users.extend(page.users);
+            if !page.more {
+                self.replace(first_version, users);
+                return Ok(());
+            }
+        }
+    }
+
+    fn replace(&self, version: Option<u64>, mut users: Vec<UserRecord>) {
+        if let Some(built_in) = &self.built_in {
+            users.retain(|user| user.name != built_in.name);
+            users.push(built_in.clone());
+        }
+        let mut table = self.table.write();
+        let mut old = std::mem::replace(&mut *table, Table { version, ..Table::default() }).by_name;
+        for user in users {
+            let account = match old.remove(&user.name) {
+                Some(account) => {
+                    account.update(user);
+                    account
+                }
+                None => Account::new(user),
+            };
+            let user = account.record();
+            table.by_digest.extend(user.credential.iter().map(|c| (c.digest.0, account.clone())));
+            table.by_identity.extend(user.identities.iter().map(|i| (i.clone(), account.clone())));
+            table.by_name.insert(user.name.clone(), account);
+        }
+        old.values().for_each(|deleted| deleted.revoke());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tidemill_types::user::{Grant, Quotas, Secret};
+
+    use super::*;
+
+    fn user(version: u64, grant: &str) -> UserRecord {
+        UserRecord {
+            name: UserName::new("app").unwrap(),
+            version,
+            identities: Vec::new(),
+            grants: Grant::parse(grant).unwrap(),
+            quotas: Quotas::default(),
+            credential: None,
+            signing_key: Secret([1; 32]),
+            claim: None,
+        }
+    }
+
+    #[tokio::test]
+    async fn only_a_loss_of_access_ends_an_authentication() {
+        let recreated = UserRecord { signing_key: Secret([2; 32]), ..user(2, "read:topic:a") };
+        for (next, ends) in [
+            (vec![user(2, "read,write:topic:a*")], false),
+            (vec![user(2, "write:topic:a")], true),
+            (vec![recreated], true),
+            (Vec::new(), true),
+        ] {
+            let accounts = Accounts::new(None);
+            accounts.replace(Some(1), vec![user(1, "read:topic:a")]);
+            let principal = accounts.cached(Key::Name("app")).unwrap().principal(Method::Token, None);
+            accounts.replace(Some(2), next);
+            assert_eq!(principal.ended().now_or_never().is_some(), ends);
+            if let Some(found) = accounts.cached(Key::Name("app")) {
+                assert!(found.principal(Method::Token, None).ended().now_or_never().is_none());
+            }
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Turns a connection and its credentials into a [`Principal`].
+
+use std::sync::Arc;
+
+use tidemill_auth::{AuthError, credential, jwt::Verifier};
+use tidemill_meta_client::MetaClient;
+use tidemill_runtime::net::tls::{ClientCertificate, Mode, Peer, ServerTls};
+use tidemill_types::{ErrorCode, role::Role, user::Identity};
+
+use super::{
+    AuthMode,
+    accounts::{Accounts, Key},
+    audit::Auditor,
+    config,
+    principal::{Kind, Method, Principal, SYSTEM, Trusted},
+};
+use crate::{
+    config::{BrokerConfig, ConfigError},
+    context::RequestContext,
+    error::RequestError,
+};
+
+/// What a client presents besides its certificate.
+#[derive(Clone, Copy)]
+pub enum Credentials<'a> {
+    /// Nothing.
+    None,
+    /// A generated token or a JWT.
+    Bearer(&'a str),
+    /// A user's name and its generated token.
+    Password {
+        /// The name.
+        user: &'a str,
+        /// The token.
+        password: &'a str,
+    },
+}
+
+/// Authenticates the callers of one broker.
+pub struct Access {
+    mode: AuthMode,
+    internal_tls: Mode,
+    pub(super) accounts: Accounts,
+    verifier: Verifier,
+    anonymous: Principal,
+    broker: Principal,
+    operator: Principal,
+    /// For callers that fail to authenticate.
+    auditor: Auditor,
+}
+
+pub(super) fn unauthenticated(why: impl Into<String>) -> RequestError {
+    RequestError::new(ErrorCode::Unauthenticated, why)
+}
+
+impl From<AuthError> for RequestError {
+    fn from(error: AuthError) -> Self {
+        match error {
+            AuthError::Rejected(why) => unauthenticated(why),
+            AuthError::Unavailable(why) => Self::not_ready(&why),
+        }
+    }
+}
+
+impl Access {
+    pub(crate) fn new(config: &BrokerConfig) -> Result<Self, ConfigError> {
+        let (mode, internal_tls) = (config.auth, ServerTls::internal_mode());
+        if mode != AuthMode::Off && internal_tls != Mode::Required {
+            let why = "it needs --tls-dir and --internal-tls required, or callers could bypass the broker";
+            return Err(ConfigError { key: "auth", why: why.to_owned() });
+        }
+        let trusted = |name: &str, method, manages_users| {
+            let auditor = (mode != AuthMode::Off).then(Auditor::default);
+            let name = format!("system:{name}");
+            Principal(Kind::Trusted(Arc::new(Trusted { name, method, manages_users, auditor })))
+        };
+        Ok(Self {
+            mode,
+            internal_tls,
+            accounts: Accounts::new(config::administrator(config)?),
+            verifier: config::verifier(config)?,
+            anonymous: trusted("anonymous", Method::None, mode == AuthMode::Off),
+            broker: trusted(Role::Broker.as_str(), Method::Role, true),
+            operator: trusted(Role::Operator.as_str(), Method::Role, true),
+            auditor: Auditor::default(),
+        })
+    }
+
+    /// Keeps the users and the issuers' keys current. It never returns.
+    pub(crate) async fn run(self: Arc<Self>, quorum: MetaClient) {
+        tokio::join!(self.accounts.follow(quorum), self.verifier.keep_fresh());
+    }
+
+    /// Who has to authenticate.
+    #[must_use]
+    pub fn mode(&self) -> AuthMode {
+        self.mode
+    }
+
+    /// The principal of a connection that needs no credentials: an open listener, a broker or the operator. Any credentials
+    /// that it sends are ignored.
+    #[must_use]
+    pub fn without_credentials(&self, peer: &Peer) -> Option<Principal> {
+        let principal = match (peer, self.mode) {
+            _ if peer.is(Role::Operator) => &self.operator,
+            _ if peer.is(Role::Broker) => &self.broker,
+            (_, AuthMode::Off) | (Peer::Plaintext, AuthMode::Optional) => &self.anonymous,
+            _ => return None,
+        };
+        Some(principal.clone())
+    }
+
+    /// Whether `peer` may send the requests that brokers send to each other.
+    #[must_use]
+    pub fn is_broker(&self, peer: &Peer) -> bool {
+        peer.is(Role::Broker) || (*peer == Peer::Plaintext && self.internal_tls != Mode::Required)
+    }
+
+    /// The principal that another broker has authenticated. Check [`Self::is_broker`] first.
+    ///
+    /// # Errors
+    /// `AUTHENTICATION_EXPIRED` if the user no longer exists.
+    pub async fn forwarded(&self, name: &str) -> Result<Principal, RequestError> {
+        if self.mode == AuthMode::Off || name == SYSTEM {
+            return Ok(Principal::SYSTEM);
+        }
+        if let Some(known) =
+            [&self.anonymous, &self.broker, &self.operator].into_iter().find(|p| p.name() == name)
+        {
+            return Ok(known.clone());
+        }
+        let gone = || RequestError::new(ErrorCode::AuthenticationExpired, "the user no longer exists");
+        Ok(self.accounts.find(Key::Name(name)).await?.ok_or_else(gone)?.principal(Method::Forwarded, None))
+    }
+
+    /// Authenticates a caller. Credentials take precedence over its certificate. `ctx` describes it in the audit log.
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED`; `PERMISSION_DENIED` for a valid identity that no user has; or a retryable error if the credentials
+    /// cannot be checked now.
+    pub async fn authenticate(
+        &self,
+        ctx: &RequestContext,
+        peer: &Peer,
+        credentials: Credentials<'_>,
+    ) -> Result<Principal, RequestError> {
+        if let Some(principal) = self.without_credentials(peer) {
+            return Ok(principal);
+        }
+        self.verify(peer, credentials).await.map_err(|error| self.refuse(ctx, error))
+    }
+
+    /// Writes a failed authentication to the audit log, and returns its error.
+    #[must_use]
+    pub fn refuse(&self, ctx: &RequestContext, error: RequestError) -> RequestError {
+        self.auditor.failed_authentication(ctx, &error);
+        error
+    }
+
+    /// The certificate of a client, if it has one. Other peers must not present credentials.
+    pub(super) fn client(peer: &Peer) -> Result<Option<&ClientCertificate>, RequestError> {
+        match peer {
+            Peer::Client(certificate) => Ok(certificate.as_deref()),
+            Peer::Plaintext => Err(unauthenticated("this listener requires TLS")),
+            Peer::Internal(_) => Err(unauthenticated("only the roles broker and operator may call a broker")),
+        }
+    }
+
+    async fn verify(&self, peer: &Peer, credentials: Credentials<'_>) -> Result<Principal, RequestError> {
+        let (identity, expires) = match (credentials, Self::client(peer)?) {
+            (Credentials::None, None) => {
+                return Err(unauthenticated("this listener requires a token or a client certificate"));
+            }
+            (Credentials::None, Some(certificate)) => {
+                (Identity::Certificate { common_name: certificate.common_name.clone() }, certificate.expires)
+            }
+            // A JWT has three parts, and a generated token has one.
+            (Credentials::Bearer(token), _) if token.contains('.') => {
+                let verified = Box::pin(self.verifier.verify(token)).await?;
+                (verified.identity, verified.expires)
+            }
+            (Credentials::Bearer(token), _) => {
+                let found = self.accounts.find(Key::TokenDigest(&credential::digest(token))).await?;
+                let found = found.ok_or_else(|| unauthenticated("the token is not valid or was revoked"))?;
+                return Ok(found.principal(Method::Token, None));
+            }
+            (Credentials::Password { user, password }, _) => {
+                let found = self.accounts.find(Key::TokenDigest(&credential::digest(password))).await?;
+                let found = found.filter(|found| found.record.name.as_str() == user);
+                let found = found.ok_or_else(|| unauthenticated("the user name or the password is wrong"))?;
+                return Ok(found.principal(Method::Password, None));
+            }
+        };
+        let method = match identity {
+            Identity::ServiceAccount { .. } => Method::ServiceAccount,
+            Identity::Oidc { .. } => Method::Oidc,
+            Identity::Certificate { .. } => Method::Certificate,
+        };
+        let unbound =
+            || RequestError::new(ErrorCode::PermissionDenied, format!("no user has the identity {identity}"));
+        Ok(self
+            .accounts
+            .find(Key::Identity(&identity))
+            .await?
+            .ok_or_else(unbound)?
+            .principal(method, Some(expires)))
+    }
+}

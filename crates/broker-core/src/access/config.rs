@@ -1,0 +1,81 @@
+//! The `auth` keys of a broker's configuration.
+
+use std::{fs::File, io::Read, path::Path};
+
+use serde::{Deserialize, Serialize};
+use tidemill_auth::{
+    credential,
+    jwt::{KubernetesIssuer, Verifier, VerifierConfig},
+};
+use tidemill_types::user::{Grant, Permission, Quotas, Secret, UserName, UserRecord};
+
+use crate::config::{BrokerConfig, ConfigError};
+
+/// The name of the user that `auth-admin-token-file` defines.
+const ADMINISTRATOR: &str = "admin";
+/// The allowed length of its token.
+const TOKEN_BYTES: std::ops::RangeInclusive<usize> = 32..=256;
+
+/// Who has to authenticate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AuthMode {
+    /// Nobody. Every caller has full access.
+    #[default]
+    Off,
+    /// Callers with TLS. Callers in plain text have full access, except to users.
+    Optional,
+    /// Everybody, over TLS.
+    Required,
+}
+
+/// The built-in administrator, if the configuration has one.
+pub(super) fn administrator(config: &BrokerConfig) -> Result<Option<UserRecord>, ConfigError> {
+    let Some(path) = &config.auth_admin_token_file else { return Ok(None) };
+    let refuse = |why: String| ConfigError { key: "auth-admin-token-file", why };
+    let token = read_token(Path::new(path)).map_err(|why| refuse(format!("{path:?}: {why}")))?;
+    Ok(Some(UserRecord {
+        name: UserName::new(ADMINISTRATOR).map_err(|e| refuse(e.to_string()))?,
+        version: 0,
+        identities: Vec::new(),
+        grants: vec![Grant::cluster(Permission::Manage)],
+        quotas: Quotas::default(),
+        credential: Some(credential::derive(&token).map_err(|e| refuse(e.to_string()))?),
+        signing_key: Secret(credential::mac(token.as_bytes(), b"signing key")),
+        claim: None,
+    }))
+}
+
+fn read_token(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    File::open(path).and_then(|file| file.take(4_096).read_to_end(&mut bytes)).map_err(|e| e.to_string())?;
+    let token = bytes.strip_prefix(tidemill_types::text::UTF8_BOM).unwrap_or(&bytes).trim_ascii();
+    if TOKEN_BYTES.contains(&token.len()) && token.iter().all(|b| b.is_ascii_graphic() && *b != b'.') {
+        return Ok(String::from_utf8_lossy(token).into_owned());
+    }
+    let (min, max) = TOKEN_BYTES.into_inner();
+    Err(format!("expected one random token of {min} to {max} ASCII characters, without spaces or dots"))
+}
+
+pub(super) fn verifier(config: &BrokerConfig) -> Result<Verifier, ConfigError> {
+    let kubernetes = match (&config.auth_kubernetes_url, &config.auth_kubernetes_dir) {
+        (Some(url), Some(dir)) => Some(KubernetesIssuer { url: url.clone(), dir: dir.into() }),
+        (None, None) => None,
+        _ => {
+            let why = "set it together with auth-kubernetes-dir".to_owned();
+            return Err(ConfigError { key: "auth-kubernetes-url", why });
+        }
+    };
+    if !(1..=crate::limits::MAX_NAME).contains(&config.auth_audience.len()) {
+        let why = format!("expected 1 to {} bytes", crate::limits::MAX_NAME);
+        return Err(ConfigError { key: "auth-audience", why });
+    }
+    let key = if config.auth_oidc_issuers.is_empty() { "auth-kubernetes-url" } else { "auth-oidc-issuers" };
+    let config = VerifierConfig {
+        audience: config.auth_audience.clone(),
+        kubernetes,
+        oidc_issuers: config.auth_oidc_issuers.clone(),
+        oidc_ca_file: config.auth_oidc_ca_file.as_ref().map(Into::into),
+    };
+    Verifier::new(&config).map_err(|e| ConfigError { key, why: e.to_string() })
+}

@@ -1,0 +1,140 @@
+//! Quotas. A front reports what a user has used, and slows the client by the delay that it gets back.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemill_types::ErrorCode;
+use tokio::time::Instant;
+
+use super::{
+    accounts::Account,
+    principal::{Kind, Method, Principal},
+};
+use crate::error::{RequestError, quoted};
+
+/// A rate that is limited per user and broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Quota {
+    /// Bytes of requests.
+    BytesIn,
+    /// Bytes of responses.
+    BytesOut,
+    /// Requests.
+    Requests,
+}
+
+/// A token bucket that can go into debt, so that a request larger than the burst is slowed and not refused.
+#[derive(Default)]
+pub(super) struct Bucket {
+    /// Tokens taken and not yet refilled.
+    used: f64,
+    updated: Option<Instant>,
+}
+
+impl Bucket {
+    fn refill(&mut self, rate: u64) {
+        let now = Instant::now();
+        let elapsed = self.updated.replace(now).map_or(0.0, |at| (now - at).as_secs_f64());
+        self.used = (self.used - elapsed * rate as f64).max(0.0);
+    }
+
+    /// Takes `amount` from a bucket that holds one second of `rate`. Returns the time until it is out of debt.
+    fn take(&mut self, amount: u64, rate: u64) -> Duration {
+        self.refill(rate);
+        self.used += amount as f64;
+        Duration::try_from_secs_f64((self.used / rate as f64 - 1.0).max(0.0)).unwrap_or(Duration::MAX)
+    }
+
+    /// Takes one token unless the bucket is empty.
+    pub(super) fn try_take(&mut self, rate: u64, burst: u64) -> bool {
+        self.refill(rate);
+        let has_room = self.used + 1.0 <= burst as f64;
+        self.used += f64::from(u8::from(has_room));
+        has_room
+    }
+}
+
+/// What one user currently uses of this broker.
+#[derive(Default)]
+pub(super) struct Usage {
+    buckets: [Mutex<Bucket>; 3],
+    connections: AtomicU64,
+}
+
+/// Counts as one connection of a user until it is dropped.
+pub struct ConnectionPermit(Option<Arc<Account>>);
+
+impl Drop for ConnectionPermit {
+    fn drop(&mut self) {
+        if let Some(account) = &self.0 {
+            account.usage.connections.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Principal {
+    fn metered(&self) -> Option<&Arc<Account>> {
+        match &self.0 {
+            Kind::User(caller) if caller.method != Method::Forwarded => Some(&caller.account),
+            _ => None,
+        }
+    }
+
+    /// Adds `amount` to the user's usage. Returns how long the client must pause to be within this quota again.
+    pub fn charge(&self, quota: Quota, amount: u64) -> Duration {
+        let Some(account) = self.metered() else { return Duration::ZERO };
+        let quotas = account.record().quotas;
+        let rate = match quota {
+            Quota::BytesIn => quotas.bytes_in_per_second,
+            Quota::BytesOut => quotas.bytes_out_per_second,
+            Quota::Requests => quotas.requests_per_second,
+        };
+        if rate == 0 {
+            Duration::ZERO
+        } else {
+            account.usage.buckets[quota as usize].lock().take(amount, rate)
+        }
+    }
+
+    /// Counts a new connection of the user.
+    ///
+    /// # Errors
+    /// `QUOTA_EXCEEDED` if it has as many as its quota allows.
+    pub fn connect(&self) -> Result<ConnectionPermit, RequestError> {
+        let Some(account) = self.metered() else { return Ok(ConnectionPermit(None)) };
+        let limit = account.record().quotas.connections;
+        let has_room = |open: u64| (limit == 0 || open < limit).then_some(open + 1);
+        match account.usage.connections.try_update(Ordering::Relaxed, Ordering::Relaxed, has_room) {
+            Ok(_) => Ok(ConnectionPermit(Some(account.clone()))),
+            Err(_) => Err(RequestError::new(
+                ErrorCode::QuotaExceeded,
+                format!(
+                    "user {} has reached its quota of {limit} connections to this broker",
+                    quoted(self.name())
+                ),
+            )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_bucket_allows_one_second_at_once_and_then_the_rate() {
+        let mut bucket = Bucket::default();
+        assert_eq!(bucket.take(100, 100), Duration::ZERO);
+        assert_eq!(bucket.take(250, 100), Duration::from_millis(2_500));
+        tokio::time::advance(Duration::from_secs(2)).await;
+        assert_eq!(bucket.take(0, 100), Duration::from_millis(500));
+        tokio::time::advance(Duration::from_secs(60)).await;
+        assert_eq!(bucket.take(200, 100), Duration::from_secs(1));
+    }
+}

@@ -1,0 +1,304 @@
+//! Creates, changes, lists and deletes users. A change reads the record, computes the new one, and stores it if the version is
+//! still the same.
+
+use tidemill_auth::credential;
+use tidemill_types::{
+    Claim, ErrorCode,
+    meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
+    user::{Grant, Identity, InvalidUser, Quotas, Secret, UserName, UserRecord},
+};
+
+use super::{AuthMode, Permission, Resource, authorize};
+use crate::{
+    broker::Broker,
+    context::RequestContext,
+    error::{RequestError, quoted},
+};
+
+/// Attempts of a change that concurrent changes of the same user overtake.
+const ATTEMPTS: usize = 16;
+
+/// The desired state of a user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserSpec {
+    /// Its name.
+    pub name: UserName,
+    /// The outside identities that authenticate as this user.
+    pub identities: Vec<Identity>,
+    /// What it may do.
+    pub grants: Vec<Grant>,
+    /// Its quotas.
+    pub quotas: Quotas,
+    /// The Kubernetes object that manages it.
+    pub claim: Option<Claim>,
+}
+
+/// A user without its secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserInfo {
+    /// Its state.
+    pub spec: UserSpec,
+    /// The public name of its generated credential.
+    pub credential_id: Option<String>,
+}
+
+/// What to do with a user's generated credential.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CredentialAction {
+    /// Keep it.
+    Keep,
+    /// Generate one and revoke the previous one.
+    Generate,
+    /// Revoke it.
+    Remove,
+}
+
+/// Whether a user must exist before a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precondition {
+    /// It may or may not.
+    None,
+    /// It must not.
+    Absent,
+    /// It must.
+    Present,
+}
+
+/// The result of [`Broker::apply_user`].
+#[derive(Clone, Debug)]
+pub struct AppliedUser {
+    /// The user after the change.
+    pub user: UserInfo,
+    /// Whether it is new.
+    pub created: bool,
+    /// Whether anything was stored.
+    pub changed: bool,
+    /// The generated token and SQS secret key.
+    pub secrets: Option<(Secret<String>, Secret<String>)>,
+}
+
+impl From<UserRecord> for UserInfo {
+    fn from(user: UserRecord) -> Self {
+        let UserRecord { name, identities, grants, quotas, claim, credential, .. } = user;
+        Self {
+            spec: UserSpec { name, identities, grants, quotas, claim },
+            credential_id: credential.map(|c| c.id),
+        }
+    }
+}
+
+impl From<InvalidUser> for RequestError {
+    fn from(error: InvalidUser) -> Self {
+        Self::invalid(error.field, error.found, &error.allowed)
+    }
+}
+
+fn unknown_user(name: &UserName) -> RequestError {
+    RequestError::new(ErrorCode::UnknownUser, format!("user \"{name}\" does not exist"))
+}
+
+/// Only the owner of a user may change it. A user without a claim has the owner `None`.
+fn check_owner(user: &UserRecord, owner: Option<&str>) -> Result<(), RequestError> {
+    let why = match &user.claim {
+        claim if claim.as_ref().map(|c| c.owner.as_str()) == owner => return Ok(()),
+        Some(claim) => format!("is managed by {}: change or delete that object", quoted(&claim.owner)),
+        None => "was not created from a Kubernetes object: delete it first".to_owned(),
+    };
+    Err(RequestError::new(ErrorCode::UserClaimed, format!("user \"{}\" {why}", user.name)))
+}
+
+fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
+    items.sort();
+    items.dedup();
+    items
+}
+
+impl Broker {
+    /// Creates a user or replaces its state.
+    ///
+    /// # Errors
+    /// `USER_EXISTS` or `UNKNOWN_USER` if `precondition` fails; `USER_CLAIMED`; `INVALID_ARGUMENT`.
+    pub async fn apply_user(
+        &self,
+        ctx: &RequestContext,
+        spec: &UserSpec,
+        action: CredentialAction,
+        precondition: Precondition,
+    ) -> Result<AppliedUser, RequestError> {
+        self.admit_user_change(ctx, &spec.name)?;
+        let token = (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
+        let generated = token.as_ref().map(|token| credential::derive(&token.0)).transpose()?;
+        let new_key = Secret(credential::random()?);
+        let change = |current: Option<&UserRecord>| {
+            match (current, precondition) {
+                (None, Precondition::Present) => return Err(unknown_user(&spec.name)),
+                (Some(_), Precondition::Absent) => {
+                    let why = format!("user \"{}\" already exists", spec.name);
+                    return Err(RequestError::new(ErrorCode::UserExists, why));
+                }
+                (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
+                (None, _) => {}
+            }
+            let kept =
+                current.and_then(|user| user.credential.clone()).filter(|_| action == CredentialAction::Keep);
+            Ok(UserRecord {
+                name: spec.name.clone(),
+                version: current.map_or(0, |user| user.version),
+                identities: sorted(spec.identities.clone()),
+                grants: sorted(spec.grants.clone()),
+                quotas: spec.quotas,
+                credential: generated.clone().or(kept),
+                signing_key: current.map_or(&new_key, |user| &user.signing_key).clone(),
+                claim: spec.claim.clone(),
+            })
+        };
+        let (before, after) = self.change_user(ctx, &spec.name, change).await?;
+        Ok(AppliedUser {
+            created: before.is_none(),
+            changed: before.as_ref() != Some(&after),
+            user: after.into(),
+            secrets: token.zip(generated.map(|stored| stored.sqs_secret_key)),
+        })
+    }
+
+    /// Changes the grants of a user that no Kubernetes object manages, atomically. Returns its grants before the change.
+    ///
+    /// # Errors
+    /// `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`.
+    pub async fn edit_grants(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        edit: impl Fn(&mut Vec<Grant>) + Sync,
+    ) -> Result<Vec<Grant>, RequestError> {
+        self.admit_user_change(ctx, name)?;
+        let change = |current: Option<&UserRecord>| {
+            let mut user = current.ok_or_else(|| unknown_user(name))?.clone();
+            check_owner(&user, None)?;
+            edit(&mut user.grants);
+            Ok(UserRecord { grants: sorted(user.grants), ..user })
+        };
+        Ok(self.change_user(ctx, name, change).await?.0.map(|user| user.grants).unwrap_or_default())
+    }
+
+    /// Deletes a user. `owner` is that of its claim.
+    ///
+    /// # Errors
+    /// `UNKNOWN_USER`, `USER_CLAIMED`.
+    pub async fn delete_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        owner: Option<&str>,
+    ) -> Result<(), RequestError> {
+        self.admit_user_change(ctx, name)?;
+        for _ in 0..ATTEMPTS {
+            let user = self.stored_user(ctx, name).await?.ok_or_else(|| unknown_user(name))?;
+            check_owner(&user, owner)?;
+            if self
+                .store_user(ctx, ControlAction::DeleteUser { name: user.name, version: user.version })
+                .await?
+            {
+                return Ok(());
+            }
+        }
+        Err(overtaken(name))
+    }
+
+    /// One user.
+    ///
+    /// # Errors
+    /// `UNKNOWN_USER`.
+    pub async fn describe_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+    ) -> Result<UserInfo, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
+        self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
+    }
+
+    /// One page of users in order of name, and whether more follow.
+    ///
+    /// # Errors
+    /// The quorum is unreachable.
+    pub async fn list_users(
+        &self,
+        ctx: &RequestContext,
+        after: Option<UserName>,
+    ) -> Result<(Vec<UserInfo>, bool), RequestError> {
+        authorize(ctx, Permission::Describe, Resource::User("*"))?;
+        let action = "list the users";
+        match self.control_query(ctx, action, ControlQuery::Users { after, unless_version: None }).await? {
+            (ControlAnswer::Users(page), _) => {
+                Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
+            }
+            _ => Err(RequestError::unexpected_response(action)),
+        }
+    }
+
+    fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {
+        authorize(ctx, Permission::Manage, Resource::User(name.as_str()))?;
+        if self.access.accounts.built_in.as_ref().is_some_and(|user| user.name == *name) {
+            let why = format!("user \"{name}\" is built in: the broker's auth-admin-token-file defines it");
+            return Err(RequestError::new(ErrorCode::UserClaimed, why));
+        }
+        Ok(())
+    }
+
+    /// Returns the user before and after the change.
+    async fn change_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        change: impl Fn(Option<&UserRecord>) -> Result<UserRecord, RequestError>,
+    ) -> Result<(Option<UserRecord>, UserRecord), RequestError> {
+        for _ in 0..ATTEMPTS {
+            let before = self.stored_user(ctx, name).await?;
+            let after = change(before.as_ref())?;
+            after.check()?;
+            if before.as_ref() == Some(&after)
+                || self.store_user(ctx, ControlAction::PutUser(Box::new(after.clone()))).await?
+            {
+                return Ok((before, after));
+            }
+        }
+        Err(overtaken(name))
+    }
+
+    async fn stored_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+    ) -> Result<Option<UserRecord>, RequestError> {
+        let action = "read the user";
+        match self.control_query(ctx, action, ControlQuery::User(name.clone())).await? {
+            (ControlAnswer::User(user), _) => Ok(user.map(|user| *user)),
+            _ => Err(RequestError::unexpected_response(action)),
+        }
+    }
+
+    /// Returns false if the record has changed since it was read.
+    async fn store_user(&self, ctx: &RequestContext, action: ControlAction) -> Result<bool, RequestError> {
+        const ACTION: &str = "store the user";
+        let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action });
+        let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
+        match reply.map_err(|e| RequestError::quorum(ACTION, &e))? {
+            // A deletion that finds no user has reached its goal.
+            Ok(_) | Err(Rejection::NotFound { .. }) => {}
+            Err(Rejection::VersionMismatch { .. }) => return Ok(false),
+            Err(Rejection::Conflict { why }) => return Err(RequestError::new(ErrorCode::UserClaimed, why)),
+            Err(rejection) => return Err(RequestError::rejected(ACTION, &rejection)),
+        }
+        if self.access.mode() != AuthMode::Off
+            && let Err(error) = self.access.accounts.refresh().await
+        {
+            tracing::debug!(%error, "cannot read the changed user yet; the next poll will");
+        }
+        Ok(true)
+    }
+}
+
+fn overtaken(name: &UserName) -> RequestError {
+    RequestError::new(ErrorCode::Conflict, format!("other requests keep changing user \"{name}\""))
+}
