@@ -5,7 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
-    Forward, Namespace, apply, consume_numbers, get, image, kubectl, list, produce_numbers, seen, until,
+    Forward, Namespace, apply, client, condition, consume_numbers, image, kubectl, list, produce_numbers,
+    seen, until,
 };
 use tidemill_proto::meta::{InitializeRequest, meta_client::MetaClient};
 
@@ -46,22 +47,36 @@ fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
         })
     })
     .with_context(|| namespace.describe())?;
-    until("all pods to be ready", LIMIT, || {
-        for (name, wanted) in [("meta", 3), ("bookie", 3), ("broker", 1)] {
-            let set = get(ns, "statefulset", name)?.context("no set")?;
-            ensure!(set["status"]["readyReplicas"] == wanted, "{name}: {}", set["status"]);
-        }
-        Ok(Some(()))
+    let first = ready_pods(&namespace, &[])?;
+
+    // A pod can be ready before its name is in the DNS.
+    until("a client to reach the broker", LIMIT, || {
+        client(ns, "broker", &["topic", "list"], "", LIMIT).map(Some)
     })
     .with_context(|| namespace.describe())?;
-
     namespace.create_topic("broker", "orders", 4)?;
     produce_numbers(ns, "broker", "orders", 1..=2000, LIMIT)?;
     // All pods at once: nobody may need another one to be ready first.
     kubectl(&["delete", "pods", "-n", ns, "-l", "role", "--grace-period=0", "--force"])?.ok()?;
-    let found = consume_numbers(ns, "broker", "orders", LIMIT)?;
+    // On a busy node, seven pods take longer to start than a client waits for a broker.
+    ready_pods(&namespace, &first)?;
+    let found = until("the records", LIMIT, || consume_numbers(ns, "broker", "orders", LIMIT).map(Some))
+        .with_context(|| namespace.describe())?;
     ensure!(found == (1..=2000).collect(), "{} of 2000 records", found.len());
     seen("3 + 3 + 1 pods by hand: 2 000 records, all pods killed at once, all 2 000 are there")
+}
+
+/// Waits until all seven pods are ready and none is in `former`. Returns their UIDs.
+fn ready_pods(namespace: &Namespace, former: &[Value]) -> Result<Vec<Value>> {
+    until("all pods to be ready", LIMIT, || {
+        let pods = list(namespace.name(), "pods", "role")?;
+        let ready = pods.iter().filter(|pod| condition(pod, "Ready").is_some_and(|(is, ..)| is == "True"));
+        let new: Vec<Value> =
+            ready.map(|pod| pod["metadata"]["uid"].clone()).filter(|uid| !former.contains(uid)).collect();
+        ensure!(new.len() == 7, "{} of 7 are ready", new.len());
+        Ok(Some(new))
+    })
+    .with_context(|| namespace.describe())
 }
 
 fn address(ns: &str, set: &str, pod: &str) -> String {

@@ -31,6 +31,11 @@ pub(super) struct Output {
 }
 
 impl Output {
+    /// The start of the first two errors.
+    pub(super) fn first_errors(&self) -> impl Iterator<Item = &String> {
+        self.errors.iter().take(2 * LINES_PER_ERROR)
+    }
+
     /// Reads the next line.
     pub(super) fn read(&mut self, line: &str) {
         let line: String = line.trim_end().chars().take(WIDTH).collect();

@@ -100,6 +100,8 @@ impl fmt::Display for Summary {
             let tests = output.failed_tests.iter().take(NAMED_TESTS);
             let error = error.iter().filter(|_| output.failed_tests.is_empty());
             tests.chain(error).try_for_each(|what| writeln!(f, "FAILED {step}: {what}"))?;
+            // CI may keep only the last lines of the report.
+            output.first_errors().try_for_each(|line| writeln!(f, "  {line}"))?;
         }
         let sum =
             |count: fn(&Totals) -> u64| self.0.iter().map(|outcome| count(&outcome.totals)).sum::<u64>();
