@@ -3,6 +3,7 @@
 mod api;
 mod commands;
 mod data;
+mod level_10;
 mod level_9;
 mod record;
 
