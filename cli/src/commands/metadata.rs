@@ -104,7 +104,10 @@ fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
         return Err(io::Error::other("it is not a regular file"));
     }
     let temp = path.with_added_extension(format!("{}.tmp", std::process::id()));
-    let mut file = File::create_new(&temp)?;
+    // A backup holds the users' SQS secret keys.
+    let mut file =
+        std::os::unix::fs::OpenOptionsExt::mode(File::options().write(true).create_new(true), 0o600)
+            .open(&temp)?;
     let written =
         file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| std::fs::rename(&temp, path));
     if written.is_err() {
