@@ -27,5 +27,6 @@ pub mod plan;
 pub mod queue;
 pub mod render;
 mod run;
+pub mod secrets;
 
 pub use run::run;

@@ -21,13 +21,13 @@ pub struct Listener {
     /// Protocol of the port. Defaults to GRPC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protocol: Option<Protocol>,
-    /// Exposes the listener outside the Kubernetes cluster. Clients are not authenticated.
+    /// Exposes the listener outside the Kubernetes cluster. Without `spec.security`, clients are not authenticated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<External>,
     /// Whether Kafka clients create a topic by using it. Defaults to false. Only for the protocol Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_create_topics: Option<bool>,
-    /// TLS certificate of the port. Not supported in this version.
+    /// Not supported. All listeners use the certificate of `spec.tls`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<ListenerTls>,
 }

@@ -5,15 +5,19 @@
 mod defaults;
 mod listener;
 mod offload;
+mod security;
 mod spec;
 mod status;
 mod storage;
+mod tls;
 mod updates;
 
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, Listener, ListenerTls, Protocol};
 pub use offload::{Offload, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity};
+pub use security::{CaRef, Delegation, Oidc, Security, UserQuotas};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{Storage, StoragePolicy, WhenDeleted};
+pub use tls::{IssuerRef, SecurityStatus, Tls};
 pub use updates::{UpdateStrategy, Updates, Weekday, Window};

@@ -6,7 +6,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, Listener, Offload, Storage, StoragePolicy, Updates, defaults};
+use super::{ClusterStatus, Listener, Offload, Security, Storage, StoragePolicy, Tls, Updates, defaults};
 use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
 
 /// A Tidemill cluster.
@@ -92,6 +92,13 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub listeners: Vec<Listener>,
+    /// Certificates, and encryption between the roles.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<Tls>,
+    /// Authentication of clients. With `security: {}`, clients need TLS and the credentials of a User. Without it, everybody who can reach
+    /// a listener has full access.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security: Option<Security>,
     /// When and how rolling updates run.
     #[serde(default)]
     pub updates: Updates,

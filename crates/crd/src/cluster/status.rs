@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::SecurityStatus;
 use crate::{Condition, Quantity};
 
 /// Observed state of a Cluster.
@@ -42,6 +43,9 @@ pub struct ClusterStatus {
     /// URL of the bucket and prefix, once brokers have used them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offload_url: Option<String>,
+    /// State of encryption and authentication.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security: Option<SecurityStatus>,
     /// Addresses for clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<Endpoint>,

@@ -1,0 +1,97 @@
+//! Authentication of clients, and what other namespaces may grant.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Quantity;
+
+/// Authentication and authorization of clients.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Security {
+    /// If true, clients may also connect in plain text, without credentials and with full access. Use it while clients migrate.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub open_listeners: bool,
+    /// Audience that ServiceAccount and OIDC tokens must name. Defaults to NAME.NAMESPACE.tidemill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^[!-~]+$"), length(min = 1, max = 256))]
+    pub audience: Option<String>,
+    /// OpenID Connect providers whose tokens are accepted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<Oidc>,
+    /// CA certificates that sign client certificates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_ca: Option<CaRef>,
+    /// Other namespaces that may declare Users of this Cluster, and the most that those Users may have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    pub delegations: Vec<Delegation>,
+}
+
+impl Security {
+    /// The audience of the Cluster `name` in `namespace`, with its default.
+    #[must_use]
+    pub fn audience_of(&self, name: &str, namespace: &str) -> String {
+        self.audience.clone().unwrap_or_else(|| format!("{name}.{namespace}.tidemill"))
+    }
+}
+
+/// OpenID Connect providers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Oidc {
+    /// Issuer URLs, exactly as in the tokens' `iss` claim.
+    #[schemars(length(min = 1, max = 8), inner(regex(pattern = "^https://[^,\\s]+$"), length(max = 512)))]
+    pub issuers: Vec<String>,
+    /// CA certificates of the issuers' HTTPS servers. Defaults to the public CAs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<CaRef>,
+}
+
+/// PEM certificates in a ConfigMap in the Cluster's namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CaRef {
+    /// Name of the ConfigMap.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Key in the ConfigMap. Defaults to ca.crt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^[-._a-zA-Z0-9]+$"), length(min = 1, max = 253))]
+    pub key: Option<String>,
+}
+
+/// What the Users of one namespace may have.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Delegation {
+    /// The namespace.
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: String,
+    /// Grants as PERMISSION:KIND:NAME, such as `write:topic:shop-*`. Each grant of a User must be covered by one of them.
+    #[schemars(length(max = 64), inner(length(min = 1, max = 300)))]
+    pub grants: Vec<String>,
+    /// Highest quotas of each User.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<UserQuotas>,
+}
+
+/// Limits of one user on each broker. An omitted limit is unlimited.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct UserQuotas {
+    /// Bytes published per second, such as 10Mi.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_in_per_second: Option<Quantity>,
+    /// Bytes consumed per second, such as 50Mi.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bytes_out_per_second: Option<Quantity>,
+    /// Requests per second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub requests_per_second: Option<i32>,
+    /// Open connections.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 1_000_000_000))]
+    pub connections: Option<i32>,
+}

@@ -1,0 +1,70 @@
+//! Certificates and encryption.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::Duration;
+
+/// Certificates and encryption.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!(has(self.secretName) && has(self.issuerRef))")
+    .message("secretName and issuerRef are mutually exclusive"))]
+pub struct Tls {
+    /// Whether brokers, bookies, the quorum and the operator use mutual TLS with each other. If omitted, a new Cluster that runs the
+    /// operator's default image has it, and an existing Cluster stays as it is. A change takes two rolling updates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub internal: Option<bool>,
+    /// Lifetime of the certificates that the operator issues, from 10m to 365d. They are renewed after two thirds of it. Defaults to 90d.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_lifetime: Option<Duration>,
+    /// Secret with the `tls.crt` and `tls.key` that clients see. By default, they see a certificate of the operator's CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub secret_name: Option<String>,
+    /// A cert-manager issuer of the certificate that clients see.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_ref: Option<IssuerRef>,
+    /// Additional DNS names and IP addresses in the brokers' certificate, such as those of a load balancer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253)))]
+    pub hosts: Vec<String>,
+}
+
+/// A cert-manager issuer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct IssuerRef {
+    /// Name of the issuer.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Kind of the issuer, such as ClusterIssuer. Defaults to Issuer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub kind: Option<String>,
+    /// API group of the issuer. Defaults to cert-manager.io.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub group: Option<String>,
+}
+
+/// State of encryption and authentication.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SecurityStatus {
+    /// Mutual TLS between the roles in the current pod templates: off, optional or required.
+    pub internal_tls: String,
+    /// Authentication of clients in the current pod templates: off, optional or required.
+    pub authentication: String,
+    /// Audience that ServiceAccount and OIDC tokens must name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audience: Option<String>,
+    /// When the roles' certificates expire.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificates_expire: Option<Time>,
+    /// When the CA that issues them expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_expires: Option<Time>,
+}
