@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::{
     Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
-    OffsetResult, Producer, ProducerConfig, offsets, pool::Pool, topology::Topology,
+    OffsetResult, Producer, ProducerConfig, Security, offsets, pool::Pool, topology::Topology,
 };
 
 /// A connection to a cluster. Clones are cheap and share connections and the topology cache.
@@ -33,13 +33,21 @@ impl Client {
     /// # Errors
     /// An address that does not parse, or no answer within [`ClientConfig::timeout`].
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
+        Self::connect_with(config, Security::default()).await
+    }
+
+    /// Like [`Self::connect`], with TLS and credentials.
+    ///
+    /// # Errors
+    /// Also a file that cannot be used, a rejected certificate, or rejected credentials. These are not retried.
+    pub async fn connect_with(config: ClientConfig, security: Security) -> Result<Self, ClientError> {
         if config.servers.is_empty() || config.servers.len() > 1_000 {
             return Err(ClientError::new(
                 ErrorCode::InvalidArgument,
                 format!("connect: invalid number of servers {}: expected 1 to 1000", config.servers.len()),
             ));
         }
-        let pool = Pool::new(config.clone());
+        let pool = Pool::new(config.clone(), security.load(&config.servers)?);
         for server in &config.servers {
             pool.channel(server)?;
         }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tidemill_runtime::defaults;
 
+use crate::security::strip_https;
+
 /// Deadline of an operation, unless the caller sets another.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// One try of a call within an operation. Shorter than the deadline, so that a silent server leaves time for another.
@@ -15,7 +17,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Configuration of a [`crate::Client`].
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
-    /// Brokers to begin with, `http://host:port` or `host:port`; any live one is enough. 1 to 1 000.
+    /// Brokers to begin with, `host:port`, `http://host:port` or `https://host:port`; any live one is enough. 1 to 1 000.
     pub servers: Vec<String>,
     /// Where brokers are reached that are not at the address which they tell, as through a port-forward: `(told, reached)`. `told` is such an
     /// address, or its beginning up to a dot or a colon.
@@ -59,7 +61,7 @@ impl ClientConfig {
     /// Where to connect to for an address.
     #[must_use]
     pub fn reached<'a>(&'a self, address: &'a str) -> &'a str {
-        let plain = address.strip_prefix("http://").unwrap_or(address);
+        let plain = address.strip_prefix("http://").or_else(|| strip_https(address)).unwrap_or(address);
         let begins = |told: &str| {
             plain.strip_prefix(told).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', ':']))
         };

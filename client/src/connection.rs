@@ -10,7 +10,10 @@ use std::{
     task::{Context, Poll},
 };
 
-use tidemill_proto::{CLUSTER_ID, convert::code_of};
+use tidemill_proto::{
+    CLUSTER_ID,
+    convert::{self, Details, code_of},
+};
 use tidemill_types::ErrorCode;
 use tonic::{
     Code, Status,
@@ -19,6 +22,8 @@ use tonic::{
     transport::{Channel, Error},
 };
 
+use crate::security::{Token, Trust};
+
 /// The id of the cluster that responded first.
 pub(crate) type ClusterPin = Arc<OnceLock<http::HeaderValue>>;
 
@@ -26,17 +31,33 @@ pub(crate) type ClusterPin = Arc<OnceLock<http::HeaderValue>>;
 pub(crate) struct Connection {
     channel: Channel,
     cluster: ClusterPin,
-    misdirected: Arc<AtomicBool>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    misdirected: AtomicBool,
+    token: Option<Arc<Token>>,
+    trust: Trust,
 }
 
 impl Connection {
-    pub(crate) fn new(channel: Channel, cluster: ClusterPin) -> Self {
-        Self { channel, cluster, misdirected: Arc::default() }
+    pub(crate) fn new(
+        channel: Channel,
+        cluster: ClusterPin,
+        token: Option<Arc<Token>>,
+        trust: Trust,
+    ) -> Self {
+        Self {
+            channel,
+            cluster,
+            shared: Arc::new(Shared { misdirected: AtomicBool::new(false), token, trust }),
+        }
     }
 
     /// Whether it reached the wrong server. Only a new connection resolves the address again.
     pub(crate) fn is_misdirected(&self) -> bool {
-        self.misdirected.load(Ordering::Relaxed)
+        self.shared.misdirected.load(Ordering::Relaxed)
     }
 }
 
@@ -50,18 +71,42 @@ impl Service<http::Request<Body>> for Connection {
     }
 
     fn call(&mut self, mut request: http::Request<Body>) -> Self::Future {
-        // Until a cluster has responded, a wrong server means a wrong configuration, which no retry fixes.
-        let Some(cluster) = self.cluster.get() else { return Box::pin(self.channel.call(request)) };
-        request.headers_mut().insert(CLUSTER_ID, cluster.clone());
-        let (response, misdirected) = (self.channel.call(request), self.misdirected.clone());
+        let sent = self.shared.token.as_ref().map(|token| token.header());
+        if let Some(token) = &sent {
+            request.headers_mut().insert(http::header::AUTHORIZATION, token.clone());
+        }
+        let cluster = self.cluster.get();
+        if let Some(cluster) = cluster {
+            request.headers_mut().insert(CLUSTER_ID, cluster.clone());
+        }
+        let is_pinned = cluster.is_some();
+        let (response, shared) = (self.channel.call(request), self.shared.clone());
         Box::pin(async move {
-            let response = response.await?;
+            let response = match response.await {
+                Ok(response) => response,
+                Err(error) => return shared.trust.explain(&error).map(Status::into_http).ok_or(error),
+            };
+            shared.trust.responded();
             let status = Status::from_header_map(response.headers());
+            if status.as_ref().is_some_and(|s| s.code() == Code::Unauthenticated)
+                && shared.token.as_ref().zip(sent).is_some_and(|(token, sent)| token.has_replaced(&sent))
+                && status
+                    .as_ref()
+                    .and_then(code_of)
+                    .is_some_and(|(code, _)| code == ErrorCode::Unauthenticated)
+            {
+                let why = "the token was replaced during the request";
+                return Ok(convert::status(ErrorCode::NotReady, why, Details::default()).into_http());
+            }
+            // Until a cluster has responded, a wrong server means a wrong configuration, which no retry fixes.
+            if !is_pinned {
+                return Ok(response);
+            }
             let code = status.as_ref().and_then(code_of).map(|(code, _)| code);
             let unimplemented = code.is_none() && status.is_some_and(|s| s.code() == Code::Unimplemented);
             let no_broker = unimplemented || response.status() == http::StatusCode::NOT_FOUND;
             if no_broker || code == Some(ErrorCode::WrongCluster) {
-                misdirected.store(true, Ordering::Relaxed);
+                shared.misdirected.store(true, Ordering::Relaxed);
             }
             if no_broker {
                 let why =

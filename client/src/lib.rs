@@ -5,7 +5,8 @@
 //! - [`GroupConsumer`] shares partitions with the other members of a consumer group and commits offsets.
 //! - [`TransactionalProducer`] writes to many partitions atomically, and [`Pipeline`] consumes, transforms and produces exactly once.
 //! - [`Queues`] sends, leases and acknowledges single messages.
-//! - [`Admin`], [`Groups`] and [`Control`] manage topics, groups and the cluster.
+//! - [`Admin`], [`Groups`] and [`Control`] manage topics, groups and the cluster, and [`Users`] manages access.
+//! - [`Security`] holds the TLS settings and credentials for [`Client::connect_with`].
 //!
 //! The client finds each partition's owner and retries across failovers. It needs a Tokio runtime. `docs/client.md` describes its
 //! guarantees.
@@ -48,10 +49,12 @@ mod pool;
 mod producer;
 mod queue;
 pub mod quorum;
+mod security;
 #[cfg(test)]
 mod testing;
 mod topology;
 mod transaction;
+mod users;
 
 pub use admin::Admin;
 pub use client::Client;
@@ -73,9 +76,12 @@ pub use producer::{
     SendRecord, TopicHandle,
 };
 pub use queue::{Queues, Settlement};
+pub use security::Security;
 pub use tidemill_proto::v1;
 pub use tidemill_record::{Compression, Header, HeaderRef};
+pub use tidemill_runtime::net::tls::{ClientTls, Pem};
 pub use tidemill_types::ErrorCode;
 pub use transaction::{
     Pipeline, PipelineEvent, TransactionConfig, TransactionError, TransactionalProducer, Transactions,
 };
+pub use users::Users;

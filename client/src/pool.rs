@@ -11,6 +11,7 @@ use tonic::transport::Endpoint;
 use crate::{
     ClientConfig, ClientError,
     connection::{ClusterPin, Connection},
+    security::{Transport, Trust, strip_https},
 };
 
 /// Most addresses that are kept; a cluster with more brokers is refused rather than an unbounded map.
@@ -25,6 +26,7 @@ const SLOW_FRAME_BYTES: u32 = 16 << 10;
 #[derive(Debug)]
 pub(crate) struct Pool {
     config: ClientConfig,
+    transport: Transport,
     channels: Mutex<HashMap<Arc<str>, Connection>>,
     /// The channels for fetches over slow links, and until when each is used.
     slow: Mutex<HashMap<String, (Instant, Connection)>>,
@@ -32,9 +34,10 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(config: ClientConfig) -> Self {
+    pub(crate) fn new(config: ClientConfig, transport: Transport) -> Self {
         Self {
             config,
+            transport,
             channels: Mutex::new(HashMap::new()),
             slow: Mutex::default(),
             cluster: ClusterPin::default(),
@@ -52,10 +55,9 @@ impl Pool {
 
     /// Records that a response from `address` did not arrive in time, which may be due to a slow link.
     pub(crate) fn mark_slow(&self, address: &str) -> Result<(), ClientError> {
-        let endpoint = endpoint(self.config.reached(address), &self.config)?.max_frame_size(SLOW_FRAME_BYTES);
+        let channel = self.open(address, Some(SLOW_FRAME_BYTES))?;
         let (now, mut slow) = (Instant::now(), self.slow.lock());
         slow.retain(|_, (until, _)| *until > now);
-        let channel = Connection::new(net::lazy(&endpoint), self.cluster.clone());
         slow.insert(address.to_owned(), (now + SLOW_FOR, channel));
         Ok(())
     }
@@ -73,7 +75,9 @@ impl Pool {
 
     /// The channel of an address; does not wait for a connection.
     pub(crate) fn channel(&self, address: &str) -> Result<Connection, ClientError> {
-        let address = self.config.reached(address);
+        // A TLS connection is verified for one name, so two brokers that are reached at the same address cannot share it.
+        let told = address;
+        let address = if self.transport.is_encrypted() { told } else { self.config.reached(told) };
         let mut channels = self.channels.lock();
         if let Some(c) = channels.get(address).filter(|c| !c.is_misdirected()) {
             return Ok(c.clone());
@@ -86,16 +90,27 @@ impl Pool {
                 ),
             ));
         }
-        let channel = Connection::new(net::lazy(&endpoint(address, &self.config)?), self.cluster.clone());
+        let channel = self.open(told, None)?;
         channels.insert(Arc::from(address), channel.clone());
         Ok(channel)
     }
-}
 
-fn endpoint(address: &str, config: &ClientConfig) -> Result<Endpoint, ClientError> {
-    let endpoint =
-        net::endpoint(address).map_err(|e| ClientError::new(ErrorCode::InvalidArgument, e.to_string()))?;
-    Ok(endpoint.connect_timeout(config.connect_timeout))
+    fn open(&self, told: &str, frame_bytes: Option<u32>) -> Result<Connection, ClientError> {
+        let reached = self.config.reached(told);
+        let mut endpoint = self.endpoint(reached)?.connect_timeout(self.config.connect_timeout);
+        if let Some(bytes) = frame_bytes {
+            endpoint = endpoint.max_frame_size(bytes);
+        }
+        let advertised = (reached != told).then(|| self.endpoint(told)).transpose()?;
+        let dialer = self.transport.dialer(advertised.as_ref().and_then(|told| told.uri().host()))?;
+        let token = self.transport.token.clone();
+        Ok(Connection::new(dialer.lazy(&endpoint), self.cluster.clone(), token, Trust::new(reached)))
+    }
+
+    fn endpoint(&self, address: &str) -> Result<Endpoint, ClientError> {
+        let address = strip_https(address).filter(|_| self.transport.is_encrypted()).unwrap_or(address);
+        net::endpoint(address).map_err(|e| ClientError::new(ErrorCode::InvalidArgument, e.to_string()))
+    }
 }
 
 #[cfg(test)]
@@ -104,7 +119,7 @@ mod tests {
 
     #[tokio::test]
     async fn addresses_are_checked_and_channels_shared() {
-        let pool = Pool::new(ClientConfig::default());
+        let pool = Pool::new(ClientConfig::default(), Transport::default());
         for bad in ["", "https://h:1", "http://h", "h", "a b:1"] {
             let e = pool.channel(bad).expect_err(bad);
             assert_eq!(e.code, Some(ErrorCode::InvalidArgument), "{bad}");

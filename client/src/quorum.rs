@@ -6,12 +6,13 @@ use tidemill_proto::{
     bookie::{GetInfoRequest, bookie_control_client::BookieControlClient},
     meta::{InitializeRequest, StatusRequest, meta_client::MetaClient},
 };
-use tidemill_types::{ClusterId, ErrorCode, MemberId};
+use tidemill_runtime::net::Dialer;
+use tidemill_types::{ClusterId, ErrorCode, MemberId, role::Role};
 use tokio::time::timeout;
 use tonic::{Response, Status};
 use uuid::Uuid;
 
-use crate::{ClientConfig, ClientError, connection::Connection, pool::Pool};
+use crate::{ClientConfig, ClientError, Security, connection::Connection, pool::Pool};
 
 /// A first election takes a second or two.
 const INITIALIZE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,8 +51,10 @@ pub struct BookieReport {
     pub version: String,
 }
 
-fn channel(address: &str) -> Result<Connection, ClientError> {
-    Pool::new(ClientConfig::default()).channel(address)
+/// It presents the role certificate of the process, if there is one.
+fn channel(role: Role, address: &str) -> Result<Connection, ClientError> {
+    let transport = Security::default().dialer(Dialer::to(role)).load(&[])?;
+    Pool::new(ClientConfig::default(), transport).channel(address)
 }
 
 /// One call within `wait`.
@@ -78,7 +81,7 @@ fn id(bytes: &[u8]) -> Option<Uuid> {
 /// # Errors
 /// An address that does not parse, or no response within `wait`.
 pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, ClientError> {
-    let mut stub = MetaClient::new(channel(address)?);
+    let mut stub = MetaClient::new(channel(Role::Meta, address)?);
     let s = ask(&format!("status of meta {address}"), wait, stub.status(StatusRequest {})).await?;
     let cluster = id(&s.cluster).map(ClusterId);
     Ok(MetaReport {
@@ -97,7 +100,7 @@ pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, Cl
 /// # Errors
 /// An address that does not parse, or no response within `wait`.
 pub async fn bookie_report(address: &str, wait: Duration) -> Result<BookieReport, ClientError> {
-    let mut stub = BookieControlClient::new(channel(address)?);
+    let mut stub = BookieControlClient::new(channel(Role::Bookie, address)?);
     let request = GetInfoRequest { identity: None };
     let info = ask(&format!("status of bookie {address}"), wait, stub.get_info(request)).await?;
     let identity = info.identity.unwrap_or_default();
@@ -124,7 +127,7 @@ pub async fn initialize(cluster: ClusterId, voters: &[String]) -> Result<(), Cli
             "initialize: invalid voters: expected 1, 3 or 5 addresses",
         ));
     };
-    let mut stub = MetaClient::new(channel(first)?);
+    let mut stub = MetaClient::new(channel(Role::Meta, first)?);
     let request = InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };
     ask("initialize the metadata quorum", INITIALIZE_TIMEOUT, stub.initialize(request)).await.map(|_| ())
 }

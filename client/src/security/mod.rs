@@ -1,0 +1,170 @@
+//! How a client verifies brokers and proves who it is.
+
+mod rejection;
+mod token;
+
+use std::{path::PathBuf, sync::Arc};
+
+use tidemill_runtime::net::{
+    Dialer,
+    tls::{ClientTls, Pem},
+};
+use tidemill_types::ErrorCode;
+
+use self::token::Source;
+pub(crate) use self::{rejection::Trust, token::Token};
+use crate::ClientError;
+
+/// TLS settings and credentials for [`crate::Client::connect_with`]. The default has none.
+///
+/// If it has any, or if a server is `https://`, every connection uses TLS, even to an `http://` address.
+#[derive(Clone, Debug, Default)]
+pub struct Security {
+    tls: Option<ClientTls>,
+    token: Option<Source>,
+    dialer: Option<Dialer>,
+}
+
+impl Security {
+    /// Reads `TIDEMILL_CA_FILE`, `TIDEMILL_TOKEN` or `TIDEMILL_TOKEN_FILE`, `TIDEMILL_CERT_FILE` with `TIDEMILL_KEY_FILE`, and
+    /// `TIDEMILL_TLS_SERVER_NAME`. An empty variable counts as unset.
+    ///
+    /// # Errors
+    /// Both token variables are set, or only one of the certificate and the key.
+    pub fn from_env() -> Result<Self, ClientError> {
+        Self::from_variables(|name| std::env::var_os(name))
+    }
+
+    fn from_variables(get: impl Fn(&str) -> Option<std::ffi::OsString>) -> Result<Self, ClientError> {
+        let get = |name: &str| get(name).filter(|value| !value.is_empty());
+        let file = |name| get(name).map(|path| Pem::File(path.into()));
+        let text = |name| get(name).map(|value| value.to_string_lossy().into_owned());
+        let certificate = match (file("TIDEMILL_CERT_FILE"), file("TIDEMILL_KEY_FILE")) {
+            (Some(certificate), Some(key)) => Some((certificate, key)),
+            (None, None) => None,
+            _ => return Err(invalid("set both TIDEMILL_CERT_FILE and TIDEMILL_KEY_FILE, or neither")),
+        };
+        let token = match (text("TIDEMILL_TOKEN"), get("TIDEMILL_TOKEN_FILE")) {
+            (Some(_), Some(_)) => return Err(invalid("set TIDEMILL_TOKEN or TIDEMILL_TOKEN_FILE, not both")),
+            (Some(token), None) => Some(Source::Text(token)),
+            (None, path) => path.map(|path| Source::File(path.into())),
+        };
+        let server_name = text("TIDEMILL_TLS_SERVER_NAME");
+        let tls = ClientTls { ca: file("TIDEMILL_CA_FILE"), certificate, server_name };
+        Ok(Self { tls: (tls != ClientTls::default()).then_some(tls), token, dialer: None })
+    }
+
+    /// Uses TLS with these settings. They replace an earlier [`Self::ca_file`].
+    #[must_use]
+    pub fn tls(self, tls: ClientTls) -> Self {
+        Self { tls: Some(tls), ..self }
+    }
+
+    /// Trusts the CAs in this PEM file instead of those of the operating system. New connections use its current contents.
+    #[must_use]
+    pub fn ca_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.tls.get_or_insert_default().ca = Some(Pem::File(path.into()));
+        self
+    }
+
+    /// Authenticates with this bearer token.
+    #[must_use]
+    pub fn token(self, token: impl Into<String>) -> Self {
+        Self { token: Some(Source::Text(token.into())), ..self }
+    }
+
+    /// Authenticates with the token in this file, and follows its changes. Use it for a projected ServiceAccount token.
+    #[must_use]
+    pub fn token_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { token: Some(Source::File(path.into())), ..self }
+    }
+
+    /// Opens connections with this dialer instead of the TLS settings. The roles of a cluster use it with their certificates.
+    #[must_use]
+    pub fn dialer(self, dialer: Dialer) -> Self {
+        Self { dialer: Some(dialer), ..self }
+    }
+
+    /// Reads the files and decides how `servers` are dialled.
+    pub(crate) fn load(self, servers: &[String]) -> Result<Transport, ClientError> {
+        let needs_tls =
+            self.tls.is_some() || self.token.is_some() || servers.iter().any(|s| strip_https(s).is_some());
+        let token = self.token.map(Token::load).transpose()?.map(Arc::new);
+        match self.dialer {
+            Some(dialer) if needs_tls && !dialer.is_encrypted() => Err(invalid(
+                "a token, TLS settings and https:// require TLS, but the dialer allows plain text",
+            )),
+            Some(dialer) => Ok(Transport { dialer, tls: None, token }),
+            None if needs_tls => {
+                let tls = self.tls.unwrap_or_default();
+                Ok(Transport { dialer: dialer(&tls)?, tls: Some(tls), token })
+            }
+            None => Ok(Transport::default()),
+        }
+    }
+}
+
+/// A [`Security`] that is ready for use.
+#[derive(Debug, Default)]
+pub(crate) struct Transport {
+    dialer: Dialer,
+    /// What `dialer` was made from, unless the caller gave it.
+    tls: Option<ClientTls>,
+    pub(crate) token: Option<Arc<Token>>,
+}
+
+impl Transport {
+    /// The dialer for a broker. `advertised` is its host name if it is reached at another address.
+    pub(crate) fn dialer(&self, advertised: Option<&str>) -> Result<Dialer, ClientError> {
+        match (&self.tls, advertised) {
+            (Some(tls), Some(host)) if tls.server_name.is_none() => {
+                let name = host.trim_start_matches('[').trim_end_matches(']');
+                dialer(&ClientTls { server_name: Some(name.to_owned()), ..tls.clone() })
+            }
+            _ => Ok(self.dialer.clone()),
+        }
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.dialer.is_encrypted()
+    }
+}
+
+fn dialer(tls: &ClientTls) -> Result<Dialer, ClientError> {
+    Dialer::with_tls(tls).map_err(|error| invalid(error.to_string()))
+}
+
+/// The rest of an address that starts with `https://`.
+pub(crate) fn strip_https(address: &str) -> Option<&str> {
+    address.split_once("://").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("https")).map(|(_, rest)| rest)
+}
+
+fn invalid(why: impl Into<String>) -> ClientError {
+    ClientError::new(ErrorCode::InvalidArgument, why)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn from(variables: &[(&str, &str)]) -> Result<Security, ClientError> {
+        Security::from_variables(|name| variables.iter().find(|(n, _)| *n == name).map(|(_, v)| v.into()))
+    }
+
+    #[test]
+    fn variables_are_checked_and_the_token_is_hidden() {
+        assert!(!from(&[("TIDEMILL_TOKEN", "")]).unwrap().load(&[]).unwrap().is_encrypted());
+        let debug = format!("{:?}", from(&[("TIDEMILL_TOKEN", "tm_x1"), ("TIDEMILL_CA_FILE", "ca.crt")]));
+        assert!(debug.contains("ca.crt") && !debug.contains("tm_x1"), "{debug}");
+        assert!(from(&[("TIDEMILL_TOKEN", "a"), ("TIDEMILL_TOKEN_FILE", "b")]).is_err());
+        assert!(from(&[("TIDEMILL_KEY_FILE", "tls.key")]).is_err());
+    }
+
+    #[test]
+    fn a_plain_dialer_never_replaces_tls() {
+        let plain = Security::default().dialer(Dialer::default());
+        assert!(plain.clone().load(&["h:1".to_owned()]).is_ok());
+        assert!(plain.clone().load(&["HTTPS://h:1".to_owned()]).is_err());
+        assert!(plain.token("tm_x").load(&["h:1".to_owned()]).is_err());
+    }
+}

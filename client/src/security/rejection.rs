@@ -1,0 +1,87 @@
+//! Tells a TLS handshake that cannot succeed from a connection that is worth another attempt.
+
+use std::{error::Error, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_proto::convert::{Details, status};
+use tidemill_types::ErrorCode;
+use tokio::time::Instant;
+use tonic::Status;
+
+/// How long rejections are retried at an address that has worked before. A cached DNS answer can lead to another cluster's pod
+/// for this long.
+const STALE_ADDRESS: Duration = Duration::from_secs(30);
+
+/// What is known of the server at one address.
+#[derive(Debug)]
+pub(crate) struct Trust {
+    address: String,
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Unknown,
+    Responded,
+    RejectedSince(Instant),
+}
+
+impl Trust {
+    pub(crate) fn new(address: &str) -> Self {
+        Self { address: address.to_owned(), state: Mutex::new(State::Unknown) }
+    }
+
+    pub(crate) fn responded(&self) {
+        *self.state.lock() = State::Responded;
+    }
+
+    /// The status for a transport error that is a TLS rejection.
+    pub(crate) fn explain(&self, error: &(dyn Error + 'static)) -> Option<Status> {
+        let (code, why) =
+            std::iter::successors(Some(error), |&e| e.source()).find_map(|e| classify(&e.to_string()))?;
+        let mut state = self.state.lock();
+        if matches!(*state, State::Responded) {
+            *state = State::RejectedSince(Instant::now());
+        }
+        let may_be_stale = matches!(*state, State::RejectedSince(since) if since.elapsed() < STALE_ADDRESS);
+        let code = if may_be_stale { ErrorCode::NotReady } else { code };
+        Some(status(code, &format!("{}: {why}", self.address), Details::default()))
+    }
+}
+
+/// The HTTP/2 layer keeps only the text of an I/O error, so the text is all there is to match.
+fn classify(text: &str) -> Option<(ErrorCode, String)> {
+    if let Some(at) = text.find("the server's certificate was rejected") {
+        return Some((ErrorCode::Unauthenticated, text[at..].to_owned()));
+    }
+    if text.contains("the server does not use TLS") {
+        let why = "the server does not use TLS; connect without https://, a CA, a certificate or a token";
+        return Some((ErrorCode::InvalidArgument, why.to_owned()));
+    }
+    let (_, alert) = text.split_once("received fatal alert: ")?;
+    let is_about_certificate =
+        ["Certificate", "UnknownCA", "DecryptError", "AccessDenied"].iter().any(|word| alert.contains(word));
+    is_about_certificate
+        .then(|| (ErrorCode::Unauthenticated, format!("the server rejected the client certificate: {alert}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+    use crate::ClientError;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_rejection_is_retried_only_while_a_known_address_may_be_stale() {
+        let trust = Trust::new("h:1");
+        let rejected = io::Error::other("the server's certificate was rejected: it has expired");
+        let is_retried = || ClientError::from_status("x", &trust.explain(&rejected).unwrap()).retryable;
+        assert!(trust.explain(&io::Error::other("connection refused")).is_none());
+        assert!(!is_retried());
+        trust.responded();
+        assert!(is_retried());
+        tokio::time::advance(STALE_ADDRESS).await;
+        assert!(!is_retried());
+    }
+}

@@ -1,0 +1,156 @@
+//! The bearer token of a client, kept current if it comes from a file.
+
+use std::{
+    fmt,
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tidemill_types::text;
+use tokio::time::Instant;
+use tonic::codegen::http::HeaderValue;
+
+use super::invalid;
+use crate::ClientError;
+
+/// The largest token and token file, in bytes.
+const MAX_BYTES: usize = 16 << 10;
+/// Time between two reads of a file whose token is accepted.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(super) enum Source {
+    Text(String),
+    File(PathBuf),
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Text(_) => f.write_str("<hidden>"),
+            Self::File(path) => path.fmt(f),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Token {
+    /// `None` if the token cannot change. A pipe can be read only once.
+    file: Option<PathBuf>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    /// Marked as sensitive, which hides it from `Debug`.
+    header: HeaderValue,
+    checked: Instant,
+    is_failing: bool,
+}
+
+impl Token {
+    pub(super) fn load(source: Source) -> Result<Self, ClientError> {
+        let (header, file) = match source {
+            Source::Text(token) => {
+                (header(&token).map_err(|why| invalid(format!("invalid token: {why}")))?, None)
+            }
+            Source::File(path) => (read(&path)?, path.is_file().then_some(path)),
+        };
+        Ok(Self { file, state: Mutex::new(State { header, checked: Instant::now(), is_failing: false }) })
+    }
+
+    /// The value of the `authorization` header.
+    pub(crate) fn header(&self) -> HeaderValue {
+        self.not_older_than(CHECK_INTERVAL)
+    }
+
+    /// Whether the file now has another token than `sent`.
+    pub(crate) fn has_replaced(&self, sent: &HeaderValue) -> bool {
+        self.not_older_than(Duration::ZERO) != *sent
+    }
+
+    fn not_older_than(&self, age: Duration) -> HeaderValue {
+        let mut state = self.state.lock();
+        if let Some(path) = self.file.as_ref().filter(|_| state.checked.elapsed() >= age) {
+            let result = read(path);
+            let was_failing = std::mem::replace(&mut state.is_failing, result.is_err());
+            state.checked = Instant::now();
+            match result {
+                Ok(header) => state.header = header,
+                Err(_) if was_failing => {}
+                Err(error) => tracing::warn!(%error, "cannot reload the token; using the previous one"),
+            }
+        }
+        state.header.clone()
+    }
+}
+
+fn read(path: &Path) -> Result<HeaderValue, ClientError> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| invalid(format!("cannot read the token file {path:?}: {error}")))?;
+    let token = if bytes.len() > MAX_BYTES {
+        Err(too_long())
+    } else {
+        text::decode(&bytes).map_err(|_| "expected text".to_owned())
+    };
+    token
+        .and_then(|token| header(&token))
+        .map_err(|why| invalid(format!("invalid token file {path:?}: {why}")))
+}
+
+fn header(token: &str) -> Result<HeaderValue, String> {
+    const EXPECTED: &str = "expected one token of ASCII characters without spaces";
+    let token = token.trim();
+    if token.is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    if token.len() > MAX_BYTES {
+        return Err(too_long());
+    }
+    if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(EXPECTED.to_owned());
+    }
+    let mut header = HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| EXPECTED.to_owned())?;
+    header.set_sensitive(true);
+    Ok(header)
+}
+
+fn too_long() -> String {
+    format!("expected at most {MAX_BYTES} bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_file_is_followed_and_a_broken_one_is_ignored() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("token");
+        std::fs::write(&path, "\u{feff}tm_one\r\n").unwrap();
+        let token = Token::load(Source::File(path.clone())).unwrap();
+        let first = token.header();
+        assert_eq!(first, "Bearer tm_one");
+        assert!(!format!("{token:?}").contains("tm_one"));
+        std::fs::write(&path, "").unwrap();
+        assert!(!token.has_replaced(&first));
+        std::fs::write(&path, "tm_two").unwrap();
+        assert!(token.has_replaced(&first));
+        std::fs::write(&path, "tm_three").unwrap();
+        tokio::time::advance(CHECK_INTERVAL).await;
+        assert_eq!(token.header(), "Bearer tm_three");
+    }
+
+    #[test]
+    fn a_bad_token_is_refused_without_being_shown() {
+        for bad in [" \n", "tm_a\ntm_b", "Bearer tm_a", "tm_é", &"tm_".repeat(MAX_BYTES)] {
+            let error = Token::load(Source::Text(bad.to_owned())).unwrap_err().to_string();
+            assert!(error.starts_with("invalid token: ") && !error.contains("tm_"), "{error}");
+        }
+    }
+}
