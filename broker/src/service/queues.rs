@@ -9,7 +9,7 @@ use std::{
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_broker_core::{
-    Broker, BrokerSlot, RequestContext, RequestError,
+    Broker, BrokerSlot, Patience, RequestContext, RequestError,
     api::{ReceiveRequest, Received, SettleRequest, Settlement},
 };
 use tidemill_proto::{
@@ -19,6 +19,7 @@ use tidemill_proto::{
         queues_server::{Queues, QueuesServer, SERVICE_NAME},
     },
 };
+use tidemill_types::user::{Permission, ResourceKind};
 use tonic::{
     Request, Response, Status, Streaming,
     body::Body,
@@ -119,7 +120,7 @@ impl Subscription {
             }
             let request =
                 ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
-            let received = self.broker.receive_messages(&self.ctx, request).await?;
+            let received = self.broker.receive_paced(&self.ctx, request, Patience::Unlimited).await?;
             if !received.messages.is_empty() {
                 self.credit = self.credit.saturating_sub(count(received.messages.len()));
                 return respond(&self.broker, &self.ctx, received, &self.charges).await.map(Some);
@@ -155,7 +156,9 @@ impl Queues for QueuesService {
 
     async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let received = broker.receive_messages(&ctx, queue::receive_request(r)).await.map_err(status)?;
+        let patience = Patience::Until(ctx.deadline);
+        let received =
+            broker.receive_paced(&ctx, queue::receive_request(r), patience).await.map_err(status)?;
         let charges = Charges::default();
         let mut response = reply(respond(broker, &ctx, received, &charges).await)?;
         response.extensions_mut().insert(charges);
@@ -170,6 +173,7 @@ impl Queues for QueuesService {
     ) -> Reply<Self::ReceiveStreamStream> {
         let (broker, ctx, mut requests) = self.begin(request)?;
         let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
+        ctx.require(Permission::Read, ResourceKind::Group, &first.queue).map_err(status)?;
         broker.queue_info(&ctx, &first.queue).await.map_err(status)?;
         let request = ReceiveRequest {
             queue: first.queue,

@@ -165,7 +165,8 @@ impl TransactionPeers for TransactionService {
         request: Request<v1::TransactionPeerMessage>,
     ) -> Reply<v1::TransactionPeerMessage> {
         dispatch::call(&self.0, request, |broker, ctx, r| async move {
-            if !ctx.forwarded {
+            // The core denies and audits a user's request.
+            if !ctx.forwarded && !ctx.principal.is_user() {
                 let why = "this method is for brokers only; clients use tidemill.v1.Transactions";
                 return Err(RequestError::new(ErrorCode::Unsupported, why));
             }

@@ -61,6 +61,11 @@ impl RequestContext {
         Self { principal: Principal::SYSTEM, ..Self::anonymous(Listener::GRPC, deadline) }
     }
 
+    /// The context for work that the broker does on behalf of this request, which must be authorized already.
+    pub(crate) fn elevated(&self) -> Self {
+        Self { principal: Principal::SYSTEM, ..self.clone() }
+    }
+
     /// The same request with another deadline.
     #[must_use]
     pub fn with_deadline(&self, deadline: Deadline) -> Self {

@@ -38,4 +38,4 @@ pub use ops::{Enrolment, NO_TOPICS, Poll, PollAction, StreamId};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };
-pub use topics::{MAX_PARTITIONS, TopicEntry, Topics};
+pub use topics::{MAX_PARTITIONS, TopicEntry, Topics, scoped_pattern, unscoped_pattern};

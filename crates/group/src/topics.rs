@@ -11,6 +11,8 @@ use crate::{GroupError, Subscription};
 pub const MAX_PARTITIONS: u32 = 100_000;
 /// Longest pattern, bytes.
 const MAX_PATTERN: usize = 1_024;
+/// Longest scope of a pattern, bytes.
+const MAX_SCOPE: usize = 16 << 10;
 /// Memory of a compiled pattern, bytes.
 const MAX_COMPILED: usize = 1 << 20;
 
@@ -77,15 +79,46 @@ impl Topics {
                 out.insert(t.id, t.partitions);
             }
         }
-        if let Some(pattern) = s.pattern.as_deref().and_then(|p| patterns.get(p)) {
+        if let Some(text) = s.pattern.as_deref()
+            && let Some(pattern) = patterns.get(text)
+        {
             for (name, t) in self.by_name.iter().filter(|(n, _)| !n.is_internal()) {
-                if pattern.is_match(name.as_str().as_bytes()) {
+                if pattern.is_match(name.as_str().as_bytes()) && is_in_scope(text, name.as_str()) {
                     out.insert(t.id, t.partitions);
                 }
             }
         }
         out
     }
+}
+
+/// Limits `pattern` to the topics in `scope`. Each entry is a name, or a prefix that ends in `*`.
+///
+/// The scope follows a NUL, so a version that does not know it matches no topic.
+///
+/// # Errors
+/// The scope is too large to store with a member.
+pub fn scoped_pattern(pattern: &str, scope: &[String]) -> Result<String, GroupError> {
+    let scope = scope.join(" ");
+    if scope.len() > MAX_SCOPE {
+        return Err(GroupError::invalid(
+            "subscription",
+            format!("topic names, or a user whose readable topics take at most {MAX_SCOPE} bytes to list"),
+        ));
+    }
+    Ok(format!("{pattern}\0{scope}"))
+}
+
+/// The pattern as its member wrote it.
+#[must_use]
+pub fn unscoped_pattern(pattern: &str) -> &str {
+    pattern.rsplit_once('\0').map_or(pattern, |(pattern, _)| pattern)
+}
+
+fn is_in_scope(pattern: &str, topic: &str) -> bool {
+    let covers =
+        |entry: &str| entry.strip_suffix('*').map_or(entry == topic, |prefix| topic.starts_with(prefix));
+    pattern.rsplit_once('\0').is_none_or(|(_, scope)| scope.split(' ').any(covers))
 }
 
 /// Compiled patterns of one pass.
@@ -101,6 +134,7 @@ impl Patterns {
 
 /// The whole name has to match.
 pub(crate) fn compile(pattern: &str) -> Result<Regex, GroupError> {
+    let pattern = unscoped_pattern(pattern);
     if pattern.is_empty() || pattern.len() > MAX_PATTERN {
         return Err(GroupError::invalid(
             "pattern",

@@ -1,13 +1,19 @@
 //! Authorization. Every operation of the core calls [`authorize`] before it acts, so a front cannot forget it.
 
 pub(crate) use tidemill_types::user::Permission;
-use tidemill_types::{ErrorCode, user::ResourceKind};
+use tidemill_types::{
+    ErrorCode,
+    user::{ResourceKind, UserRecord},
+};
 
 use super::principal::Kind;
 use crate::{
     context::RequestContext,
     error::{RequestError, quoted},
 };
+
+/// The transactional ids of atomic publishes start with this. All users share them, so only a grant on the cluster matches.
+pub(crate) const PUBLISH_TRANSACTIONS: &str = "__publish-";
 
 /// What a request acts on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +28,23 @@ pub(crate) enum Resource<'a> {
 }
 
 impl<'a> Resource<'a> {
+    fn named(kind: ResourceKind, name: &'a str) -> Self {
+        match kind {
+            ResourceKind::Cluster => Self::Cluster,
+            ResourceKind::Topic => Self::Topic(name),
+            ResourceKind::Group => Self::Group(name),
+            ResourceKind::Transaction => Self::Transaction(name),
+        }
+    }
+
+    fn is_granted(self, user: &UserRecord, permission: Permission) -> bool {
+        let (kind, name) = match self {
+            Self::Transaction(id) if id.starts_with(PUBLISH_TRANSACTIONS) => Self::Cluster.in_grants(),
+            _ => self.in_grants(),
+        };
+        user.allows(permission, kind, name)
+    }
+
     fn in_grants(self) -> (ResourceKind, &'a str) {
         match self {
             Self::Cluster | Self::User(_) => (ResourceKind::Cluster, ""),
@@ -59,17 +82,15 @@ pub(crate) fn authorize(
 fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) -> Result<(), RequestError> {
     let denied = |why: String| Err(RequestError::new(ErrorCode::PermissionDenied, why));
     match &ctx.principal.0 {
-        Kind::Unauthenticated => {
-            Err(RequestError::new(ErrorCode::Unauthenticated, "the request is not authenticated"))
-        }
+        Kind::Unauthenticated => require_caller(ctx),
         Kind::Trusted(trusted) if matches!(resource, Resource::User(_)) && !trusted.manages_users => denied(
             "users cannot be read or changed without authentication: connect with TLS and a token".to_owned(),
         ),
         Kind::System | Kind::Trusted(_) => Ok(()),
         Kind::User(caller) => {
             caller.check_valid()?;
-            let ((kind, name), user) = (resource.in_grants(), caller.account.record());
-            if user.allows(permission, kind, name) {
+            let ((kind, _), user) = (resource.in_grants(), caller.account.record());
+            if resource.is_granted(&user, permission) {
                 return Ok(());
             }
             let target = if kind == ResourceKind::Cluster { Resource::Cluster } else { resource }.label();
@@ -79,6 +100,94 @@ fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) 
                 permission.as_str()
             ))
         }
+    }
+}
+
+/// Checks only that the request is authenticated. A list calls it, and then filters with [`permits`].
+pub(crate) fn require_caller(ctx: &RequestContext) -> Result<(), RequestError> {
+    match &ctx.principal.0 {
+        Kind::Unauthenticated => {
+            Err(RequestError::new(ErrorCode::Unauthenticated, "the request is not authenticated"))
+        }
+        Kind::System | Kind::Trusted(_) => Ok(()),
+        Kind::User(caller) => caller.check_valid(),
+    }
+}
+
+/// Whether the principal's grants allow it. Nothing is audited, and expiry is ignored, so that it cannot cut a list short.
+pub(crate) fn permits(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) -> bool {
+    match &ctx.principal.0 {
+        Kind::User(caller) => resource.is_granted(&caller.account.record(), permission),
+        _ => decide(ctx, permission, resource).is_ok(),
+    }
+}
+
+/// Whether a list may show the resource.
+pub(crate) fn may_describe(ctx: &RequestContext, resource: Resource<'_>) -> bool {
+    permits(ctx, Permission::Describe, resource)
+}
+
+/// As [`authorize`], but `manage` on the resource is enough too.
+pub(crate) fn authorize_or_manage(
+    ctx: &RequestContext,
+    permission: Permission,
+    resource: Resource<'_>,
+) -> Result<(), RequestError> {
+    if permits(ctx, Permission::Manage, resource) {
+        require_caller(ctx)
+    } else {
+        authorize(ctx, permission, resource)
+    }
+}
+
+/// Checks that the principal may write to at least one topic.
+pub(crate) fn authorize_producer(ctx: &RequestContext) -> Result<(), RequestError> {
+    require_caller(ctx)?;
+    let Kind::User(caller) = &ctx.principal.0 else { return Ok(()) };
+    let user = caller.account.record();
+    if user
+        .grants
+        .iter()
+        .any(|grant| grant.allows(Permission::Write, ResourceKind::Topic, grant.pattern.text()))
+    {
+        return Ok(());
+    }
+    Err(deny(ctx, Permission::Write, ResourceKind::Topic, "any topic"))
+}
+
+/// Audits and returns a denial that does not name the resource. `what` describes it instead.
+pub(crate) fn deny(
+    ctx: &RequestContext,
+    permission: Permission,
+    kind: ResourceKind,
+    what: &str,
+) -> RequestError {
+    let (permission, kind) = (permission.as_str(), kind.as_str());
+    let why = format!("user {} lacks a grant {permission}:{kind} for {what}", quoted(ctx.principal.name()));
+    let error = RequestError::new(ErrorCode::PermissionDenied, why);
+    ctx.principal.audit(ctx, permission, || format!("{kind} ({what})"), Some(&error));
+    error
+}
+
+impl RequestContext {
+    /// Whether the caller has `permission` on the named resource. Nothing is audited, so a front can filter a list with it.
+    #[must_use]
+    pub fn permits(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
+        require_caller(self).is_ok() && permits(self, permission, Resource::named(kind, name))
+    }
+
+    /// Checks that the caller has `permission` on the named resource, and audits a denial. A front calls it before it uses
+    /// a lookup that takes no context.
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED`, `AUTHENTICATION_EXPIRED` or `PERMISSION_DENIED`.
+    pub fn require(
+        &self,
+        permission: Permission,
+        kind: ResourceKind,
+        name: &str,
+    ) -> Result<(), RequestError> {
+        authorize(self, permission, Resource::named(kind, name))
     }
 }
 

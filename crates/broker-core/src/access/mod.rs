@@ -10,15 +10,30 @@ mod accounts;
 mod audit;
 mod authenticate;
 mod authorize;
+mod binding;
 pub(crate) mod config;
+mod pacing;
 mod principal;
+mod producers;
 mod quota;
+mod scram;
+mod read_turn;
+mod topic_ids;
+mod signature;
 pub(crate) mod users;
 
-pub(crate) use self::authorize::{Permission, Resource, authorize, require_broker};
+pub(crate) use self::authorize::{
+    PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
+    may_describe, permits, require_broker, require_caller,
+};
+pub(crate) use self::read_turn::ReadTurn;
 pub use self::{
     authenticate::{Access, Credentials},
     config::AuthMode,
+    pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
     quota::{ConnectionPermit, Quota},
+    scram::ScramExchange,
+    signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
 };
+pub(crate) use self::{binding::BINDING_BYTES, producers::KnownProducers};

@@ -6,7 +6,7 @@ use tidemill_meta_client::MetaTable;
 use tidemill_types::{Member, MemberRole, PartitionRecord, TopicName, TopicRecord};
 
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Resource, may_describe, require_caller},
     api::{ClusterMetadata, PartitionInfo, TopicInfo},
     broker::Broker,
     context::RequestContext,
@@ -27,7 +27,7 @@ impl Broker {
         ctx: &RequestContext,
         names: Vec<String>,
     ) -> Result<ClusterMetadata, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         let names: BTreeSet<String> = names.into_iter().collect();
         RequestError::check_count("topics", names.len(), 0, limits::MAX_DESCRIBE_TOPICS)?;
         let table = self.mirror.table();
@@ -35,10 +35,15 @@ impl Broker {
         if names.is_empty() {
             let listed =
                 table.topics().filter(|t| !t.deleting && !t.name.is_internal() && !table.is_tombstone(t.id));
-            topics.extend(listed.map(|t| self.topic_info(t, &table)));
+            topics.extend(
+                listed
+                    .filter(|t| may_describe(ctx, Resource::Topic(t.name.as_str())))
+                    .map(|t| self.topic_info(t, &table)),
+            );
         }
         for name in names {
-            match TopicName::new(&name).ok().and_then(|n| table.topic_by_name(&n)) {
+            let visible = TopicName::new(&name).ok().filter(|_| may_describe(ctx, Resource::Topic(&name)));
+            match visible.and_then(|n| table.topic_by_name(&n)) {
                 Some(t) => topics.push(self.topic_info(t, &table)),
                 None => unknown.push(name),
             }

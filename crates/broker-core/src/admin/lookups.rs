@@ -8,7 +8,7 @@ use tidemill_types::{
 };
 
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, may_describe, require_caller},
     api::TransactionDescription,
     broker::Broker,
     context::RequestContext,
@@ -31,7 +31,9 @@ impl Broker {
         ctx: &RequestContext,
         names: &[TopicName],
     ) -> Result<Vec<(TopicRecord, Option<TopicControl>)>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
+        let names: Vec<_> =
+            names.iter().filter(|name| may_describe(ctx, Resource::Topic(name.as_str()))).cloned().collect();
         let (action, mut found) = ("look up topics", Vec::new());
         for chunk in names.chunks(MAX_BATCH) {
             match self.control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec())).await? {

@@ -7,7 +7,7 @@ use tidemill_types::{
 
 use super::topic::check_names;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Resource, may_describe, require_caller},
     api::{TopicPage, TopicQuery},
     broker::Broker,
     context::RequestContext,
@@ -27,7 +27,7 @@ impl Broker {
     /// # Errors
     /// `INVALID_ARGUMENT`, or the quorum is unavailable.
     pub async fn list_topics(&self, ctx: &RequestContext, q: &TopicQuery) -> Result<TopicPage, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         if q.limit > MAX_LIMIT {
             return Err(RequestError::invalid("limit", q.limit, &format!("0 to {MAX_LIMIT}")));
         }
@@ -45,7 +45,7 @@ impl Broker {
         let table = self.mirror.table();
         let topics = found
             .iter()
-            .filter(|(t, _)| !t.name.is_internal())
+            .filter(|(t, _)| !t.name.is_internal() && may_describe(ctx, Resource::Topic(t.name.as_str())))
             .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
             .map(|(t, c)| self.topic_state(t, c.as_ref(), Some(&table)))
             .collect();

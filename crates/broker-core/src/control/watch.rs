@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, Resource, may_describe, require_caller},
     api::{TopicEvent as Event, TopicState},
     broker::Broker,
     context::RequestContext,
@@ -43,7 +43,18 @@ impl Broker {
         ctx: &RequestContext,
         from: Revision,
     ) -> Result<ReceiverStream<(Event, Revision)>, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        require_caller(ctx)?;
+        let sees_all = may_describe(ctx, Resource::Cluster);
+        if sees_all {
+            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+        }
+        // The other half is kept for the operator and administrators.
+        if !sees_all && STREAMS.available_permits() <= MAX_STREAMS / 2 {
+            return Err(RequestError::overloaded("this broker serves too many topic watches"));
+        }
+        // A removal names only an id. To know which ones concern it, a filtered watch starts with a reload.
+        let (at, shown) = if sees_all { (from, None) } else { (Revision(0), Some(BTreeSet::new())) };
+        let ctx = ctx.clone();
         let Ok(permit) = STREAMS.clone().try_acquire_owned() else {
             return Err(RequestError::overloaded(format!(
                 "this broker already serves {MAX_STREAMS} topic watches"
@@ -53,7 +64,7 @@ impl Broker {
         let broker = self.clone();
         tokio::spawn(async move {
             tokio::select! {
-                Closed = Watcher { broker: &broker, tx: &tx, at: from }.run() => {}
+                Closed = Watcher { broker: &broker, ctx: &ctx, tx: &tx, at, shown }.run() => {}
                 () = broker.stopping.cancelled() => {}
                 () = tx.closed() => {}
             }
@@ -65,6 +76,9 @@ impl Broker {
 
 struct Watcher<'a> {
     broker: &'a Broker,
+    ctx: &'a RequestContext,
+    /// The topics that were sent, unless the caller may describe all.
+    shown: Option<BTreeSet<TopicId>>,
     tx: &'a mpsc::Sender<(Event, Revision)>,
     at: Revision,
 }
@@ -114,7 +128,9 @@ impl Watcher<'_> {
                         Change::TopicControl(c) => drop(changed.insert(c.topic)),
                         Change::TopicRemoved(id) => {
                             changed.remove(id);
-                            self.send(Event::Removed(*id), watched.revision).await?;
+                            if self.shown.as_mut().is_none_or(|shown| shown.remove(id)) {
+                                self.send(Event::Removed(*id), watched.revision).await?;
+                            }
                         }
                         _ => {}
                     }
@@ -130,7 +146,7 @@ impl Watcher<'_> {
         }
     }
 
-    async fn reload(&self, revision: Revision) -> Result<(), Closed> {
+    async fn reload(&mut self, revision: Revision) -> Result<(), Closed> {
         self.send(Event::Reload, Revision(0)).await?;
         self.broker.mirror.at_least(revision).await;
         let all: Vec<TopicId> = self.broker.mirror.table().topics().map(|t| t.id).collect();
@@ -140,14 +156,16 @@ impl Watcher<'_> {
 
     /// Sends topics as the mirror has them at this revision or later. One that it has dropped is reported as removed by
     /// a later event.
-    async fn send_topics(&self, topics: Vec<TopicId>, revision: Revision) -> Result<(), Closed> {
+    async fn send_topics(&mut self, topics: Vec<TopicId>, revision: Revision) -> Result<(), Closed> {
         self.broker.mirror.at_least(revision).await;
         for some in topics.chunks(STEP) {
             let states: Vec<TopicState> = {
                 let table = self.broker.mirror.table();
                 some.iter()
                     .filter_map(|id| table.topic(*id))
-                    .filter(|t| !t.name.is_internal())
+                    .filter(|t| {
+                        !t.name.is_internal() && may_describe(self.ctx, Resource::Topic(t.name.as_str()))
+                    })
                     .map(|t| {
                         let control = table.topic_control(t.id).map(AsRef::as_ref);
                         self.broker.topic_state(t, control, None)
@@ -155,6 +173,9 @@ impl Watcher<'_> {
                     .collect()
             };
             for state in states {
+                if let Some(shown) = &mut self.shown {
+                    shown.insert(state.topic.id);
+                }
                 self.send(Event::Changed(Box::new(state)), revision).await?;
             }
         }

@@ -9,9 +9,9 @@ use tidemill_group::{
 };
 use tidemill_types::{Assignor, GroupName, PartitionId};
 
-use super::machine::GroupMachine;
+use super::{grants::authorize_subscription, machine::GroupMachine};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, may_describe, require_caller},
     broker::Broker,
     context::RequestContext,
     coordinator::handle::Handle,
@@ -140,9 +140,11 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn poll_group(&self, ctx: &RequestContext, poll: Poll) -> GroupResult<Assignment> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &poll.group).await?;
-        apply(&coordinator, ctx, |c, now| c.poll(poll, now)).await
+    pub async fn poll_group(&self, ctx: &RequestContext, mut poll: Poll) -> GroupResult<Assignment> {
+        authorize_subscription(ctx, &poll.group, poll.topics.as_ref(), poll.pattern.as_mut())?;
+        let coordinator = self.coordinator(&poll.group, ctx.deadline).await?;
+        let polled = apply(&coordinator, ctx, |c, now| c.poll(poll, now)).await?;
+        Ok(polled.map(|assignment| self.visible_assignment(ctx, assignment)))
     }
 
     /// Removes a member that uses the consumer protocol, whose request has no epoch.
@@ -171,6 +173,7 @@ impl Broker {
         offsets: Vec<(PartitionId, Committed)>,
     ) -> GroupResult<Vec<Result<CommitDone, GroupError>>> {
         let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+        self.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
         let commit = move |c: &mut Coordinator, now| match generation {
             Some(generation) => c.classic_commit(who, generation, offsets, now),
             None => c.commit(Commit { group: who.group, member: None, number: 0, offsets }, now),
@@ -189,6 +192,7 @@ impl Broker {
         partitions: Vec<PartitionId>,
     ) -> GroupResult<Vec<bool>> {
         let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
+        self.authorize_partitions(ctx, partitions.iter().copied())?;
         apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
     }
 
@@ -206,7 +210,12 @@ impl Broker {
             c.describe(name)
                 .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
         };
-        self.query_group(ctx, group, read).await
+        let mut found: Option<(GroupStatus, Vec<(MemberId, Member)>)> =
+            self.query_group(ctx, group, read).await?;
+        for (_, member) in found.iter_mut().flat_map(|(_, members)| members) {
+            self.redact_member(ctx, member);
+        }
+        Ok(found)
     }
 
     /// The groups that this broker coordinates.
@@ -214,7 +223,7 @@ impl Broker {
     /// # Errors
     /// A coordinator is loading or moving.
     pub async fn coordinated_groups(&self, ctx: &RequestContext) -> Result<Vec<GroupStatus>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         let read = |m: &GroupMachine| -> Vec<GroupStatus> {
             m.groups
                 .states()
@@ -225,6 +234,10 @@ impl Broker {
         let lists =
             futures::future::try_join_all(coordinators.iter().map(|(_, c)| c.query(ctx.deadline, read)))
                 .await?;
-        Ok(lists.into_iter().flatten().collect())
+        Ok(lists
+            .into_iter()
+            .flatten()
+            .filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())))
+            .collect())
     }
 }

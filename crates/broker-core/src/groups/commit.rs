@@ -6,7 +6,7 @@ use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
 
 use super::find::group_error;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, may_describe},
     api::{CommitRequest, FetchedOffset, Isolation, PartitionRef},
     broker::Broker,
     context::RequestContext,
@@ -86,7 +86,7 @@ impl Broker {
     ) -> Result<Vec<FetchedOffset>, RequestError> {
         authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
         RequestError::check_count("partitions", partitions.len(), 0, MAX_GROUP_PARTITIONS)?;
-        let ids: Vec<_> = partitions.iter().map(|p| self.resolve(p)).collect();
+        let ids: Vec<_> = partitions.iter().map(|p| self.resolve(ctx, Permission::Describe, p)).collect();
         let wanted: Option<Vec<PartitionId>> =
             (!ids.is_empty()).then(|| ids.iter().flatten().copied().collect());
         let found = self.query_group(ctx, group, move |c, name| {
@@ -104,7 +104,8 @@ impl Broker {
         if partitions.is_empty() {
             // Offsets of deleted topics are left out.
             let named = |(id, committed): (PartitionId, _)| {
-                let topic = self.live_topic_name(id.topic)?;
+                let topic =
+                    self.live_topic_name(id.topic).filter(|name| may_describe(ctx, Resource::Topic(name)))?;
                 Some(FetchedOffset { topic, partition: id.index, result: Ok((id.topic, committed)) })
             };
             return Ok(found.filter_map(named).collect());
@@ -122,7 +123,13 @@ impl Broker {
         Ok(ids.into_iter().zip(partitions).map(one).collect())
     }
 
-    fn resolve(&self, p: &PartitionRef) -> Result<PartitionId, RequestError> {
+    fn resolve(
+        &self,
+        ctx: &RequestContext,
+        permission: Permission,
+        p: &PartitionRef,
+    ) -> Result<PartitionId, RequestError> {
+        authorize(ctx, permission, Resource::Topic(&p.topic))?;
         let topic = self.topic(&p.topic)?;
         if let Some(id) = p.topic_id.filter(|id| *id != topic.id) {
             let why = format!("topic {} was re-created: its id is {}, not {id}", quoted(&p.topic), topic.id);
@@ -140,7 +147,7 @@ impl Broker {
     ) -> Vec<Result<PartitionId, RequestError>> {
         let resolve = |(p, c): &(PartitionRef, Committed)| match c.offset {
             ..0 => Err(RequestError::invalid("offset", c.offset, "0 or above")),
-            _ => self.resolve(p),
+            _ => self.resolve(ctx, Permission::Read, p),
         };
         let mut out: Vec<_> = offsets.iter().map(resolve).collect();
         let (unproven, queries): (Vec<usize>, Vec<_>) = out

@@ -10,7 +10,7 @@ use tidemill_types::{ErrorCode, GroupMode, GroupName, Version};
 
 use super::find::group_error;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, Resource, authorize},
     api::GroupSpec,
     broker::Broker,
     context::RequestContext,
@@ -29,6 +29,9 @@ impl Broker {
     ) -> Result<(Version, bool), RequestError> {
         let GroupSpec { group, claim, from_uid, topics, config } = spec;
         self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+        for topic in &topics {
+            authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
+        }
         self.check_group_config(ctx, &group, &config).await?;
         let declare = Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
         let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await?;

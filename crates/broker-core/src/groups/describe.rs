@@ -31,7 +31,7 @@ impl Broker {
             Some((g.state.clone(), g.is_settled(), g.assignor(), m.tracked_partitions(&name, &g.state)))
         };
         let found = self.coordinator(group, ctx.deadline).await?.query(ctx.deadline, read).await?;
-        let ((state, settled, assignor, tracked), start_at) = match found {
+        let ((mut state, settled, assignor, mut tracked), start_at) = match found {
             Some(found) => (found, self.start_of(group)),
             // The mirror may lag, so only the quorum can say that there is no such group.
             None => match self.group_config(ctx, group).await? {
@@ -41,6 +41,8 @@ impl Broker {
                 None => return Err(group_error(group, &GroupError::UnknownGroup)),
             },
         };
+        self.redact_group(ctx, &mut state);
+        tracked.retain(|p| self.shows_topic(ctx, p.topic));
         let summary = Summary {
             name: group.clone(),
             epoch: state.epoch,

@@ -7,7 +7,7 @@ use tidemill_group::Summary;
 use tidemill_types::{MemberRole, OFFSETS_TOPIC};
 
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Resource, may_describe, require_caller},
     api::{GroupList, GroupListing},
     broker::Broker,
     context::RequestContext,
@@ -25,7 +25,7 @@ impl Broker {
     /// # Errors
     /// The request is not authorized.
     pub async fn list_groups(&self, ctx: &RequestContext) -> Result<GroupList, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
         // The offsets topic is created with the first group.
         let Ok(topic) = self.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
@@ -46,6 +46,7 @@ impl Broker {
             missing.retain(|index| lacks.contains(index));
             groups.extend(list.groups);
         }
+        groups.retain(|g| may_describe(ctx, Resource::Group(g.summary.name.as_str())));
         groups.sort_by(|a, b| a.summary.name.cmp(&b.summary.name));
         groups.dedup_by(|a, b| a.summary.name == b.summary.name);
         Ok(GroupList { groups, missing: missing.into_iter().collect() })

@@ -3,6 +3,7 @@
 use tidemill_group::{Assignment, Heartbeat, Join, Leave};
 use tidemill_runtime::defaults;
 
+use super::grants::{authorize_heartbeat, authorize_subscription};
 use crate::{
     access::{Permission, Resource, authorize},
     broker::Broker,
@@ -15,7 +16,12 @@ const MAX_CLIENT_CHARS: usize = 200;
 
 /// Authorizes a join, generates a missing member id, and adds the caller's address to the client description.
 pub(super) fn prepare_join(ctx: &RequestContext, mut join: Join) -> Result<Join, RequestError> {
-    authorize(ctx, Permission::Read, Resource::Group(join.group.as_str()))?;
+    authorize_subscription(
+        ctx,
+        &join.group,
+        Some(&join.subscription.topics),
+        join.subscription.pattern.as_mut(),
+    )?;
     if join.member.is_empty() {
         join.member = uuid::Uuid::new_v4().to_string().into();
     }
@@ -42,16 +48,22 @@ impl Broker {
     /// The group rejects the member, or another broker coordinates it.
     pub async fn join_group(&self, ctx: &RequestContext, join: Join) -> Result<Assignment, RequestError> {
         let join = prepare_join(ctx, join)?;
-        self.update_group(ctx, &join.group.clone(), |c, now| c.join(join, now)).await
+        let assignment = self.update_group(ctx, &join.group.clone(), |c, now| c.join(join, now)).await?;
+        Ok(self.visible_assignment(ctx, assignment))
     }
 
     /// Keeps a member's session alive, and returns its current assignment.
     ///
     /// # Errors
     /// The member is unknown or fenced, or another broker coordinates the group.
-    pub async fn heartbeat(&self, ctx: &RequestContext, beat: Heartbeat) -> Result<Assignment, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(beat.group.as_str()))?;
-        self.update_group(ctx, &beat.group.clone(), |c, now| c.heartbeat(beat, now)).await
+    pub async fn heartbeat(
+        &self,
+        ctx: &RequestContext,
+        mut beat: Heartbeat,
+    ) -> Result<Assignment, RequestError> {
+        authorize_heartbeat(ctx, &mut beat)?;
+        let assignment = self.update_group(ctx, &beat.group.clone(), |c, now| c.heartbeat(beat, now)).await?;
+        Ok(self.visible_assignment(ctx, assignment))
     }
 
     /// Removes a member from its group.

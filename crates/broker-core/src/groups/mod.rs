@@ -7,6 +7,7 @@ mod configure;
 mod declare;
 mod describe;
 mod find;
+mod grants;
 pub(crate) mod host;
 pub(crate) mod lag;
 mod list;

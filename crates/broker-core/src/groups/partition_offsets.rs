@@ -38,7 +38,8 @@ impl Broker {
         queries: &[(PartitionId, OffsetSpec)],
         isolation: Isolation,
     ) -> Vec<Result<Offset, RequestError>> {
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
+        // The caller has authorized the partitions.
+        let ctx = &ctx.elevated().with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
         let mut found = self.ask_owners(ctx, queries, isolation).await;
         let after_end: Vec<usize> = (0..found.len()).filter(|i| found[*i] == Ok(None)).collect();
         let ends: Vec<_> = after_end.iter().map(|i| (queries[*i].0, OffsetSpec::Latest)).collect();

@@ -8,7 +8,7 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::find::group_error;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, Resource, authorize, permits},
     api::{OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
     broker::Broker,
     context::RequestContext,
@@ -20,6 +20,13 @@ type Offsets = BTreeMap<PartitionId, Committed>;
 /// The new offset of each partition; `None` deletes it.
 type Plan = BTreeMap<PartitionId, Option<Committed>>;
 
+/// A reader can commit any offset, so it may reset too. Evicting members or recording a reset is for those who manage.
+pub(super) fn permission(ctx: &RequestContext, r: &ResetRequest) -> Permission {
+    let manages =
+        r.evict || r.once.is_some() || permits(ctx, Permission::Manage, Resource::Group(r.group.as_str()));
+    if manages { Permission::Manage } else { Permission::Read }
+}
+
 impl Broker {
     /// Plans a reset of a group that this broker coordinates, and applies it if the request says so.
     ///
@@ -30,7 +37,10 @@ impl Broker {
         ctx: &RequestContext,
         r: ResetRequest,
     ) -> Result<ResetResult, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(r.group.as_str())).await?;
+        self.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
+        for topic in &r.topics {
+            authorize(ctx, Permission::Read, Resource::Topic(topic))?;
+        }
         let id = r.once.as_ref().map(|(id, _)| id.clone());
         let current = self.query_group(ctx, &r.group, move |c, name| {
             let applied = id.is_some_and(|id| c.reset_done(name, &id));
@@ -88,7 +98,7 @@ impl Broker {
         let spec = match r.target {
             ResetTarget::Exact(ref offsets) => return self.plan_exact(ctx, offsets).await,
             ResetTarget::Remove => {
-                let ids = self.reset_partitions(r, before)?.into_iter();
+                let ids = self.reset_partitions(ctx, r, before)?.into_iter();
                 return Ok(ids.filter(|p| before.contains_key(p)).map(|p| (p, None)).collect());
             }
             ResetTarget::Offset(offset @ ..0) => {
@@ -102,7 +112,7 @@ impl Broker {
                 ));
             }
             ResetTarget::Offset(offset) => {
-                let ids = self.reset_partitions(r, before)?;
+                let ids = self.reset_partitions(ctx, r, before)?;
                 let ranges = self.partition_ranges(ctx, &ids).await.into_iter();
                 return plan(
                     ids,
@@ -113,7 +123,7 @@ impl Broker {
             ResetTarget::Latest => OffsetSpec::Latest,
             ResetTarget::Timestamp(ms) => OffsetSpec::Timestamp(ms),
         };
-        let ids = self.reset_partitions(r, before)?;
+        let ids = self.reset_partitions(ctx, r, before)?;
         let queries: Vec<_> = ids.iter().map(|id| (*id, spec)).collect();
         plan(ids, self.partition_offsets(ctx, &queries).await.into_iter())
     }
@@ -140,7 +150,12 @@ impl Broker {
     }
 
     /// The partitions that the request selects.
-    fn reset_partitions(&self, r: &ResetRequest, before: &Offsets) -> Result<Vec<PartitionId>, RequestError> {
+    fn reset_partitions(
+        &self,
+        ctx: &RequestContext,
+        r: &ResetRequest,
+        before: &Offsets,
+    ) -> Result<Vec<PartitionId>, RequestError> {
         if r.topics.is_empty() {
             if !r.partitions.is_empty() {
                 let why = "partitions are named without a topic";
@@ -151,7 +166,10 @@ impl Broker {
                     "topics as well",
                 ));
             }
-            return Ok(before.keys().filter(|p| self.live_topic_name(p.topic).is_some()).copied().collect());
+            let all: Vec<_> =
+                before.keys().filter(|p| self.live_topic_name(p.topic).is_some()).copied().collect();
+            self.authorize_partitions(ctx, all.iter().copied())?;
+            return Ok(all);
         }
         let mut selected = BTreeSet::new();
         for name in &r.topics {

@@ -37,7 +37,7 @@ impl Broker {
         ctx: &RequestContext,
         request: ResetRequest,
     ) -> Result<ResetResult, RequestError> {
-        authorize(ctx, Permission::Manage, Resource::Group(request.group.as_str()))?;
+        authorize(ctx, super::reset::permission(ctx, &request), Resource::Group(request.group.as_str()))?;
         let route = Target::coordinator(self, ctx, &request.group).await?;
         let reset = async {
             match &route.0 {

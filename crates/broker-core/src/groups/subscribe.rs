@@ -8,9 +8,8 @@ use tidemill_types::{ErrorCode, GroupName};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{find::group_error, machine::GroupMachine, members::prepare_join};
+use super::{find::group_error, grants::authorize_heartbeat, machine::GroupMachine, members::prepare_join};
 use crate::{
-    access::{Permission, Resource, authorize},
     api::{MemberRequest, SubscribeRequest},
     broker::Broker,
     context::RequestContext,
@@ -57,6 +56,7 @@ async fn serve(
     loop {
         let assignment = tokio::select! {
             () = broker.stopping.cancelled() => return Err(RequestError::stopping()),
+            error = ctx.principal.ended() => return Err(error),
             changed = next_change(session.as_mut()) => changed?,
             request = requests.next() => {
                 let request = match request {
@@ -73,7 +73,7 @@ async fn serve(
         if let Some(session) = &mut session {
             session.watch_after(&assignment);
         }
-        if tx.send(Ok(assignment)).await.is_err() {
+        if tx.send(Ok(broker.visible_assignment(ctx, assignment))).await.is_err() {
             disconnected(session).await;
             return Ok(());
         }
@@ -107,12 +107,13 @@ async fn handle(
             let s = session.insert(Session::open(broker, &join.group, &join.member).await?);
             s.attach(leave_on_disconnect, |c, now| c.join(join, now)).await.map(Some)
         }
-        (MemberRequest::Heartbeat(beat), None) => {
-            authorize(ctx, Permission::Read, Resource::Group(beat.group.as_str()))?;
+        (MemberRequest::Heartbeat(mut beat), None) => {
+            authorize_heartbeat(ctx, &mut beat)?;
             let s = session.insert(Session::open(broker, &beat.group, &beat.member).await?);
             s.attach(leave_on_disconnect, |c, now| c.heartbeat(beat, now)).await.map(Some)
         }
-        (MemberRequest::Heartbeat(beat), Some(s)) => {
+        (MemberRequest::Heartbeat(mut beat), Some(s)) => {
+            authorize_heartbeat(ctx, &mut beat)?;
             s.check(&beat.group, &beat.member)?;
             s.update(|c, now| c.heartbeat(beat, now)).await.map(Some)
         }

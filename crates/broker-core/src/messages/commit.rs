@@ -23,13 +23,18 @@ impl Broker {
         ctx: &RequestContext,
         token: &[u8],
     ) -> Result<Vec<RefusedPartition>, RequestError> {
-        let token = Token::decode(token, self.cluster)?;
+        let token = Token::accept(token, self.cluster, &ctx.principal)?;
         authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
         let ctx = forward::with_retry_deadline(ctx);
         let mut retry = forward::BACKOFF.start();
         let results = loop {
             let error = match forward::commit(self, &ctx, &token).await {
                 Ok(results) => {
+                    if let Some(denied) =
+                        results.iter().flatten().find(|e| e.code() == ErrorCode::PermissionDenied)
+                    {
+                        return Err(denied.clone());
+                    }
                     let retryable = results.iter().flatten().find(|e| e.code().retryable()).cloned();
                     let Some(error) = retryable else { break results };
                     error

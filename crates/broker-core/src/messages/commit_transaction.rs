@@ -7,6 +7,7 @@ use tidemill_types::ErrorCode;
 
 use super::{forward, token::Token};
 use crate::{
+    access::{Permission, Resource, authorize},
     api::{Decision, EndTransaction, Flow, Producer, TransactionOffsets, TransactionOutcome},
     broker::Broker,
     context::RequestContext,
@@ -26,7 +27,8 @@ impl Broker {
         end: EndTransaction,
         token: &[u8],
     ) -> Result<Producer, RequestError> {
-        let token = Token::decode(token, self.cluster)?;
+        authorize(ctx, Permission::Write, Resource::Transaction(end.id.as_str()))?;
+        let token = Token::accept(token, self.cluster, &ctx.principal)?;
         if token.incomplete {
             let why = "its stream has lost a partition whose records were delivered and not committed";
             let allowed = "a token of a new stream, after aborting the transaction";

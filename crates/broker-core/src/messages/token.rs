@@ -3,16 +3,22 @@
 //! The tag is SHA-256 over the cluster id and the preceding bytes, cut to 16 bytes. It rejects tokens that were altered or
 //! come from another cluster. The cluster id is not secret, so the tag is no access control: a token is authorized like any
 //! other commit, and the coordinator checks it against the member's assignment.
+//!
+//! A user's token is followed by its binding to that user.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tidemill_types::{ClusterId, ErrorCode, GroupName, Offset, PartitionId};
 
-use crate::error::RequestError;
+use crate::{
+    access::{BINDING_BYTES, Principal},
+    error::RequestError,
+};
 
 const VERSION: u8 = 1;
 const TAG_BYTES: usize = 16;
+const PURPOSE: &str = "commit token";
 /// Enough for the 10 000 partitions of a stream at 24 bytes each.
 const MAX_BYTES: usize = 256 << 10;
 
@@ -31,7 +37,44 @@ pub(super) struct Token {
 }
 
 impl Token {
-    pub(super) fn encode(&self, cluster: ClusterId) -> Result<Bytes, RequestError> {
+    /// The token as `principal` receives it.
+    pub(super) fn issue(&self, cluster: ClusterId, principal: &Principal) -> Result<Bytes, RequestError> {
+        let bytes = self.encode(cluster)?;
+        Ok(match principal.binding(PURPOSE, &bytes) {
+            Some(binding) => [&bytes[..], &binding[..]].concat().into(),
+            None => bytes,
+        })
+    }
+
+    /// The inverse of [`Self::issue`].
+    pub(super) fn accept(
+        bytes: &[u8],
+        cluster: ClusterId,
+        principal: &Principal,
+    ) -> Result<Self, RequestError> {
+        let (body, found) = bytes.split_at(bytes.len().saturating_sub(BINDING_BYTES));
+        let error = match principal.binding(PURPOSE, body) {
+            Some(binding) if tidemill_auth::credential::equal(&binding, found) => {
+                return Self::decode(body, cluster);
+            }
+            Some(_) => Self::decode(bytes, cluster).err(),
+            None => match Self::decode(bytes, cluster) {
+                Ok(token) => return Ok(token),
+                Err(error) => Some(error),
+            },
+        };
+        Err(error.filter(|_| Self::decode(body, cluster).is_err()).unwrap_or_else(|| {
+            let allowed = "a token that the same user has received";
+            RequestError::field(
+                ErrorCode::PermissionDenied,
+                "token",
+                "it was issued to another user",
+                allowed,
+            )
+        }))
+    }
+
+    fn encode(&self, cluster: ClusterId) -> Result<Bytes, RequestError> {
         let mut bytes = postcard::to_extend(self, vec![VERSION])
             .map_err(|e| RequestError::internal("encode a token", &e.to_string()))?;
         let tag = tag(cluster, &bytes);
@@ -39,7 +82,7 @@ impl Token {
         Ok(bytes.into())
     }
 
-    pub(super) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, RequestError> {
+    fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Self, RequestError> {
         let allowed = "the unchanged token of a response to a consumer with a group";
         let invalid = |why: &str| RequestError::field(ErrorCode::InvalidArgument, "token", why, allowed);
         if bytes.is_empty() {

@@ -14,6 +14,7 @@ use super::{batches, encode};
 use crate::{
     api::{Payload, Producer},
     broker::Broker,
+    context::RequestContext,
     error::RequestError,
     route::{Topic, name_of},
 };
@@ -36,6 +37,7 @@ impl Append {
     /// Checks a payload against the topic's rules.
     pub(super) fn validate(
         broker: &Broker,
+        ctx: &RequestContext,
         topic: &Topic,
         payload: Payload,
         arrived: Instant,
@@ -53,7 +55,23 @@ impl Append {
             batches::stamp(&mut batches, broker.clock.realtime_ms())?;
         }
         let bytes = batches.iter().map(|b| b.bytes.len() as u64).sum();
-        Ok(Self { usage: Usage { bytes, records: batches::count(&batches), arrived }, batches })
+        let append = Self { usage: Usage { bytes, records: batches::count(&batches), arrived }, batches };
+        // Only the first batch's transaction is authorized.
+        if ctx.principal.is_user() && append.has_second_transaction() {
+            return Err(RequestError::invalid(
+                "batches",
+                "with a second transaction",
+                "transactional batches of the first batch's producer only",
+            ));
+        }
+        Ok(append)
+    }
+
+    fn has_second_transaction(&self) -> bool {
+        let first = self.transaction().map(|producer| producer.id);
+        self.batches
+            .iter()
+            .any(|b| b.header.attributes.is_transactional() && Some(producer_of(&b.header).id) != first)
     }
 
     /// The producer of the write's transaction, if it has one.

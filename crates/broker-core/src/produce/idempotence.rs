@@ -7,7 +7,7 @@ use tidemill_types::Epoch;
 
 use super::ids;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, authorize_producer},
     api::{OutcomeQuery, ProducerId},
     broker::Broker,
     context::RequestContext,
@@ -27,7 +27,7 @@ impl Broker {
         ctx: &RequestContext,
         previous: Option<ProducerId>,
     ) -> Result<ProducerId, RequestError> {
-        authorize(ctx, Permission::Write, Resource::Cluster)?;
+        authorize_producer(ctx)?;
         if let Some(next) = previous.map(ids::next_epoch).transpose()?.flatten() {
             return Ok(next);
         }

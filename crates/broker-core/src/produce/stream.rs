@@ -247,7 +247,11 @@ impl Session {
             return queue.push_back(held);
         }
         match held {
-            Held::Unchecked(frame) => match frame.append.transaction().filter(|p| !frame.log.admits(*p)) {
+            Held::Unchecked(frame) => match frame
+                .append
+                .transaction()
+                .filter(|p| !self.broker.is_enrolled(&self.ctx, &frame.log, *p))
+            {
                 Some(producer) => {
                     let (broker, ctx, log) = (self.broker.clone(), self.ctx.clone(), frame.log.clone());
                     let enrol =
@@ -293,7 +297,7 @@ impl Session {
         {
             return Err(RequestError::opening(&name_of(topic, id)));
         }
-        Ok((log, Append::validate(&self.broker, topic, Payload::Batches(f.batches), arrived)?))
+        Ok((log, Append::validate(&self.broker, &self.ctx, topic, Payload::Batches(f.batches), arrived)?))
     }
 
     /// Submits a frame if the partition's credit and the broker's budget have room, and blocks on it otherwise.

@@ -93,7 +93,7 @@ impl Broker {
             None => self.choose_partition(&topic, &request.payload)?,
         };
         let id = topic.partition(partition)?;
-        let append = Append::validate(self, &topic, request.payload, arrived)?;
+        let append = Append::validate(self, ctx, &topic, request.payload, arrived)?;
         let usage = append.usage;
         let mut in_flight = InFlight::new(self);
         in_flight.add(usage.bytes);
@@ -101,7 +101,9 @@ impl Broker {
             return Err(RequestError::deadline_not_written());
         }
         let log = self.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
-        if let Some(producer) = append.transaction().filter(|producer| !log.admits(*producer)) {
+        if let Some(producer) =
+            append.transaction().filter(|producer| !self.is_enrolled(ctx, &log, *producer))
+        {
             Box::pin(self.enrol_partition(ctx, &log, producer, flow)).await?;
         }
         let room =

@@ -10,11 +10,12 @@ use tidemill_types::{
 
 use super::{
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
+    grants::{authorize_config, authorize_sources},
     trim::DELETE_ON_ACK,
     wire::{self, Operation, QueueOperation, Response},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, authorize_or_manage, may_describe, require_caller},
     api::{QueueInfo, QueueSpec, QueueStats},
     broker::Broker,
     context::RequestContext,
@@ -67,8 +68,10 @@ impl Broker {
         let (settings, start_at) = (spec.settings.clone(), spec.start_at);
         let config = GroupConfig { mode, settings, start_at, ..GroupConfig::default() };
         let options = definition::validate(&name, &config)?;
+        authorize_config(ctx, &name, None, &config)?;
         let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
         if options.topics.is_empty() {
+            authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
             self.validate_topic(&spec.name, partitions, &topic_config)?;
         } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
             let (why, allowed) =
@@ -163,6 +166,7 @@ impl Broker {
                 config.settings.set(key, value.clone());
             }
             let options = definition::validate(&name, &config)?;
+            authorize_config(ctx, &name, Some(&old.record.config), &config)?;
             if options.dead_letter_topic != old.options.dead_letter_topic {
                 self.check_dead_letter_topic(&options)?;
             }
@@ -201,9 +205,11 @@ impl Broker {
     /// # Errors
     /// The quorum is unavailable.
     pub async fn list_queues(self: &Arc<Self>, ctx: &RequestContext) -> Result<Vec<QueueInfo>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         forward::refresh_metadata(self, ctx).await?;
-        Ok(self.queue_records().into_iter().map(|record| Definition::of(self, record).info(self)).collect())
+        let visible =
+            self.queue_records().into_iter().filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())));
+        Ok(visible.map(|record| Definition::of(self, record).info(self)).collect())
     }
 
     /// A queue's current definition and counts.
@@ -238,6 +244,7 @@ impl Broker {
     ) -> Result<u64, RequestError> {
         self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
         let queue = self.find_queue(ctx, name).await?;
+        authorize_sources(ctx, queue.name(), &queue.record.config)?;
         match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
             Response::Count(count) => Ok(count),
             _ => Err(wire::unexpected()),
@@ -258,13 +265,19 @@ impl Broker {
     ) -> Result<u64, RequestError> {
         self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
         let queue = self.find_queue(ctx, name).await?;
+        authorize_sources(ctx, queue.name(), &queue.record.config)?;
         let mut redrive_to = None;
         if let Some(destination) = destination {
             if destination == name {
                 return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
             }
+            authorize(ctx, Permission::Describe, Resource::Group(destination))?;
             let destination = self.find_queue(ctx, destination).await?;
-            authorize(ctx, Permission::Write, Resource::Topic(&self.first_topic(&destination)?.name))?;
+            authorize_or_manage(
+                ctx,
+                Permission::Write,
+                Resource::Topic(&self.first_topic(&destination)?.name),
+            )?;
             redrive_to = Some(destination.name().clone());
         }
         let redrive = QueueOperation::Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
@@ -337,7 +350,9 @@ impl Broker {
         config: &GroupConfig,
     ) -> Result<(), RequestError> {
         definition::validate(name, config)?;
-        let old = self.mirror.table().group(name).map(|group| group.config.mode);
+        let old = self.mirror.table().group(name).cloned();
+        authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
+        let old = old.map(|group| group.config.mode);
         if old.is_some_and(|mode| mode != config.mode)
             && self.group_config(ctx, name).await?.is_some_and(|group| group.config.mode != config.mode)
         {
@@ -355,7 +370,7 @@ impl Broker {
         if config.mode == GroupMode::Stream {
             return Ok(());
         }
-        match self.feature_level(ctx).await?.level {
+        match self.feature_level(&ctx.elevated()).await?.level {
             SETTINGS_LEVEL.. => Ok(()),
             level => Err(RequestError::rejected(
                 "create a queue",

@@ -172,7 +172,9 @@ impl Broker {
         let max_wait_ms = u32::try_from(wait.as_millis()).unwrap_or(limits::MAX_FETCH_WAIT_MS);
         let request = FetchRequest { partitions: vec![partition], max_wait_ms, ..FetchRequest::default() };
         let route = (Target::owner(self, id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?, id);
-        let fetch = Box::pin(forward::fetch(self, ctx, &route.0, request));
+        // The records go into a cache that all receivers share.
+        let own = ctx.elevated();
+        let fetch = Box::pin(forward::fetch(self, &own, &route.0, request));
         let fetched = forward::while_owner(self, ctx, &route, fetch).await?.pop();
         let fetched = fetched.ok_or_else(|| RequestError::internal("fetch", "the response is empty"))?;
         if let Some(error) = fetched.error {

@@ -7,7 +7,13 @@ use tidemill_record::Record;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response};
-use crate::{api::QueueStats, broker::Broker, context::RequestContext, error::RequestError};
+use crate::{
+    access::{Permission, Resource, authorize_or_manage},
+    api::QueueStats,
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
 
 /// Messages that a redrive marks at once.
 const REDRIVE_STEP: u64 = 1_000;
@@ -152,8 +158,13 @@ impl Broker {
         let mut marks = Vec::new();
         for &offset in &idle {
             let record = self.body(ctx, activity, (topic, id), offset).await?;
-            marks
-                .extend(record.and_then(|record| Some((offset, self.redrive_target(&record, destination)?))));
+            let Some((target, reason)) = record.and_then(|record| self.redrive_target(&record, destination))
+            else {
+                continue;
+            };
+            // The target can come from the message's headers, which its writer chose.
+            authorize_or_manage(ctx, Permission::Write, Resource::Topic(&target))?;
+            marks.push((offset, reason));
         }
         let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {
             let marked = marks.into_iter().filter(|(offset, reason)| partition.mark(*offset, *reason, now));
@@ -171,12 +182,15 @@ impl Broker {
     }
 
     /// `None` leaves the message where it is, because it is no dead letter or its queue is gone.
-    fn redrive_target(&self, record: &Record, destination: Option<&GroupName>) -> Option<Reason> {
+    fn redrive_target(&self, record: &Record, destination: Option<&GroupName>) -> Option<(Arc<str>, Reason)> {
         let origin = headers::dead_letter(record);
         let name = destination.cloned().or_else(|| GroupName::new(&origin.as_ref()?.queue).ok())?;
         let queue = self.definition(&name).ok()?;
         let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
-        let topic = same.or(queue.topics.first())?.id;
-        Some(Reason::Redrive { topic, queue: stable_hash(name.as_str().as_bytes()) })
+        let topic = same.or(queue.topics.first())?;
+        Some((
+            topic.name.clone(),
+            Reason::Redrive { topic: topic.id, queue: stable_hash(name.as_str().as_bytes()) },
+        ))
     }
 }

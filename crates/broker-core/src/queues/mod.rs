@@ -18,6 +18,7 @@ mod definition;
 mod deliver;
 mod feed;
 mod full;
+mod grants;
 mod headers;
 pub(crate) mod host;
 mod machine;

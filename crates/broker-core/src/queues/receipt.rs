@@ -3,6 +3,8 @@
 use tidemill_queue::stable_hash;
 use tidemill_types::{ClusterId, GroupName, PartitionId};
 
+use crate::access::{BINDING_BYTES, Principal};
+
 const VERSION: u8 = 1;
 const CHECK_BYTES: usize = 4;
 /// More than the encoding of any receipt.
@@ -50,6 +52,27 @@ impl Receipts {
             _ => None,
         }
     }
+}
+
+/// What follows a receipt that `principal` receives. Empty unless it is a user.
+pub(super) fn binding(principal: &Principal, queue: &GroupName, receipt: &str) -> String {
+    if !principal.is_user() {
+        return String::new();
+    }
+    principal
+        .binding(&format!("receipt of {queue}"), receipt.as_bytes())
+        .map(|bytes| hex(&bytes))
+        .unwrap_or_default()
+}
+
+/// The receipt without its [`binding`], unless another user received it.
+pub(super) fn unbound<'a>(principal: &Principal, queue: &GroupName, text: &'a str) -> Option<&'a str> {
+    if !principal.is_user() {
+        return Some(text);
+    }
+    let (receipt, found) = text.split_at_checked(text.len().checked_sub(2 * BINDING_BYTES)?)?;
+    tidemill_auth::credential::equal(binding(principal, queue, receipt).as_bytes(), found.as_bytes())
+        .then_some(receipt)
 }
 
 pub(super) fn hex(bytes: &[u8]) -> String {

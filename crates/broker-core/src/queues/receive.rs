@@ -6,17 +6,18 @@ use std::{
 };
 
 use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
 
 use super::{
     definition::millis,
+    grants::authorize_reader,
     headers::MAX_ERROR_BYTES,
-    receipt::Receipts,
+    receipt::{self, Receipts},
     wire::{self, Operation, QueueOperation, Receive, Response},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Patience, Permission, ReadTurn, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
     broker::Broker,
     context::RequestContext,
@@ -86,6 +87,25 @@ fn refusal(error: SettleError) -> RequestError {
     }
 }
 
+/// The queue may have got another topic since the request was authorized.
+fn authorize_messages(ctx: &RequestContext, received: &Received) -> Result<(), RequestError> {
+    received.messages.iter().try_for_each(|m| authorize(ctx, Permission::Read, Resource::Topic(&m.topic)))
+}
+
+/// Ties the receipts to the caller.
+fn hand_over(
+    ctx: &RequestContext,
+    queue: &GroupName,
+    mut received: Received,
+) -> Result<Received, RequestError> {
+    authorize_messages(ctx, &received)?;
+    for message in &mut received.messages {
+        let binding = receipt::binding(&ctx.principal, queue, &message.receipt);
+        message.receipt.push_str(&binding);
+    }
+    Ok(received)
+}
+
 impl Broker {
     /// Leases messages, and waits for the first if the request allows that. It sees every message whose send had finished
     /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, leases that have
@@ -115,12 +135,18 @@ impl Broker {
         let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
         request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
         let queue = self.find_queue(ctx, &request.queue).await?;
+        authorize_reader(ctx, &queue)?;
         let topic = match queue.topics.first() {
             Some(topic) => topic.id,
             None => self.first_topic(&queue)?.id,
         };
         let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
         let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
+        // One user's attempt must not find the leases of another's.
+        let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.unique_id());
+        if ctx.principal.is_user() {
+            attempt_id = format!("{} {attempt_id}", ctx.principal.name());
+        }
         let receive = Receive {
             topic,
             max_messages: request.max_messages.max(1),
@@ -128,7 +154,7 @@ impl Broker {
             wait_ms: 0,
             lease_ms,
             // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
-            attempt: stable_hash(request.attempt_id.unwrap_or_else(|| self.unique_id()).as_bytes()),
+            attempt: stable_hash(attempt_id.as_bytes()),
         };
         let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
         let attempt = || {
@@ -138,11 +164,32 @@ impl Broker {
         tokio::select! {
             biased;
             response = self.call_responsible(&ctx, attempt) => match response? {
-                Response::Received(received) => Ok(received),
+                Response::Received(received) => hand_over(&ctx, queue.name(), received),
                 _ => Err(wire::unexpected()),
             },
             () = self.stopping.cancelled() => Err(RequestError::stopping()),
         }
+    }
+
+    /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out, and charges what it receives.
+    ///
+    /// # Errors
+    /// As [`Self::receive_messages`], or `QUOTA_EXCEEDED`.
+    pub async fn receive_paced(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        mut request: ReceiveRequest,
+        patience: Patience,
+    ) -> Result<Received, RequestError> {
+        let mut turn = ReadTurn::wait(ctx, patience).await?;
+        request.max_bytes = match request.max_bytes {
+            0 => ctx.principal.read_limit(DEFAULT_BYTES),
+            valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
+            invalid => invalid,
+        };
+        let received = turn.long_poll(self.receive_messages(ctx, request)).await?;
+        ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
+        Ok(received)
     }
 
     /// Acknowledges, releases, rejects or extends messages, and returns one result for each once it is durable.
@@ -158,21 +205,27 @@ impl Broker {
         authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
         RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
         let queue = self.find_queue(ctx, &request.queue).await?;
+        authorize_reader(ctx, &queue)?;
         let receipts = Receipts::of(self.cluster, queue.name());
         let (mut items, mut results) = (Vec::new(), Vec::new());
         for (i, (text, settlement)) in request.items.into_iter().enumerate() {
             let action = action(i, settlement)?;
-            results.push(receipts.decode(&text).map(|receipt| items.push((receipt, action))).ok_or_else(
-                || {
-                    let why = format!("{} is not a receipt of queue {}", quoted(&text), queue.name());
-                    RequestError::field(
-                        ErrorCode::InvalidReceipt,
-                        "receipt",
-                        &why,
-                        "a receipt exactly as it was received",
-                    )
-                },
-            ));
+            let own = receipt::unbound(&ctx.principal, queue.name(), &text);
+            results.push(
+                own.and_then(|own| receipts.decode(own))
+                    .map(|receipt| items.push((receipt, action)))
+                    .ok_or_else(|| {
+                        let whose = if own.is_none() { " that this user has received" } else { "" };
+                        let why =
+                            format!("{} is not a receipt of queue {}{whose}", quoted(&text), queue.name());
+                        RequestError::field(
+                            ErrorCode::InvalidReceipt,
+                            "receipt",
+                            &why,
+                            "a receipt exactly as it was received",
+                        )
+                    }),
+            );
         }
         if items.is_empty() {
             return Ok(results);
@@ -202,8 +255,12 @@ impl Broker {
             return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
         }
         let queue = self.find_queue(ctx, queue).await?;
+        authorize_reader(ctx, &queue)?;
         match self.call_queue(ctx, queue.name(), QueueOperation::Peek(max)).await? {
-            Response::Received(received) => Ok(received.messages),
+            Response::Received(received) => {
+                authorize_messages(ctx, &received)?;
+                Ok(received.messages)
+            }
             _ => Err(wire::unexpected()),
         }
     }

@@ -28,6 +28,7 @@ use crate::{
 /// The transaction coordinators of this broker.
 #[derive(Default)]
 pub(crate) struct Transactions {
+    known_producers: crate::access::KnownProducers,
     coordinators: Coordinators<TransactionMachine>,
 }
 

@@ -14,7 +14,7 @@ use super::{
     wire::{self, Operation, Request, Stage},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, may_describe, require_caller},
     api::{
         CoordinatorInfo, EndTransaction, Flow, InitTransactions, PartitionRef, Producer, ProducerDescription,
         TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionOffsets, TransactionOutcome,
@@ -60,6 +60,7 @@ impl Broker {
         producer: Producer,
         partitions: &[PartitionRef],
     ) -> Result<(), RequestError> {
+        authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
         RequestError::check_count("partitions", partitions.len(), 1, MAX_GROUP_PARTITIONS)?;
         let mut participants = Vec::with_capacity(partitions.len());
         for p in partitions {
@@ -103,6 +104,7 @@ impl Broker {
         RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
         let ctx = &with_retry_deadline(ctx);
         for (partition, _) in &offsets {
+            authorize(ctx, Permission::Read, Resource::Topic(&partition.topic))?;
             existing_topic(self, ctx, "topic", &partition.topic).await?;
         }
         let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
@@ -154,7 +156,11 @@ impl Broker {
         ctx: &RequestContext,
         id: &TransactionalId,
     ) -> Result<TransactionDescription, RequestError> {
-        self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await
+        let mut found: TransactionDescription =
+            self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await?;
+        found.partitions.retain(|(topic, _)| may_describe(ctx, Resource::Topic(topic)));
+        found.groups.retain(|group| may_describe(ctx, Resource::Group(group.as_str())));
+        Ok(found)
     }
 
     /// Aborts the id's open transaction as a timeout would, and returns whether there was one.
@@ -174,7 +180,7 @@ impl Broker {
     /// # Errors
     /// The request is not authorized, or the quorum is unavailable.
     pub async fn list_transactions(&self, ctx: &RequestContext) -> Result<TransactionList, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         let ctx = &with_retry_deadline(&ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT)));
         match topic::existing(self, ctx).await {
             Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
@@ -189,6 +195,7 @@ impl Broker {
             all.missing.retain(|index| list.missing.contains(index));
             all.transactions.extend(list.transactions);
         }
+        all.transactions.retain(|t| may_describe(ctx, Resource::Transaction(t.id.as_str())));
         all.transactions.sort_by(|a, b| a.id.cmp(&b.id));
         all.transactions.dedup_by(|a, b| a.id == b.id);
         Ok(all)
@@ -204,7 +211,7 @@ impl Broker {
         topic: &str,
         partition: u32,
     ) -> Result<Vec<ProducerDescription>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Topic(topic))?;
+        authorize(ctx, Permission::Read, Resource::Topic(topic))?;
         let id = existing_topic(self, ctx, "topic", topic).await?.partition(partition)?;
         Box::pin(call(self, ctx, id, Request::Producers(id))).await
     }
@@ -249,6 +256,7 @@ impl Broker {
             let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
             let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()), flow);
             let number: u64 = ask(self, ctx, partition, enrol).await?;
+            self.transactions.known_producers.remember(&ctx.principal, producer.id);
             let granted = ctx
                 .deadline
                 .bound(log.grant(producer, number))
@@ -265,6 +273,11 @@ impl Broker {
             }
             _ => e,
         })
+    }
+
+    /// Whether the caller's transactional batches can be appended without [`Self::enrol_partition`].
+    pub(crate) fn is_enrolled(&self, ctx: &RequestContext, log: &PartitionLog, producer: Producer) -> bool {
+        log.admits(producer) && self.transactions.known_producers.allows(&ctx.principal, producer.id)
     }
 
     async fn ask_coordinator<T: DeserializeOwned>(

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_group::{Commit, Enrolment};
 use tidemill_transaction::{AbortReason, Coordinator, Entry, Init, Now, Participant, TransactionError};
-use tidemill_types::{Epoch, ErrorCode, PartitionId};
+use tidemill_types::{Epoch, ErrorCode, PartitionId, user::ResourceKind};
 
 use super::{
     machine::{TransactionMachine, now_of},
@@ -15,7 +15,7 @@ use super::{
     wire::{Operation, Request, Stage, decode, encode},
 };
 use crate::{
-    access::require_broker,
+    access::{Permission, Resource, deny, permits, require_broker},
     api::{
         ProducerDescription, TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionalId,
     },
@@ -129,6 +129,9 @@ impl Broker {
                 &local.run(Ok(id), move |c, id, _, now| c.add(id, producer, &participants, now)).await?,
             ),
             Operation::Enrol(id, producer, participant, flow) => {
+                if id.is_none() {
+                    local.authorize_producer_id(producer.id).await?;
+                }
                 let enrolled = local.run(id.ok_or(producer.id), move |c, id, _, now| {
                     c.use_flow(id, producer, flow, now);
                     c.enrol(id, producer, participant.clone(), now)
@@ -276,6 +279,19 @@ struct Local<'a> {
 }
 
 impl Local<'_> {
+    /// A batch names only its producer id, so the grant on its transactional id is checked here.
+    async fn authorize_producer_id(&self, producer_id: i64) -> Result<(), RequestError> {
+        if permits(self.ctx, Permission::Manage, Resource::Cluster) {
+            return Ok(());
+        }
+        let id = self.run(Err(producer_id), |_, id, _, _| Ok(id.clone())).await?;
+        if permits(self.ctx, Permission::Write, Resource::Transaction(id.as_str())) {
+            return Ok(());
+        }
+        let what = format!("the transactional id of producer {producer_id}");
+        Err(deny(self.ctx, Permission::Write, ResourceKind::Transaction, &what))
+    }
+
     /// Applies an operation. Repeats it with a new producer id if it needs one, and after the previous transaction's markers.
     async fn run<T: Send + 'static>(
         &self,

@@ -82,11 +82,13 @@ async fn run(
         membership,
         held,
     });
+    let principal = ctx.principal.clone();
     let reader = Reader::new(broker.clone(), ctx, options, holding, started);
     let error = tokio::select! {
         biased;
         () = broker.stopping.cancelled() => RequestError::stopping(),
         () = deadline.wait() => RequestError::deadline(),
+        error = principal.ended() => error,
         Some(error) = async { Some(member.as_mut()?.run().await) } => error,
         error = reader.run(demands, assignments) => error,
     };

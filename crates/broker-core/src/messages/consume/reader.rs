@@ -355,7 +355,7 @@ impl Reader {
                 (a.group.clone(), a.member.to_string(), self.positions.uncommitted());
             let incomplete = self.positions.has_abandoned_deliveries();
             let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets, incomplete };
-            response.token = token.encode(self.broker.cluster)?;
+            response.token = token.issue(self.broker.cluster, &self.ctx.principal)?;
         }
         self.sent_at = Instant::now();
         // If the client is gone, the loop finds the demand channel closed next.

@@ -11,6 +11,7 @@ use super::{
     transactional::{abort, write_all},
 };
 use crate::{
+    access::PUBLISH_TRANSACTIONS,
     api::{
         Decision, EndTransaction, Flow, InitTransactions, OpenTransaction, Producer, Published, Record,
         TransactionalId,
@@ -59,7 +60,9 @@ impl Broker {
         topic: &str,
         records: Vec<Record>,
     ) -> Result<Vec<Published>, RequestError> {
-        let routed = self.route_records(ctx, topic, records, None).await?;
+        let mut routed = self.route_records(ctx, topic, records, None).await?;
+        // The transaction is the broker's own.
+        routed.ctx = routed.ctx.elevated();
         let busy =
             || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
         let producers = &self.messages.atomic;
@@ -85,7 +88,7 @@ async fn transact(
     slot: &mut Slot,
 ) -> Result<Vec<Published>, RequestError> {
     let ctx = routed.ctx.clone();
-    let id = TransactionalId::new(&format!("__publish-{}-{}", broker.member, slot.number))
+    let id = TransactionalId::new(&format!("{PUBLISH_TRANSACTIONS}{}-{}", broker.member, slot.number))
         .map_err(|e| RequestError::internal("name a transaction", &e.to_string()))?;
     let producer = match slot.next.take().filter(|(_, since)| since.elapsed() < IDLE) {
         Some((producer, _)) => producer,

@@ -58,7 +58,7 @@ impl Broker {
         let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records, None).await?;
         let submitted = Submitted(parts);
         for (&index, submission) in &submitted.0 {
-            sender::submit(self, &ctx, PartitionId { topic: topic.id, index }, submission.clone());
+            sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
         }
         tokio::select! {
             biased;

@@ -27,12 +27,7 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// Queues records for a partition, and starts its sender if necessary. The request must be authorized.
-pub(super) fn submit(
-    broker: &Arc<Broker>,
-    ctx: &RequestContext,
-    id: PartitionId,
-    submission: Arc<Submission>,
-) {
+pub(super) fn submit(broker: &Arc<Broker>, id: PartitionId, submission: Arc<Submission>) {
     let mut senders = broker.messages.queues.senders.lock();
     if senders.get(&id).is_some_and(|queue| queue.send(submission.clone()).is_ok()) {
         return;
@@ -40,12 +35,11 @@ pub(super) fn submit(
     let (queue, inbox) = mpsc::unbounded_channel();
     senders.insert(id, queue);
     let queue = VecDeque::from([submission]);
-    tokio::spawn(Sender { broker: broker.clone(), ctx: ctx.clone(), id, inbox, queue, producer: None }.run());
+    tokio::spawn(Sender { broker: broker.clone(), id, inbox, queue, producer: None }.run());
 }
 
 struct Sender {
     broker: Arc<Broker>,
-    ctx: RequestContext,
     id: PartitionId,
     inbox: mpsc::UnboundedReceiver<Arc<Submission>>,
     queue: VecDeque<Arc<Submission>>,
@@ -147,7 +141,8 @@ impl Sender {
 
     async fn attempt(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
         let topic = self.topic()?;
-        let ctx = self.ctx.with_deadline(Deadline::within(ATTEMPT));
+        // A batch holds the records of many callers.
+        let ctx = RequestContext::system(Deadline::within(ATTEMPT));
         let producer = match self.producer {
             Some(producer) => producer,
             None => {

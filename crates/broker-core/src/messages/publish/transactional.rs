@@ -13,6 +13,7 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{Routed, results};
 use crate::{
+    access::{Permission, Resource, authorize},
     api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
     broker::Broker,
     context::RequestContext,
@@ -45,6 +46,7 @@ impl Broker {
         records: Vec<Record>,
         mut transaction: OpenTransaction,
     ) -> Result<(Vec<Published>, OpenTransaction), RequestError> {
+        authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
         let routed = self.route_records(ctx, topic, records, Some(&default_key(&transaction))).await?;
         let cause = match write_all(self, routed, &mut transaction).await {
             Ok(results) => return Ok((results, transaction)),

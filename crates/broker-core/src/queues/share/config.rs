@@ -15,7 +15,7 @@ use crate::{
     context::RequestContext,
     error::RequestError,
     messages::forward,
-    queues::definition,
+    queues::{definition, grants::authorize_config},
 };
 
 const PREFIX: &str = "share.";
@@ -28,7 +28,7 @@ impl ShareConfig {
     /// A member that is silent for this long is removed, as in Kafka.
     pub const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
-    fn of(config: &GroupConfig) -> Self {
+    pub(in crate::queues) fn of(config: &GroupConfig) -> Self {
         if config.mode != GroupMode::Stream {
             return Self {
                 start_at: config.start_at.unwrap_or(StartAt::Earliest),
@@ -179,6 +179,12 @@ impl Broker {
             change(&mut after);
             if after == before {
                 return Ok(());
+            }
+            for added in after.topics().filter(|topic| !before.topics().any(|known| known == *topic)) {
+                authorize(ctx, Permission::Read, Resource::Topic(added.trim()))?;
+            }
+            if after.settings.get(keys::DEAD_LETTER_TOPIC) != before.settings.get(keys::DEAD_LETTER_TOPIC) {
+                authorize_config(ctx, group, Some(&old), &after.clone().replacing(&old))?;
             }
             self.check_share_change(ctx, group, &old, (&before, &after)).await?;
             let config = after.replacing(&old);

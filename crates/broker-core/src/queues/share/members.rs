@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{Roster, ShareOperation};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, Resource, authorize, may_describe, require_caller},
     api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
     broker::Broker,
     context::RequestContext,
@@ -77,6 +77,9 @@ impl Broker {
             return Err(RequestError::new(ErrorCode::UnknownMember, "the member must join again"));
         };
         RequestError::check_count("topics", wanted.len(), 0, MAX_TOPICS)?;
+        for topic in &wanted {
+            authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
+        }
         if known.is_none() {
             forward::refresh_metadata(self, ctx).await?;
             if self.definition(group).is_err() {
@@ -138,9 +141,10 @@ impl Broker {
         &self,
         ctx: &RequestContext,
     ) -> Result<BTreeMap<GroupName, usize>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        require_caller(ctx)?;
         let mut names: BTreeSet<GroupName> = self.roster().names().cloned().collect();
         names.extend(self.queue_records().iter().map(|record| record.name.clone()));
+        names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
         let mut groups = BTreeMap::new();
         for name in names {
             if self.find_coordinator(ctx, &name).await?.name == self.config.name {

@@ -7,7 +7,7 @@ use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
 use super::{ShareOperation, ShareResponse};
 use crate::{
-    access::Permission,
+    access::{Permission, Resource, authorize},
     api::ShareOffset,
     broker::Broker,
     context::RequestContext,
@@ -42,7 +42,10 @@ impl Broker {
             return Ok(Vec::new());
         }
         match self.call_share(ctx, group, ShareOperation::Offsets).await? {
-            ShareResponse::Offsets(offsets) => Ok(offsets),
+            ShareResponse::Offsets(mut offsets) => {
+                offsets.retain(|o| self.shows_topic(ctx, o.partition.topic));
+                Ok(offsets)
+            }
             _ => Err(wire::unexpected()),
         }
     }
@@ -60,6 +63,7 @@ impl Broker {
     ) -> Result<(), RequestError> {
         self.admit_share(ctx, Permission::Manage, group).await?;
         RequestError::check_count("partitions", starts.len(), 0, MAX_GROUP_PARTITIONS)?;
+        self.authorize_partitions(ctx, starts.iter().map(|(id, _)| *id))?;
         self.check_no_share_members(group)?;
         let name = |(id, _): &(PartitionId, Offset)| TopicName::new(&self.live_topic_name(id.topic)?).ok();
         let topics: BTreeSet<TopicName> = starts.iter().filter_map(name).collect();
@@ -82,6 +86,7 @@ impl Broker {
         topics: &[String],
     ) -> Result<(), RequestError> {
         self.admit_share(ctx, Permission::Manage, group).await?;
+        topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
         self.check_no_share_members(group)?;
         forward::refresh_metadata(self, ctx).await?;
         if self.definition(group).is_err() {

@@ -91,6 +91,7 @@ impl Broker {
     ) -> Result<Vec<AcquiredBatch>, RequestError> {
         authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
         RequestError::check_count("partitions", request.partitions.len(), 0, MAX_FETCH_PARTITIONS)?;
+        self.authorize_partitions(ctx, request.partitions.iter().copied())?;
         self.find_queue(ctx, group.as_str()).await?;
         let until = Instant::now() + request.wait.min(MAX_WAIT);
         let attempt = || {
@@ -122,6 +123,7 @@ impl Broker {
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
         RequestError::check_count("partitions", items.len(), 1, MAX_FETCH_PARTITIONS)?;
+        self.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
         self.find_queue(ctx, group.as_str()).await?;
         match self.call_share(ctx, group, ShareOperation::Settle(holder, items)).await? {
             ShareResponse::Settled(results) => Ok(results),

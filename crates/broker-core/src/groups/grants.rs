@@ -1,0 +1,78 @@
+//! What a caller may subscribe to, and what it sees of a group.
+
+use std::collections::BTreeSet;
+
+use tidemill_group::{
+    Assignment, GroupState, Heartbeat, Member, NO_TOPICS, scoped_pattern, unscoped_pattern,
+};
+use tidemill_types::{
+    GroupName, TopicName,
+    user::{Grant, ResourceKind},
+};
+
+use super::find::group_error;
+use crate::{
+    access::{Permission, Resource, authorize, may_describe, permits},
+    broker::Broker,
+    context::RequestContext,
+    error::RequestError,
+};
+
+/// Checks `read` on the group and on each named topic, and limits the pattern to the topics that the caller may read.
+pub(super) fn authorize_subscription(
+    ctx: &RequestContext,
+    group: &GroupName,
+    topics: Option<&BTreeSet<TopicName>>,
+    pattern: Option<&mut String>,
+) -> Result<(), RequestError> {
+    authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+    for topic in topics.into_iter().flatten() {
+        authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
+    }
+    if let Some(pattern) = pattern.filter(|p| !p.is_empty() && p.as_str() != NO_TOPICS)
+        && !permits(ctx, Permission::Manage, Resource::Cluster)
+    {
+        // A grant with a space matches no topic, but would be read as two entries of the scope.
+        let reads = |g: &&Grant| {
+            (g.permission, g.kind) == (Permission::Read, ResourceKind::Topic)
+                && !g.pattern.text().contains(' ')
+        };
+        let scope: Vec<_> =
+            ctx.principal.profile().grants.iter().filter(reads).map(|g| g.pattern.to_string()).collect();
+        *pattern = scoped_pattern(pattern, &scope).map_err(|e| group_error(group, &e))?;
+    }
+    Ok(())
+}
+
+/// [`authorize_subscription`] for a heartbeat, which may change the subscription.
+pub(super) fn authorize_heartbeat(ctx: &RequestContext, beat: &mut Heartbeat) -> Result<(), RequestError> {
+    let (topics, pattern) = beat.subscription.as_mut().map(|s| (&s.topics, s.pattern.as_mut())).unzip();
+    authorize_subscription(ctx, &beat.group, topics, pattern.flatten())
+}
+
+impl Broker {
+    /// The assignment without the topics that the caller may not describe.
+    pub(super) fn visible_assignment(&self, ctx: &RequestContext, mut assignment: Assignment) -> Assignment {
+        assignment.assigned.retain(|(p, _)| self.shows_topic(ctx, p.topic));
+        assignment.revoking.retain(|(p, _)| self.shows_topic(ctx, p.topic));
+        assignment
+    }
+
+    /// Removes the topics that the caller may not describe.
+    pub(super) fn redact_member(&self, ctx: &RequestContext, member: &mut Member) {
+        member.subscription.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
+        if let Some(pattern) = &mut member.subscription.pattern {
+            pattern.truncate(unscoped_pattern(pattern).len());
+        }
+        member.target.retain(|p| self.shows_topic(ctx, p.topic));
+        member.assigned.retain(|p, _| self.shows_topic(ctx, p.topic));
+        member.revoking.retain(|p, _| self.shows_topic(ctx, p.topic));
+    }
+
+    /// As [`Self::redact_member`].
+    pub(super) fn redact_group(&self, ctx: &RequestContext, state: &mut GroupState) {
+        state.members.values_mut().for_each(|member| self.redact_member(ctx, member));
+        state.offsets.retain(|p, _| self.shows_topic(ctx, p.topic));
+        state.declared.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
+    }
+}
