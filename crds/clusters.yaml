@@ -366,8 +366,8 @@ spec:
                       type: boolean
                     external:
                       description: >-
-                        Exposes the listener outside the Kubernetes cluster. Clients are not
-                        authenticated.
+                        Exposes the listener outside the Kubernetes cluster. Without `spec.security`,
+                        clients are not authenticated.
                       properties:
                         advertisedHost:
                           description: |-
@@ -438,7 +438,7 @@ spec:
                       - Kafka
                       type: string
                     tls:
-                      description: TLS certificate of the port. Not supported in this version.
+                      description: Not supported. All listeners use the certificate of `spec.tls`.
                       properties:
                         issuerRef:
                           description: A cert-manager issuer.
@@ -725,6 +725,128 @@ spec:
                 maxLength: 512
                 pattern: ^(s3|gs|az)://[^/]
                 type: string
+              security:
+                description: |-
+                  Authentication of clients. With `security: {}`, clients need TLS and the credentials of a User. Without it, everybody who can reach
+                  a listener has full access.
+                properties:
+                  audience:
+                    description: >-
+                      Audience that ServiceAccount and OIDC tokens must name. Defaults to
+                      NAME.NAMESPACE.tidemill.
+                    maxLength: 256
+                    minLength: 1
+                    pattern: ^[!-~]+$
+                    type: string
+                  clientCa:
+                    description: CA certificates that sign client certificates.
+                    properties:
+                      key:
+                        description: Key in the ConfigMap. Defaults to ca.crt.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[-._a-zA-Z0-9]+$
+                        type: string
+                      name:
+                        description: Name of the ConfigMap.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  delegations:
+                    description: >-
+                      Other namespaces that may declare Users of this Cluster, and the most that
+                      those Users may have.
+                    items:
+                      description: What the Users of one namespace may have.
+                      properties:
+                        grants:
+                          description: >-
+                            Grants as PERMISSION:KIND:NAME, such as `write:topic:shop-*`. Each grant of a
+                            User must be covered by one of them.
+                          items:
+                            maxLength: 300
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                        namespace:
+                          description: The namespace.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        quotas:
+                          description: Highest quotas of each User.
+                          properties:
+                            bytesInPerSecond:
+                              description: Bytes published per second, such as 10Mi.
+                              maxLength: 24
+                              pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
+                              type: string
+                            bytesOutPerSecond:
+                              description: Bytes consumed per second, such as 50Mi.
+                              maxLength: 24
+                              pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|Ki|Mi|Gi|Ti|Pi|Ei|k|M|G|T|P|E)?$
+                              type: string
+                            connections:
+                              description: Open connections.
+                              format: int32
+                              maximum: 1000000000
+                              minimum: 1
+                              type: integer
+                            requestsPerSecond:
+                              description: Requests per second.
+                              format: int32
+                              maximum: 1000000000
+                              minimum: 1
+                              type: integer
+                          type: object
+                      required:
+                      - grants
+                      - namespace
+                      type: object
+                    maxItems: 256
+                    type: array
+                  oidc:
+                    description: OpenID Connect providers whose tokens are accepted.
+                    properties:
+                      ca:
+                        description: CA certificates of the issuers' HTTPS servers. Defaults to the public CAs.
+                        properties:
+                          key:
+                            description: Key in the ConfigMap. Defaults to ca.crt.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of the ConfigMap.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      issuers:
+                        description: Issuer URLs, exactly as in the tokens' `iss` claim.
+                        items:
+                          maxLength: 512
+                          pattern: ^https://[^,\s]+$
+                          type: string
+                        maxItems: 8
+                        minItems: 1
+                        type: array
+                    required:
+                    - issuers
+                    type: object
+                  openListeners:
+                    description: >-
+                      If true, clients may also connect in plain text, without credentials and with
+                      full access. Use it while clients migrate.
+                    type: boolean
+                type: object
               storagePolicy:
                 default: {}
                 description: What happens to the volumes when the Cluster is deleted.
@@ -739,6 +861,64 @@ spec:
                     - Delete
                     type: string
                 type: object
+              tls:
+                description: Certificates, and encryption between the roles.
+                properties:
+                  certificateLifetime:
+                    description: >-
+                      Lifetime of the certificates that the operator issues, from 10m to 365d. They
+                      are renewed after two thirds of it. Defaults to 90d.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
+                  hosts:
+                    description: >-
+                      Additional DNS names and IP addresses in the brokers' certificate, such as
+                      those of a load balancer.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^([*][.])?[a-zA-Z0-9.:-]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  internal:
+                    description: |-
+                      Whether brokers, bookies, the quorum and the operator use mutual TLS with each other. If omitted, a new Cluster that runs the
+                      operator's default image has it, and an existing Cluster stays as it is. A change takes two rolling updates.
+                    type: boolean
+                  issuerRef:
+                    description: A cert-manager issuer of the certificate that clients see.
+                    properties:
+                      group:
+                        description: API group of the issuer. Defaults to cert-manager.io.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      kind:
+                        description: Kind of the issuer, such as ClusterIssuer. Defaults to Issuer.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      name:
+                        description: Name of the issuer.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  secretName:
+                    description: >-
+                      Secret with the `tls.crt` and `tls.key` that clients see. By default, they see
+                      a certificate of the operator's CA.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: secretName and issuerRef are mutually exclusive
+                  rule: "!(has(self.secretName) && has(self.issuerRef))"
               topicDefaults:
                 description: Default settings for the Topics of this Cluster.
                 properties:
@@ -1053,6 +1233,29 @@ spec:
                 maximum: 1000000
                 minimum: 0
                 type: integer
+              security:
+                description: State of encryption and authentication.
+                properties:
+                  audience:
+                    description: Audience that ServiceAccount and OIDC tokens must name.
+                    type: string
+                  authentication:
+                    default: ""
+                    description: "Authentication of clients in the current pod templates: off, optional or required."
+                    type: string
+                  caExpires:
+                    description: When the CA that issues them expires.
+                    format: date-time
+                    type: string
+                  certificatesExpire:
+                    description: When the roles' certificates expire.
+                    format: date-time
+                    type: string
+                  internalTls:
+                    default: ""
+                    description: "Mutual TLS between the roles in the current pod templates: off, optional or required."
+                    type: string
+                type: object
               selector:
                 description: Label selector of the broker pods, for the scale subresource.
                 type: string

@@ -65,7 +65,7 @@ spec:
   targetNamespace: messaging
   # A pruned Topic keeps its records for purgeAfter; a pruned Cluster keeps its volumes.
   prune: true
-  # Ready when every Cluster, Topic and ConsumerGroup is.
+  # Ready when every Cluster, Topic, ConsumerGroup and User is.
   wait: true
   timeout: 10m
   sourceRef:

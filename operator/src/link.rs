@@ -133,6 +133,16 @@ impl Link {
         Ok(client.groups().with_operator_epoch(epoch))
     }
 
+    /// Users, under the same epoch.
+    ///
+    /// # Errors
+    /// No broker answers.
+    pub async fn users(&self) -> Result<tidemill_client::Users, String> {
+        let client = self.client().await?;
+        let epoch = self.epoch().await?;
+        Ok(client.users().with_operator_epoch(epoch))
+    }
+
     /// What a failed call comes to in a condition. An epoch that was taken over is asked for anew by the next call: without
     /// that, this process would be refused for the rest of its life.
     pub(crate) fn unanswered(&self, e: &ClientError) -> String {

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use kube::{Api, Client, Resource, api::ListParams};
-use tidemill_crd::{Cluster, ConsumerGroup, Topic};
+use tidemill_crd::{Cluster, ConsumerGroup, Topic, User};
 use tidemill_runtime::{Health, Metrics, Supervisor, http, telemetry};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -103,7 +103,9 @@ async fn work(client: Client, args: &Args, metrics: OperatorMetrics, sup: &Super
     let context = Arc::new(Context::new(client, settings, metrics, sup, identity));
     sup.spawn("clusters", controller::cluster::run(context.clone(), sup.clone()));
     sup.spawn("topics", controller::topic::run(context.clone(), sup.clone()));
-    sup.spawn("consumer groups", controller::group::run(context, sup.clone()));
+    sup.spawn("consumer groups", controller::group::run(context.clone(), sup.clone()));
+    wait_for_user_definition(&context.client, args).await;
+    sup.spawn("users", controller::user::run(context, sup.clone()));
     sup.token().cancelled().await;
 }
 
@@ -123,6 +125,18 @@ async fn wait_for_definitions(client: &Client, args: &Args, sup: &Supervisor) {
             () = tokio::time::sleep(LOOK) => {}
             () = sup.token().cancelled() => return,
         }
+    }
+}
+
+/// An installation whose CRDs or roles predate Users must keep reconciling the other kinds.
+async fn wait_for_user_definition(client: &Client, args: &Args) {
+    let mut logged = None;
+    while let Err(why) = seen::<User>(client, args).await {
+        if logged.as_ref() != Some(&why) {
+            tracing::warn!(why, "cannot reconcile Users yet");
+            logged = Some(why);
+        }
+        tokio::time::sleep(LOOK * 5).await;
     }
 }
 

@@ -17,26 +17,26 @@ pub const CA_KEY: &str = "ca.crt";
 
 /// A Secret of the operator, without its contents.
 #[derive(Clone)]
-pub struct OwnedSecret {
+pub struct OwnedSecret<K = &'static str> {
     /// Its namespace, which is also its owner's.
     pub namespace: String,
     /// Its name.
     pub name: String,
     /// The end of its type: `user` gives `tidemill.dev/user`.
-    pub kind: &'static str,
+    pub kind: K,
     /// The object with which it is deleted, from `Resource::owner_ref`.
     pub owner: OwnerReference,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
 }
 
-impl fmt::Debug for OwnedSecret {
+impl<K> fmt::Debug for OwnedSecret<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Secret {}/{}", self.namespace, self.name)
     }
 }
 
-impl OwnedSecret {
+impl<K: AsRef<str>> OwnedSecret<K> {
     /// Creates the Secret, or replaces all of its contents.
     ///
     /// # Errors
@@ -64,6 +64,19 @@ impl OwnedSecret {
         }
     }
 
+    /// Whether [`Self::put`] could replace the existing Secret, which needs the same type. It asks with a dry run.
+    ///
+    /// # Errors
+    /// The API server's.
+    pub async fn is_replaceable(&self, client: &Client) -> Result<bool, kube::Error> {
+        let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+        match self.api(client).replace(&self.name, &dry_run, &self.object(BTreeMap::new())).await {
+            Ok(_) => Ok(true),
+            Err(kube::Error::Api(s)) if s.code == 422 => Ok(false),
+            Err(e) => Err(e),
+        }
+    }
+
     fn api(&self, client: &Client) -> Api<Secret> {
         Api::namespaced(client.clone(), &self.namespace)
     }
@@ -77,7 +90,7 @@ impl OwnedSecret {
                 owner_references: Some(vec![self.owner.clone()]),
                 ..ObjectMeta::default()
             },
-            type_: Some(secret_type(self.kind)),
+            type_: Some(secret_type(self.kind.as_ref())),
             data: Some(data.into_iter().map(|(key, text)| (key, ByteString(text.into_bytes()))).collect()),
             ..Secret::default()
         }

@@ -13,11 +13,11 @@ metadata:
     {{- include "tidemill-operator.labels" . | nindent 4 }}
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups"]
+    resources: ["clusters", "topics", "consumergroups", "users"]
     # patch sets and takes away finalizers, never the spec.
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters/status", "topics/status", "consumergroups/status"]
+    resources: ["clusters/status", "topics/status", "consumergroups/status", "users/status"]
     verbs: ["patch"]
   - apiGroups: ["tidemill.dev"]
     # Children carry blockOwnerDeletion.
@@ -106,7 +106,7 @@ metadata:
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
-    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev"]
+    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "users.tidemill.dev"]
     verbs: ["get"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -135,7 +135,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "clusters/scale", "topics", "consumergroups"]
+    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "users"]
     verbs: ["get", "list", "watch", "create", "update", "patch", "delete"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -147,6 +147,6 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups"]
+    resources: ["clusters", "topics", "consumergroups", "users"]
     verbs: ["get", "list", "watch"]
 {{- end }}

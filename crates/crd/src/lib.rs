@@ -1,10 +1,11 @@
-//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup) and the pure plan of topics and groups.
+//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup, User) and the pure plan of topics and groups.
 //!
 //! ```text
 //! shared     conditions and the verdict table, cluster references, sizes, durations, parts of pod templates
 //! cluster    kind Cluster
 //! topic      kind Topic, and what the data plane is asked for
 //! group      kind ConsumerGroup
+//! user       kind User, and the access that it gets
 //! structure  whether a manifest has the form of its definition
 //! plan       what there is to do for a Topic or a ConsumerGroup
 //! wire       between plans and messages of the cluster's interface
@@ -21,6 +22,7 @@ pub mod plan;
 mod shared;
 pub mod structure;
 pub mod topic;
+pub mod user;
 pub mod wire;
 
 pub use cluster::{Cluster, ClusterSpec, ClusterStatus};
@@ -30,6 +32,7 @@ pub use shared::{
     Resources, Toleration, Verdict, apply_conditions, find, is_true,
 };
 pub use topic::{Topic, TopicSpec, TopicStatus};
+pub use user::{User, UserSpec, UserStatus};
 
 /// API group of all kinds.
 pub const GROUP: &str = "tidemill.dev";

@@ -10,6 +10,7 @@ pub mod group;
 mod parent;
 mod status;
 pub mod topic;
+pub mod user;
 
 use std::time::Duration;
 

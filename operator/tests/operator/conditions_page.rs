@@ -42,7 +42,7 @@ fn every_reason_has_its_meaning_and_the_next_step() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let page = fs::read_to_string(top.join("docs/ops/kubernetes/conditions.md")).unwrap();
     let mut files = Vec::new();
-    for folder in ["operator/src", "crates/crd/src/plan"] {
+    for folder in ["operator/src", "crates/crd/src/plan", "crates/crd/src/user"] {
         sources(&top.join(folder), &mut files);
     }
     let mut reasons = BTreeSet::new();

@@ -11,7 +11,7 @@ pub struct ClusterRef {
     #[schemars(length(min = 1, max = 24))]
     pub name: String,
     /// Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
-    /// `spec.access.topicNamespaces`.
+    /// `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub namespace: Option<String>,

@@ -30,7 +30,7 @@ pub struct GroupCalls {
 
 /// Why a call has no result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(in crate::controller) enum Failed {
     /// Nobody answered, or too many wait: nothing is known.
     NoAnswer(String),
     /// The cluster said no.
@@ -49,16 +49,28 @@ impl GroupCalls {
     where
         F: Future<Output = Result<T, ClientError>>,
     {
+        self.run_with(self.link.groups(), calls).await
+    }
+
+    /// Runs calls of the service that `connect` returns, within the same limits.
+    pub(in crate::controller) async fn run_with<S, T, F>(
+        &self,
+        connect: impl Future<Output = Result<S, String>>,
+        calls: impl FnOnce(S) -> F,
+    ) -> Result<T, Failed>
+    where
+        F: Future<Output = Result<T, ClientError>>,
+    {
         self.warm()?;
         let Ok(Ok(_place)) = tokio::time::timeout(PATIENCE, self.places.acquire()).await else {
-            return Err(Failed::NoAnswer("too many ConsumerGroups are queued for this Cluster".to_owned()));
+            return Err(Failed::NoAnswer("too many objects are queued for this Cluster".to_owned()));
         };
         self.warm()?;
-        let groups = match self.link.groups().await {
-            Ok(groups) => groups,
+        let service = match connect.await {
+            Ok(service) => service,
             Err(why) => return Err(self.cool(why)),
         };
-        match calls(groups).await {
+        match calls(service).await {
             Ok(done) => {
                 *self.failed.lock() = None;
                 Ok(done)

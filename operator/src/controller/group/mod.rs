@@ -30,6 +30,7 @@ use tokio::time::Instant;
 use super::{DENIED, PassError, cluster::scoped, complaints::Complaints, echo::Echoes, parent::Parents};
 use crate::context::Context;
 
+pub(super) use calls::Failed;
 pub use calls::GroupCalls;
 
 const KIND: &str = "consumergroup";

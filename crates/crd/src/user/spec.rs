@@ -1,0 +1,144 @@
+//! The desired state of a User.
+
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::UserStatus;
+use crate::{ClusterRef, cluster::UserQuotas};
+
+/// A user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
+#[kube(
+    group = "tidemill.dev",
+    version = "v1alpha1",
+    kind = "User",
+    namespaced,
+    doc = "A user of a Tidemill cluster, with its grants and quotas.",
+    status = "UserStatus",
+    derive = "PartialEq",
+    shortname = "tmu",
+    category = "tidemill",
+    validation = Rule::new("self.metadata.name.size() <= 189").message("the name of a User has at most 189 characters"),
+    printcolumn(
+        name = "Ready",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Ready')].status"
+    ),
+    printcolumn(
+        name = "Reason",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Ready')].reason"
+    ),
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+    printcolumn(name = "Username", type_ = "string", json_path = ".status.username"),
+    printcolumn(name = "ServiceAccount", type_ = "string", json_path = ".spec.serviceAccountName"),
+    printcolumn(name = "Secret", type_ = "string", json_path = ".status.credential.secretName"),
+    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(
+        name = "Message",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type=='Ready')].message",
+        priority = 1
+    )
+)]
+#[serde(rename_all = "camelCase")]
+pub struct UserSpec {
+    /// The Cluster that the user belongs to. Immutable.
+    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new User instead"))]
+    pub cluster_ref: ClusterRef,
+    /// A ServiceAccount in this namespace whose tokens authenticate as this user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
+        length(min = 1, max = 253)
+    )]
+    pub service_account_name: Option<String>,
+    /// A Secret in this namespace that the operator creates with a generated credential. Defaults to the name of this object if the
+    /// User has no other identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
+        length(min = 1, max = 253)
+    )]
+    pub secret_name: Option<String>,
+    /// An OpenID Connect subject whose tokens authenticate as this user. Allowed only in the Cluster's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oidc: Option<OidcSubject>,
+    /// Common name of the client certificates that authenticate as this user. Allowed only in the Cluster's namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub certificate_common_name: Option<String>,
+    /// What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or `read:group:billing-*`. Everything else is denied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), inner(length(min = 1, max = 300)))]
+    pub grants: Vec<String>,
+    /// Limits on each broker. In a delegated namespace, the delegation's quotas are the defaults and the maximums.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<UserQuotas>,
+}
+
+/// The subject of an OpenID Connect issuer's tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OidcSubject {
+    /// The `iss` claim. The Cluster must list it in `spec.security.oidc.issuers`.
+    #[schemars(length(min = 1, max = 253))]
+    pub issuer: String,
+    /// The `sub` claim.
+    #[schemars(length(min = 1, max = 253))]
+    pub subject: String,
+}
+
+impl User {
+    /// The namespace of this object.
+    #[must_use]
+    pub fn own_namespace(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// The namespace of its Cluster.
+    #[must_use]
+    pub fn cluster_namespace(&self) -> &str {
+        self.spec.cluster_ref.namespace.as_deref().unwrap_or(self.own_namespace())
+    }
+
+    /// Whether it is in another namespace than its Cluster.
+    #[must_use]
+    pub fn needs_delegation(&self) -> bool {
+        self.own_namespace() != self.cluster_namespace()
+    }
+
+    /// Its name in the Cluster.
+    #[must_use]
+    pub fn username(&self) -> String {
+        let name = self.object_name();
+        if self.needs_delegation() { format!("{}.{name}", self.own_namespace()) } else { name.to_owned() }
+    }
+
+    /// The owner in the stored user's claim.
+    #[must_use]
+    pub fn claim_owner(&self) -> String {
+        crate::plan::owner("User", self.own_namespace(), self.object_name())
+    }
+
+    /// The Secret for its generated credential, if it has one.
+    #[must_use]
+    pub fn secret_name(&self) -> Option<&str> {
+        let spec = &self.spec;
+        let has_identity = spec.service_account_name.is_some()
+            || spec.oidc.is_some()
+            || spec.certificate_common_name.is_some();
+        spec.secret_name.as_deref().or((!has_identity).then_some(self.object_name()))
+    }
+
+    /// The ConfigMap with the Cluster's CA certificates.
+    #[must_use]
+    pub fn ca_config_map_name(&self) -> String {
+        format!("{}-tidemill-ca", self.object_name())
+    }
+
+    fn object_name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+}

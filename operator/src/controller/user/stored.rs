@@ -1,0 +1,143 @@
+//! The user that a Cluster stores for a User.
+
+use kube::ResourceExt;
+use tidemill_client::{
+    ClientError, ErrorCode, Users,
+    v1::{self, CredentialAction},
+};
+use tidemill_crd::{Cluster, Outcome, User, Verdict, plan::refused, user::Allowed};
+use tidemill_types::user::USERS_LEVEL;
+
+use crate::{
+    context::{Connection, Context},
+    controller::group::Failed,
+    metrics::ActionLabel,
+};
+
+const TOO_OLD: &str = "WaitingForUpgrade";
+
+/// Requests about the stored user of one User. Every failure is a verdict.
+pub(super) struct StoredUser<'a> {
+    context: &'a Context,
+    connection: Connection,
+    user: &'a User,
+}
+
+impl<'a> StoredUser<'a> {
+    pub(super) fn new(context: &'a Context, cluster: &Cluster, user: &'a User) -> Self {
+        Self { context, connection: context.connection(cluster), user }
+    }
+
+    /// Stores `allowed` if the Cluster has something else. Returns the stored user, and why it lacks an identity, if it does.
+    pub(super) async fn apply(&self, allowed: &Allowed) -> Result<(v1::User, Option<Verdict>), Verdict> {
+        let current = self.describe().await?;
+        let mut wanted = v1::User {
+            name: self.user.username(),
+            identities: allowed.identities.iter().cloned().map(Into::into).collect(),
+            grants: allowed.grants.iter().map(ToString::to_string).collect(),
+            quotas: Some(allowed.quotas.into()),
+            claim: Some(v1::UserClaim {
+                uid: self.user.uid().unwrap_or_default(),
+                owner: self.user.claim_owner(),
+            }),
+            credential_id: String::new(),
+        };
+        let action = match (&current, self.user.secret_name()) {
+            (Some(current), Some(_)) => {
+                wanted.credential_id.clone_from(&current.credential_id);
+                CredentialAction::Unspecified
+            }
+            _ => CredentialAction::Remove,
+        };
+        if current.as_ref() == Some(&wanted) {
+            return Ok((wanted, None));
+        }
+        let refusal = match self.put(wanted.clone(), action).await {
+            Ok(_) => return Ok((wanted, None)),
+            Err(verdict) => verdict,
+        };
+        match current.filter(|current| self.owns(current) && refusal.outcome == Outcome::Rejected) {
+            // A new identity that belongs to another user must not keep the old grants and identities in effect.
+            Some(current) => {
+                wanted.identities.retain(|identity| current.identities.contains(identity));
+                if wanted != current {
+                    self.put(wanted.clone(), action).await?;
+                }
+                Ok((wanted, Some(refusal)))
+            }
+            None => Err(refusal),
+        }
+    }
+
+    /// Stores `user`, and keeps, generates or removes its credential.
+    pub(super) async fn put(
+        &self,
+        user: v1::User,
+        action: CredentialAction,
+    ) -> Result<v1::ApplyUserResponse, Verdict> {
+        let request =
+            v1::ApplyUserRequest { user: Some(user), credential: action.into(), ..Default::default() };
+        let response = self.request(|users| async move { users.apply(request).await }).await?;
+        if response.changed {
+            self.count("ApplyUser");
+        }
+        Ok(response)
+    }
+
+    /// Deletes the user if it exists and belongs to this User.
+    pub(super) async fn delete(&self) -> Result<(), Verdict> {
+        match self.describe().await {
+            Ok(Some(current)) if self.owns(&current) => {}
+            // A Cluster that is too old has no users.
+            Err(verdict) if verdict.reason != TOO_OLD => return Err(verdict),
+            _ => return Ok(()),
+        }
+        let (name, owner) = (self.user.username(), self.user.claim_owner());
+        self.request(|users| async move { if_exists(users.delete(&name, Some(&owner)).await) }).await?;
+        self.count("DeleteUser");
+        Ok(())
+    }
+
+    async fn describe(&self) -> Result<Option<v1::User>, Verdict> {
+        let name = self.user.username();
+        self.request(|users| async move { if_exists(users.describe(&name).await) }).await
+    }
+
+    fn owns(&self, stored: &v1::User) -> bool {
+        stored.claim.as_ref().is_some_and(|claim| claim.owner == self.user.claim_owner())
+    }
+
+    async fn request<T, F>(&self, send: impl FnOnce(Users) -> F) -> Result<T, Verdict>
+    where
+        F: Future<Output = Result<T, ClientError>>,
+    {
+        let Connection { link, groups: limiter, .. } = &self.connection;
+        Box::pin(limiter.run_with(link.users(), send)).await.map_err(verdict)
+    }
+
+    fn count(&self, action: &'static str) {
+        self.context.metrics.writes.get_or_create(&ActionLabel { action }).inc();
+    }
+}
+
+fn if_exists<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(error) if error.code == Some(ErrorCode::UnknownUser) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn verdict(failed: Failed) -> Verdict {
+    let refusal = match failed {
+        Failed::NoAnswer(why) => return Verdict::new(Outcome::Retrying, "ClusterUnavailable", why),
+        Failed::Refused(refusal) => refusal,
+    };
+    match ErrorCode::from_wire(&refusal.code) {
+        Some(ErrorCode::UserClaimed) => Verdict::new(Outcome::Rejected, "Conflict", refusal.message),
+        Some(ErrorCode::FeatureLevelTooLow | ErrorCode::Unsupported) => {
+            let why = format!("users need feature level {USERS_LEVEL}: finish the upgrade of the Cluster");
+            Verdict::new(Outcome::Working, TOO_OLD, why)
+        }
+        _ => refused(&refusal),
+    }
+}
