@@ -8,7 +8,7 @@ use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
 use crate::{
-    Admin, ClientConfig, ClientError, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
+    Admin, ClientConfig, ClientError, Connection, Consumer, ConsumerConfig, Control, Isolation, OffsetQuery,
     OffsetResult, Producer, ProducerConfig, Security, offsets, pool::Pool, topology::Topology,
 };
 
@@ -62,9 +62,23 @@ impl Client {
             isolation: Isolation::default(),
         };
         // A name that hardly exists keeps the answer small: only brokers and cluster id come.
-        let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await?;
+        let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await;
+        let described = described.map_err(|mut error| {
+            if error.message.ends_with("listener requires TLS") {
+                error.message += "; connect with https:// or the cluster's CA, and with credentials";
+            }
+            error
+        })?;
         client.inner.pool.pin_cluster(&described.cluster);
         Ok(client)
+    }
+
+    /// A new connection to one broker, for the generated stubs in [`v1`]. It connects on first use, and does not retry or route.
+    ///
+    /// # Errors
+    /// An address that does not parse.
+    pub fn open_connection(&self, address: &str) -> Result<Connection, ClientError> {
+        self.inner.pool.open(address, None)
     }
 
     /// Topics, cluster, ledgers.

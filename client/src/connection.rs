@@ -27,8 +27,9 @@ use crate::security::{Token, Trust};
 /// The id of the cluster that responded first.
 pub(crate) type ClusterPin = Arc<OnceLock<http::HeaderValue>>;
 
+/// A gRPC channel to one broker, with the TLS settings and the token of its client. See [`crate::Client::open_connection`].
 #[derive(Clone, Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     channel: Channel,
     cluster: ClusterPin,
     shared: Arc<Shared>,

@@ -102,6 +102,11 @@ impl ClientError {
         }
     }
 
+    /// Whether credentials, a grant or a certificate were rejected. No retry changes that.
+    pub(crate) fn is_access_denied(&self) -> bool {
+        matches!(self.code, Some(ErrorCode::Unauthenticated | ErrorCode::PermissionDenied))
+    }
+
     /// Whether the operation may have taken effect although it failed.
     #[must_use]
     pub fn outcome_unknown(&self) -> bool {

@@ -59,6 +59,7 @@ mod users;
 pub use admin::Admin;
 pub use client::Client;
 pub use config::ClientConfig;
+pub use connection::Connection;
 pub use consumer::{
     ConsumedBatch, ConsumedRecord, ConsumedRecords, Consumer, ConsumerConfig, Event, Gap, GapKind, RecordRef,
     Start, TopicPartition,

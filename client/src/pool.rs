@@ -95,7 +95,8 @@ impl Pool {
         Ok(channel)
     }
 
-    fn open(&self, told: &str, frame_bytes: Option<u32>) -> Result<Connection, ClientError> {
+    /// A new connection that is not shared.
+    pub(crate) fn open(&self, told: &str, frame_bytes: Option<u32>) -> Result<Connection, ClientError> {
         let reached = self.config.reached(told);
         let mut endpoint = self.endpoint(reached)?.connect_timeout(self.config.connect_timeout);
         if let Some(bytes) = frame_bytes {

@@ -43,6 +43,11 @@ impl Member {
                         self.state.lock().out();
                         self.news.notify_waiters();
                     }
+                    // The coordinator keeps the membership only briefly, so the stream resumes without a growing backoff.
+                    Some(ErrorCode::AuthenticationExpired) if heard => {
+                        attempt = 0;
+                        sleep(self.client.backoff().delay(0)).await;
+                    }
                     _ if !e.retryable => {
                         self.state.lock().fatal = Some(e);
                         self.news.notify_waiters();

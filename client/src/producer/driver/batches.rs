@@ -289,6 +289,15 @@ impl Driver {
                 drop(acc);
                 self.collect(lane);
             }
+            // Only new records ask again.
+            Err(e) if e.is_access_denied() => {
+                let todo = seat.lane.give_up(&e);
+                self.act(lane, &todo);
+                self.seats[lane].identity_asked = false;
+                if !self.seats[lane].lane.is_empty() {
+                    self.want_identity(lane);
+                }
+            }
             Err(e) => {
                 seat.lane.no_route(e);
                 // Batches wait until their delivery time-out, the question is asked on.

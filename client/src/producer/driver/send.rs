@@ -177,6 +177,10 @@ impl Driver {
             seat.stale = stale;
             let todo = self.seats[lane].lane.cut(error);
             self.act(lane, &todo);
+            if error.is_access_denied() {
+                let todo = self.seats[lane].lane.give_up(error);
+                self.act(lane, &todo);
+            }
         }
     }
 }
