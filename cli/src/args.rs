@@ -59,7 +59,8 @@ pub(crate) fn parse() -> (Cli, ArgMatches) {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct Global {
-    /// Brokers to connect to. One reachable broker is enough to discover the others. The port defaults to 7450.
+    /// Brokers to connect to. One reachable broker is enough to discover the others. The port defaults to 7450. With https://, a CA or
+    /// credentials, every connection uses TLS.
     #[arg(
         long,
         global = true,
@@ -78,8 +79,6 @@ pub(crate) struct Global {
     /// [default: none]
     #[arg(long, global = true, value_name = "BROKER=ADDRESS", value_parser = detour)]
     pub(crate) connect_to: Vec<(String, String)>,
-    #[command(flatten)]
-    pub(crate) role: crate::tls::RoleCertificate,
     /// Timeout for one request, including retries. Produced records use --delivery-timeout instead.
     #[arg(long, global = true, default_value = "30s", value_name = "DURATION", value_parser = units::parse_duration)]
     pub(crate) timeout: std::time::Duration,
@@ -98,19 +97,31 @@ pub(crate) struct Global {
     /// When to colour text logs.
     #[arg(long, global = true, value_enum, default_value = "auto")]
     pub(crate) color: Color,
+    #[arg(skip)]
+    pub(crate) saved: Option<crate::security::Saved>,
+    #[command(flatten)]
+    pub(crate) client: crate::security::ClientSettings,
+    #[command(flatten)]
+    pub(crate) role: crate::tls::RoleCertificate,
 }
 
 /// One address of `--server`.
-fn server(value: &str) -> Result<String, String> {
+pub(crate) fn server(value: &str) -> Result<String, String> {
     match value.trim() {
         "" => Err("expected HOST:PORT, such as 127.0.0.1:7450".to_owned()),
         address => {
-            let host = address.strip_prefix("http://").unwrap_or(address);
+            let (scheme, host) = match address.split_once("://") {
+                Some((scheme, host)) if scheme.eq_ignore_ascii_case("https") => ("https://", host),
+                Some(("http", host)) => ("", host),
+                _ => ("", address),
+            };
             let is_host = (!host.contains([':', '/']) && host.parse::<u16>().is_err()) || host.ends_with(']');
             Ok(if is_host {
-                format!("{host}:{}", tidemill_runtime::defaults::PORT_GRPC)
-            } else {
+                format!("{scheme}{host}:{}", tidemill_runtime::defaults::PORT_GRPC)
+            } else if scheme.is_empty() {
                 address.to_owned()
+            } else {
+                format!("{scheme}{host}")
             })
         }
     }
@@ -156,7 +167,7 @@ pub(crate) enum Command {
     Broker(RoleFlags),
     #[command(flatten)]
     Client(crate::commands::ClientCommand),
-    /// Save the addresses of clusters under names, and choose the current one.
+    /// Save the addresses and credentials of clusters under names, and choose the current one.
     #[command(subcommand)]
     Context(crate::commands::context::ContextCommand),
     /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups and queues.
@@ -303,6 +314,15 @@ mod tests {
         {
             let shown = command().try_get_matches_from(line).unwrap_err().to_string();
             assert!(shown.trim_end().ends_with(VERSION.as_str()), "{line:?}: {shown}");
+        }
+    }
+
+    #[test]
+    fn https_is_kept_and_gets_the_default_port() {
+        for (typed, address) in
+            [("https://h", "https://h:7450"), ("HTTPS://h:1", "https://h:1"), ("http://h", "h:7450")]
+        {
+            assert_eq!(server(typed).as_deref(), Ok(address));
         }
     }
 

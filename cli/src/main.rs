@@ -8,6 +8,7 @@ mod logs;
 mod output;
 mod progress;
 mod roles;
+mod security;
 mod signals;
 mod tls;
 mod up;

@@ -20,8 +20,10 @@ pub(crate) const VARIABLES: [&str; 6] = [
 
 /// How a process connects to the roles of a cluster.
 #[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "TLS between the roles")]
 pub(crate) struct RoleCertificate {
-    /// Folder with a role's certificate: ca.crt, tls.crt and tls.key. Changed files are reloaded. [default: none]
+    /// Folder with a role's certificate: ca.crt, tls.crt and tls.key. Changed files are reloaded. Without other credentials,
+    /// commands authenticate with it. [default: none]
     #[arg(long, global = true, env = "TIDEMILL_TLS_DIR", value_name = "DIR")]
     pub(crate) tls_dir: Option<PathBuf>,
     /// Trust domain: a certificate names its role with the DNS name ROLE.DOMAIN.

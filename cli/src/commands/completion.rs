@@ -54,6 +54,7 @@ enum Names {
     Topics,
     Groups,
     Queues,
+    Users,
 }
 
 pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError> {
@@ -64,9 +65,21 @@ pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError
     let Some(names) = expected(&words) else { return Ok(()) };
     let mut global = Global { timeout: TIMEOUT, ..global.clone() };
     if let Some(servers) = value_of("--server", &words) {
-        global.server = servers.split(',').map(str::to_owned).collect();
+        global.server = servers.split(',').filter_map(|server| crate::args::server(server).ok()).collect();
     } else if let Some(name) = value_of("--context", &words) {
         context::select(&mut global, name)?;
+    }
+    let client = &mut global.client;
+    for (flag, path) in [
+        ("--ca-file", &mut client.ca_file),
+        ("--token-file", &mut client.token_file),
+        ("--cert-file", &mut client.cert_file),
+        ("--key-file", &mut client.key_file),
+    ] {
+        *path = value_of(flag, &words).map(Into::into).or(path.take());
+    }
+    if let Some(name) = value_of("--tls-server-name", &words) {
+        client.tls_server_name = Some(name.to_owned());
     }
     connect::run(&global, |client| async move {
         let names = list(&client, names).await.map_err(|e| failed(&e))?;
@@ -148,6 +161,7 @@ fn expected(words: &[String]) -> Option<Names> {
         }
         (["group", _], 0) => Some(Names::Groups),
         (["queue", _], 0) => Some(Names::Queues),
+        (["user", _], 0) => Some(Names::Users),
         _ => None,
     }
 }
@@ -158,6 +172,7 @@ async fn list(client: &Client, names: Names) -> Result<Vec<String>, ClientError>
             client.admin().describe(Vec::<String>::new()).await?.topics.into_iter().map(|t| t.name).collect()
         }
         Names::Groups => client.groups().list().await?.groups.into_iter().map(|g| g.name).collect(),
+        Names::Users => client.users().list().await?.into_iter().map(|u| u.name).collect(),
         Names::Queues => client.queues().list().await?.into_iter().map(|q| q.name).collect(),
     })
 }

@@ -137,8 +137,9 @@ pub(crate) async fn open(global: &Global) -> Result<Client, CliError> {
         connect_to: global.connect_to.clone(),
         ..ClientConfig::new(global.server.clone())
     };
+    let security = crate::security::of(global)?;
     let connected = tokio::select! {
-        connected = Client::connect(config.clone()) => connected,
+        connected = Client::connect_with(config.clone(), security) => connected,
         never = super::reachability::report(&config) => match never {},
     };
     connected.map_err(|e| connect_failed(&e))
@@ -151,7 +152,14 @@ fn connect_failed(e: &ClientError) -> CliError {
         return CliError::new("connect", why, ErrorCode::Unsupported)
             .help("give a broker's gRPC address (port 7450 by default) with --server or TIDEMILL_SERVER");
     }
-    failed(e).help(super::reachability::HELP)
+    let error = failed(e);
+    match e.code {
+        Some(ErrorCode::Unauthenticated | ErrorCode::PermissionDenied) => error,
+        // The message names the address or the file that cannot be used.
+        Some(ErrorCode::InvalidArgument) if !e.message.contains("invalid address") => error,
+        _ if security_help(&e.message).is_some() || e.message.contains("(QUOTA_EXCEEDED)") => error,
+        _ => error.help(super::reachability::HELP),
+    }
 }
 
 /// A client's error as the user sees it.
@@ -167,14 +175,54 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
              still work",
         );
     }
-    if let Some(help) = help(code) {
+    let retried = code_at_end(why).filter(|last| *last == ErrorCode::QuotaExceeded);
+    if let Some(help) = security_help(why).or_else(|| help(retried.unwrap_or(code))) {
         error = error.help(help);
     }
     error
 }
 
-fn help(code: ErrorCode) -> Option<&'static str> {
+/// Several causes share one code, so the reason selects the help.
+fn security_help(why: &str) -> Option<&'static str> {
+    const HELP: [(&str, &str); 7] = [
+        ("not signed by a trusted CA", "give the cluster's CA with --ca-file or TIDEMILL_CA_FILE"),
+        (
+            "not valid for name",
+            "connect to a name that the certificate has, or give one with --tls-server-name",
+        ),
+        ("the server's certificate was rejected", "check the broker's certificate and this machine's clock"),
+        ("rejected the client certificate", "use a current certificate from a CA that the brokers trust"),
+        (
+            "does not use TLS",
+            "unset TIDEMILL_CA_FILE, TIDEMILL_TOKEN and the other TLS settings, or check the address in --server",
+        ),
+        (
+            "listener requires TLS",
+            "set TIDEMILL_CA_FILE and TIDEMILL_TOKEN; `tidemill up --secure` writes tls/ca.crt and admin.token into its data directory",
+        ),
+        (
+            "no user has the identity",
+            "an administrator adds it with `tidemill user create NAME` and --service-account, --oidc or --certificate",
+        ),
+    ];
+    HELP.iter().find(|(reason, _)| why.contains(reason)).map(|(_, help)| *help)
+}
+
+/// What to do about an error with this code.
+pub(crate) fn help(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
+        ErrorCode::Unauthenticated => {
+            "give a valid token with TIDEMILL_TOKEN or --token-file, or a certificate with --cert-file and --key-file"
+        }
+        ErrorCode::PermissionDenied => {
+            "`tidemill auth whoami` shows your grants; an administrator adds one with `tidemill user update NAME --allow GRANT`"
+        }
+        ErrorCode::QuotaExceeded => "`tidemill auth whoami` shows your quotas",
+        ErrorCode::UnknownUser => "`tidemill user list` shows the users",
+        ErrorCode::UserExists => {
+            "`tidemill user update` changes it, `tidemill user rotate` replaces its token"
+        }
+        ErrorCode::UserClaimed => "`tidemill user describe NAME` shows which object owns it",
         ErrorCode::UnknownTopic => {
             "`tidemill topic list` shows the topics, `tidemill topic create NAME` creates one"
         }

@@ -1,6 +1,12 @@
 //! `tidemill context`: named clusters, so that `--server` need not be typed.
 
-use std::{collections::BTreeMap, fs, io, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::PathBuf,
+};
 
 use clap::{ArgMatches, Subcommand, parser::ValueSource};
 use serde::{Deserialize, Serialize};
@@ -15,6 +21,7 @@ use crate::{
     args::Global,
     error::{CliError, json_reason},
     output,
+    security::{ClientSettings, Saved},
 };
 
 /// The largest contexts file, in bytes.
@@ -23,7 +30,8 @@ const MAX_FILE: u64 = 1 << 20;
 /// Below `tidemill context`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContextCommand {
-    /// Save --server and --connect-to under a name. This replaces a context of the same name.
+    /// Save --server, --connect-to, the TLS settings and the credentials under a name, including those from variables such as
+    /// TIDEMILL_TOKEN. This replaces a context of the same name.
     Add {
         /// Context name: 1 to 63 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
         #[arg(value_parser = name)]
@@ -64,7 +72,19 @@ struct Context {
     #[serde(default)]
     connect_to: Vec<(String, String)>,
     #[serde(flatten)]
+    settings: ClientSettings,
+    #[serde(flatten)]
     other: serde_json::Map<String, serde_json::Value>,
+}
+
+impl Context {
+    fn saved(&self, is_named: bool) -> Saved {
+        Saved { servers: self.servers.clone(), settings: self.settings.clone(), is_named }
+    }
+
+    fn uses_tls(&self) -> bool {
+        self.settings != ClientSettings::default() || self.servers.iter().any(|s| s.starts_with("https://"))
+    }
 }
 
 fn name(text: &str) -> Result<String, String> {
@@ -94,14 +114,18 @@ impl Contexts {
         serde_json::from_str(&text).map_err(|e| invalid(format!("{} in line {}", json_reason(&e), e.line())))
     }
 
-    /// Replaces the file in one step.
+    /// Replaces the file in one step. Only its owner can read it, because it can hold tokens.
     fn save(&self) -> Result<(), CliError> {
         let path =
             path().ok_or_else(|| CliError::usage("contexts", "neither XDG_CONFIG_HOME nor HOME is set"))?;
         let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
         let write = || -> io::Result<()> {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            fs::write(&temporary, serde_json::to_string_pretty(self)? + "\n")?;
+            if temporary.exists() {
+                fs::remove_file(&temporary)?;
+            }
+            let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
+            file.write_all((serde_json::to_string_pretty(self)? + "\n").as_bytes())?;
             fs::rename(&temporary, &path)
         };
         write().map_err(|e| {
@@ -126,6 +150,7 @@ pub(super) fn apply(global: &mut Global, matches: &ArgMatches) -> Result<(), Cli
     let all = Contexts::load()?;
     let Some(name) = global.context.as_ref().or(all.current.as_ref()) else { return Ok(()) };
     let context = all.get(name)?.clone();
+    global.saved = Some(context.saved(global.context.is_some()));
     global.server = context.servers;
     global.connect_to.extend(context.connect_to);
     Ok(())
@@ -134,6 +159,7 @@ pub(super) fn apply(global: &mut Global, matches: &ArgMatches) -> Result<(), Cli
 /// Takes the servers from this context, in place of those that [`apply`] chose.
 pub(super) fn select(global: &mut Global, name: &str) -> Result<(), CliError> {
     let context = Contexts::load()?.get(name)?.clone();
+    global.saved = Some(context.saved(true));
     (global.server, global.connect_to) = (context.servers, context.connect_to);
     Ok(())
 }
@@ -145,15 +171,21 @@ pub(super) fn run(global: &Global, command: ContextCommand) -> Result<(), CliErr
         ContextCommand::List { output } => return list(&all, output),
         ContextCommand::Add { name } => {
             for server in &global.server {
-                tidemill_runtime::net::endpoint(server)
+                tidemill_runtime::net::endpoint(server.strip_prefix("https://").unwrap_or(server))
                     .map_err(|e| CliError::usage("--server", e.to_string()))?;
             }
             let (servers, connect_to) = (global.server.clone(), global.connect_to.clone());
+            let settings = ClientSettings::to_save(global)?;
+            let credentials = match settings.credentials() {
+                "none" => String::new(),
+                kind => format!(" with a {}", kind.replace('-', " ")),
+            };
             let done = format!(
-                "context {name} points to {}; `tidemill context use {name}` selects it",
+                "context {name} points to {}{credentials}; `tidemill context use {name}` selects it",
                 servers.join(",")
             );
-            all.contexts.insert(name, Context { servers, connect_to, other: serde_json::Map::new() });
+            all.contexts
+                .insert(name, Context { servers, connect_to, settings, other: serde_json::Map::new() });
             done
         }
         ContextCommand::Use { name } => {
@@ -177,12 +209,24 @@ pub(super) fn run(global: &Global, command: ContextCommand) -> Result<(), CliErr
 fn list(all: &Contexts, form: Output) -> Result<(), CliError> {
     let row = |(name, context): (&String, &Context)| {
         let current = all.current.as_ref() == Some(name);
+        let (tls, credentials) = (context.uses_tls(), context.settings.credentials());
         Row {
             name: name.clone(),
             columns: vec![if current { "*" } else { "" }.to_owned(), name.clone(), context.servers.join(",")],
-            wide: Vec::new(),
-            json: json!({ "name": name, "current": current, "servers": context.servers }),
+            wide: vec![if tls { "yes" } else { "no" }.to_owned(), credentials.to_owned()],
+            json: json!({
+                "name": name,
+                "current": current,
+                "servers": context.servers,
+                "tls": tls,
+                "credentials": credentials,
+            }),
         }
     };
-    table::print(form, &["CURRENT", "NAME", "SERVERS"], &[], all.contexts.iter().map(row).collect())
+    table::print(
+        form,
+        &["CURRENT", "NAME", "SERVERS"],
+        &["TLS", "CREDENTIALS"],
+        all.contexts.iter().map(row).collect(),
+    )
 }

@@ -60,9 +60,10 @@ pub(super) fn version(global: &Global, form: Output) -> Result<(), CliError> {
     let connect_to = global.connect_to.clone();
     let config =
         ClientConfig { timeout: VERSION_TIMEOUT, connect_to, ..ClientConfig::new(global.server.clone()) };
+    let security = crate::security::of(global)?;
     connect::run_without_client(global, async {
         let ask = async {
-            let client = Client::connect(config).await?;
+            let client = Client::connect_with(config, security).await?;
             Ok::<_, ClientError>(
                 client.control().get_feature_level(v1::GetFeatureLevelRequest::default()).await?.level,
             )
@@ -70,6 +71,7 @@ pub(super) fn version(global: &Global, form: Output) -> Result<(), CliError> {
         let level = ask.await;
         let cluster = match &level {
             Ok(level) => format!("feature level {level}"),
+            Err(e) if !e.retryable => tidemill_types::text::escape(&e.to_string()).into_owned(),
             Err(_) => format!("no response from {}", global.server.join(",")),
         };
         let value = json!({

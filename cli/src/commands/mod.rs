@@ -26,6 +26,7 @@ mod table;
 mod top;
 mod topic;
 mod transaction;
+mod user;
 mod verify;
 
 use clap::{ArgMatches, Subcommand, ValueEnum};
@@ -82,6 +83,12 @@ pub(crate) enum ClientCommand {
     /// Inspect and abort transactions.
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),
+    /// Create users, and manage their grants, identities and quotas.
+    #[command(subcommand)]
+    User(user::UserCommand),
+    /// Inspect your own credentials.
+    #[command(subcommand)]
+    Auth(user::AuthCommand),
     /// Write and read test records, and check that none is lost, duplicated or reordered.
     Verify(verify::VerifyArgs),
     /// Show the cluster's health and members, or initialise it.
@@ -161,6 +168,8 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Queue(c) => queue::run(global, c),
         ClientCommand::Copy(a) => copy::run(global, a),
         ClientCommand::Transaction(c) => transaction::run(global, c),
+        ClientCommand::User(c) => user::run(global, c),
+        ClientCommand::Auth(c) => user::run_auth(global, &c),
         ClientCommand::Verify(a) => verify::run(global, a),
         ClientCommand::Cluster(c) => cluster::run(global, c),
         ClientCommand::Ledger(c) => ledger::run(global, c),

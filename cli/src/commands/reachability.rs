@@ -50,7 +50,7 @@ pub(super) async fn report(config: &ClientConfig) -> Infallible {
 
 /// The address and why it accepts no connection, or `None` if it does.
 async fn failure(server: &str) -> Option<String> {
-    let address = server.strip_prefix("http://").unwrap_or(server).trim_end_matches('/');
+    let address = server.split_once("://").map_or(server, |(_, address)| address).trim_end_matches('/');
     let why = match timeout(PROBE, TcpStream::connect(address)).await {
         Ok(Ok(_)) => return None,
         Ok(Err(e)) if e.raw_os_error().is_some() => e.kind().to_string(),

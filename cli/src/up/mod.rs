@@ -14,8 +14,8 @@ mod secure;
 mod voters;
 
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
-use tidemill_runtime::{Health, Metrics, Supervisor, http};
-use tidemill_types::ClusterId;
+use tidemill_runtime::{Health, Metrics, Supervisor, http, net::Dialer};
+use tidemill_types::{ClusterId, role::Role};
 
 use self::{
     layout::Layout,
@@ -197,7 +197,9 @@ impl Cluster {
 async fn manifests(args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
     let Some(first) = plan.brokers.first().filter(|_| !args.manifests.is_empty()) else { return Ok(()) };
     let config = tidemill_client::ClientConfig::new([first.listen.to_string()]);
-    let client = tidemill_client::Client::connect(config).await.map_err(|e| commands::connect_failed(&e))?;
+    let security = tidemill_client::Security::default().dialer(Dialer::to(Role::Broker));
+    let client = tidemill_client::Client::connect_with(config, security).await;
+    let client = client.map_err(|e| commands::connect_failed(&e))?;
     commands::manifest::apply_files(&client, &args.manifests).await
 }
 

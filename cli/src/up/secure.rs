@@ -107,22 +107,29 @@ impl Files {
 
     /// Warns if the cluster is open although it is reachable from other machines, or was secure before.
     pub(super) fn warn_if_open(&self, args: &UpArgs, plan: &Plan) {
-        if args.secure {
-            return;
+        if let Some(warning) = self.warning(args, plan) {
+            output::note(&format!("warning: {warning}"));
         }
-        if let Some(ip) = listen_ips(args, plan).find(|ip| !ip.is_loopback()) {
-            output::note(&format!(
-                "warning: listening on {ip} without --secure: anybody who can connect can read and delete all data"
-            ));
-        } else if self.token.exists() {
-            output::note("warning: this cluster ran with --secure before; now it checks no credentials");
+    }
+
+    fn warning(&self, args: &UpArgs, plan: &Plan) -> Option<String> {
+        match listen_ips(args, plan).find(|ip| !ip.to_canonical().is_loopback()) {
+            _ if args.secure => None,
+            Some(ip) => Some(format!(
+                "listening on {ip} without --secure: anybody who can connect can read and delete all data"
+            )),
+            None if self.token.exists() => {
+                Some("this cluster ran with --secure before; now it checks no credentials".to_owned())
+            }
+            None => None,
         }
     }
 }
 
 fn listen_ips<'a>(args: &UpArgs, plan: &'a Plan) -> impl Iterator<Item = IpAddr> + use<'a> {
-    let keys = plan.brokers.iter().flat_map(|broker| &broker.keys).filter(|(key, _)| key.ends_with("listen"));
-    let addresses = keys.filter_map(|(_, value)| value.parse::<std::net::SocketAddr>().ok());
+    let members = plan.brokers.iter().chain(&plan.bookies).chain(&plan.metas);
+    let keys = members.flat_map(|member| &member.keys).filter(|(key, _)| key.ends_with("listen"));
+    let addresses = keys.filter_map(|(_, value)| tidemill_types::units::parse_listen_address(value).ok());
     addresses.chain([args.http]).map(|address| address.ip())
 }
 
@@ -133,15 +140,24 @@ fn hosts(args: &UpArgs, plan: &Plan) -> Vec<String> {
     let advertised =
         keys.filter_map(|(_, value)| Some(value.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()));
     let bound = listen_ips(args, plan).filter(|ip| !ip.is_unspecified()).map(|ip| ip.to_string());
+    let machine = listen_ips(args, plan).any(|ip| ip.is_unspecified()).then(host_name).flatten();
     let mut hosts: Vec<String> = ["localhost", "127.0.0.1", "::1"]
         .map(str::to_owned)
         .into_iter()
         .chain(bound)
         .chain(advertised)
+        .chain(machine)
         .collect();
     hosts.sort();
     hosts.dedup();
     hosts
+}
+
+/// The name of this machine, if a certificate can have it.
+fn host_name() -> Option<String> {
+    let name = rustix::system::uname().nodename().to_str().ok()?.to_owned();
+    (!name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-.".contains(&b)))
+        .then_some(name)
 }
 
 fn at(path: &Path) -> impl FnOnce(io::Error) -> anyhow::Error {
@@ -161,4 +177,58 @@ fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
         fs::rename(&temporary, path)
     };
     replace().map_err(at(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::{
+        args::{Cli, Command},
+        up::plan::Member,
+    };
+
+    /// A plan in which one member has one key. Nothing is bound.
+    fn planned(flags: &str, role: &'static str, key: &str, value: &str) -> (UpArgs, Plan) {
+        let Command::Up(args) = Cli::parse_from(format!("tidemill up {flags}").split_whitespace()).command
+        else {
+            panic!("not up")
+        };
+        let keys = vec![(key.to_owned(), value.to_owned())];
+        let member = vec![Member { name: role.to_owned(), role, listen: args.listen, http: args.http, keys }];
+        let (brokers, bookies) = if role == "broker" { (member, Vec::new()) } else { (Vec::new(), member) };
+        (args, Plan { metas: Vec::new(), bookies, brokers })
+    }
+
+    #[test]
+    fn an_open_listener_beyond_loopback_gets_a_warning() {
+        let dir = tempfile::tempdir().unwrap();
+        for (flags, role, key, value, warns) in [
+            ("", "broker", "listen", "127.0.0.1:7450", false),
+            ("", "broker", "listen", "0.0.0.0:7450", true),
+            ("--secure", "broker", "listen", "0.0.0.0:7450", false),
+            ("", "broker", "kafka-listen", "[::]:9092", true),
+            ("", "bookie", "listen", "192.0.2.1:7450", true),
+            ("--http 0.0.0.0:7451", "broker", "listen", "[::1]:7450", true),
+        ] {
+            let (args, plan) = planned(flags, role, key, value);
+            assert_eq!(Files::of(dir.path()).warning(&args, &plan).is_some(), warns, "{flags} {key}={value}");
+        }
+    }
+
+    #[test]
+    fn a_restart_keeps_the_ca_and_the_token() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Files::of(dir.path());
+        let (args, plan) = planned("", "broker", "advertise", "demo.example:7450");
+        let hosts = hosts(&args, &plan);
+        assert!(hosts.contains(&"demo.example".to_owned()));
+        let start = || {
+            files.create(&hosts).unwrap();
+            [&files.ca, &files.token].map(|path| fs::read(path).unwrap())
+        };
+        assert_eq!(start(), start());
+        assert!(files.warning(&args, &plan).unwrap().contains("ran with --secure before"));
+    }
 }

@@ -10,14 +10,12 @@ use bytes::Bytes;
 use clap::Args;
 use futures::future::try_join_all;
 use tidemill_client::{
-    Client, ErrorCode, ProducerConfig, SendRecord,
+    Client, Connection, ErrorCode, ProducerConfig, SendRecord,
     v1::{self, messages_client::MessagesClient},
 };
 use tidemill_proto::convert::code_of;
 use tidemill_record::partition_for_key;
-use tidemill_runtime::net;
 use tokio_util::sync::CancellationToken;
-use tonic::transport::Channel;
 
 use super::ensure;
 use crate::{
@@ -64,9 +62,9 @@ struct Load {
     topic: String,
     keys: Vec<Bytes>,
     value: Bytes,
-    entry: Vec<MessagesClient<Channel>>,
+    entry: Vec<MessagesClient<Connection>>,
     /// The owner of the first key's partition.
-    owner: MessagesClient<Channel>,
+    owner: MessagesClient<Connection>,
 }
 
 /// Runs the benchmark and returns its report.
@@ -132,8 +130,8 @@ impl Load {
         Ok(Self {
             topic: args.topic.clone(),
             value: vec![b'x'; args.record_bytes as usize].into(),
-            entry: try_join_all((0..CONNECTIONS).map(|_| connect(entry))).await?,
-            owner: connect(owner_of(&keys[0])).await?,
+            entry: (0..CONNECTIONS).map(|_| connect(client, entry)).collect::<Result<_, _>>()?,
+            owner: connect(client, owner_of(&keys[0]))?,
             keys,
         })
     }
@@ -211,13 +209,11 @@ impl Load {
     }
 }
 
-async fn connect(address: &str) -> Result<MessagesClient<Channel>, CliError> {
-    let refused = |why: String| CliError::new(format!("connect to {address}"), why, ErrorCode::NotReady);
-    let endpoint = net::endpoint(address).map_err(|e| refused(e.to_string()))?;
-    Ok(MessagesClient::new(net::connect(&endpoint).await.map_err(|e| refused(e.to_string()))?))
+fn connect(client: &Client, address: &str) -> Result<MessagesClient<Connection>, CliError> {
+    client.open_connection(address).map(MessagesClient::new).map_err(|e| failed(&e))
 }
 
-async fn publish(stub: &mut MessagesClient<Channel>, request: v1::PublishRequest) -> Result<(), CliError> {
+async fn publish(stub: &mut MessagesClient<Connection>, request: v1::PublishRequest) -> Result<(), CliError> {
     let response = stub.publish(request).await.map_err(|status| {
         CliError::new(
             WHAT,

@@ -75,8 +75,10 @@ pub(super) fn verdict(
     if let Some(e) = first {
         why.push_str(&format!("; first failure: {e}"));
     }
-    let mut error =
-        CliError::new(format!("produce to {topic}"), why, code).help(help(stop, not_written, unknown));
+    let is_denied = matches!(code, ErrorCode::Unauthenticated | ErrorCode::PermissionDenied);
+    let mut advice = help(stop, not_written, unknown);
+    advice.extend(crate::commands::connect::help(code).filter(|_| is_denied).map(|more| format!("; {more}")));
+    let mut error = CliError::new(format!("produce to {topic}"), why, code).help(advice);
     if unknown == 0 && (acked > 0 || error.exit == Exit::TimedOut) {
         // Every record's fate is known. Wrong usage, not found and refused mean that nothing was done.
         error = error.exit(Exit::Failed);
