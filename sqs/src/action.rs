@@ -25,3 +25,10 @@ actions! {
     ListDeadLetterSourceQueues StartMessageMoveTask CancelMessageMoveTask ListMessageMoveTasks
     TagQueue UntagQueue ListQueueTags AddPermission RemovePermission
 }
+
+impl Action {
+    /// Whether the quota of bytes out holds it back. A consumer over that quota must still be able to settle what it received.
+    pub(crate) fn returns_data(self) -> bool {
+        ["Receive", "Get", "List"].into_iter().any(|verb| self.name().starts_with(verb))
+    }
+}

@@ -23,13 +23,13 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// `public_url` overrides the request's `Host`, and `listen` stands in for a missing one.
-    pub(crate) fn of(head: &Parts, public_url: Option<&str>, listen: &str) -> Self {
+    pub(crate) fn of(head: &Parts, tls: bool, public_url: Option<&str>, listen: &str) -> Self {
         let text = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
         let base_url = public_url.map_or_else(
             || {
                 let host = text(header::HOST.as_str())
                     .filter(|host| host.len() <= 255 && host.parse::<Authority>().is_ok());
-                let scheme = if text("x-forwarded-proto") == Some("https") { "https" } else { "http" };
+                let scheme = if tls || text("x-forwarded-proto") == Some("https") { "https" } else { "http" };
                 format!("{scheme}://{}", host.unwrap_or(listen))
             },
             |url| url.trim_end_matches('/').to_owned(),
@@ -101,10 +101,10 @@ mod tests {
         let signature = "AWS4-HMAC-SHA256 Credential=k/20260101/eu-west-1/sqs/aws4_request, Signature=0";
         let request = Request::get("/").header("host", "q.test:81").header("authorization", signature);
         let (head, ()) = request.body(()).unwrap().into_parts();
-        let endpoint = Endpoint::of(&head, None, "127.0.0.1:1");
+        let endpoint = Endpoint::of(&head, false, None, "127.0.0.1:1");
         assert_eq!(endpoint.url("a"), "http://q.test:81/000000000000/a");
         assert_eq!(endpoint.arn("a"), "arn:aws:sqs:eu-west-1:000000000000:a");
-        assert_eq!(Endpoint::of(&head, Some("https://p/"), "").url("a"), "https://p/000000000000/a");
+        assert_eq!(Endpoint::of(&head, false, Some("https://p/"), "").url("a"), "https://p/000000000000/a");
     }
 
     #[test]

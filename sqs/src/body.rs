@@ -21,13 +21,29 @@ pub(crate) async fn read(
     ctx: &RequestContext,
     body: &mut Body,
 ) -> Result<(Vec<u8>, RequestCharge)> {
-    let announced = body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-    if announced.is_some_and(|bytes| bytes > MAX_BODY_BYTES) {
-        return Err(too_large());
-    }
     // The body and what is decoded from it exist side by side.
-    let mut charge = broker.reserve_request(ctx, 2 * announced.unwrap_or(MAX_BODY_BYTES)).await?;
-    let mut bytes = Vec::with_capacity(announced.unwrap_or_default());
+    let size = 2 * max_size(body)?;
+    let mut charge = broker.reserve_request(ctx, size).await?;
+    let bytes = collect(body).await?;
+    charge.received();
+    Ok((bytes, charge))
+}
+
+/// The announced size of a body, or the limit if it has none.
+pub(crate) fn max_size(body: &Body) -> Result<usize> {
+    match announced(body) {
+        Some(bytes) if bytes > MAX_BODY_BYTES => Err(too_large()),
+        bytes => Ok(bytes.unwrap_or(MAX_BODY_BYTES)),
+    }
+}
+
+fn announced(body: &Body) -> Option<usize> {
+    body.size_hint().exact().map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX))
+}
+
+/// Reads a body for whose [`max_size`] the caller has reserved memory.
+pub(crate) async fn collect(body: &mut Body) -> Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(announced(body).unwrap_or_default());
     let mut chunks = std::mem::take(body).into_data_stream();
     let reading = async {
         while let Some(chunk) = chunks.next().await {
@@ -51,8 +67,7 @@ pub(crate) async fn read(
         *body = Body::from_stream(chunks);
         return Err(error);
     }
-    charge.received();
-    Ok((bytes, charge))
+    Ok(bytes)
 }
 
 /// Discards what is left of the body of a failed request.

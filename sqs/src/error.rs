@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use axum::http::StatusCode;
-use tidemill_broker_core::RequestError;
+use tidemill_broker_core::{RequestError, SignatureError, SignatureFault};
 use tidemill_types::{ErrorCode, StatusClass};
 
 pub(crate) type Result<T, E = SqsError> = std::result::Result<T, E>;
@@ -37,27 +37,49 @@ kinds! {
     BatchEntryIdsNotDistinct = "BatchEntryIdsNotDistinct", "AWS.SimpleQueueService.BatchEntryIdsNotDistinct", BAD_REQUEST;
     BatchRequestTooLong = "BatchRequestTooLong", "AWS.SimpleQueueService.BatchRequestTooLong", BAD_REQUEST;
     EmptyBatchRequest = "EmptyBatchRequest", "AWS.SimpleQueueService.EmptyBatchRequest", BAD_REQUEST;
+    IncompleteSignature = "IncompleteSignatureException", "IncompleteSignature", BAD_REQUEST;
     InternalError = "InternalError", "InternalError", INTERNAL_SERVER_ERROR;
     InvalidAction = "InvalidAction", "InvalidAction", BAD_REQUEST;
     InvalidAddress = "InvalidAddress", "InvalidAddress", NOT_FOUND;
     InvalidAttributeName = "InvalidAttributeName", "InvalidAttributeName", BAD_REQUEST;
     InvalidAttributeValue = "InvalidAttributeValue", "InvalidAttributeValue", BAD_REQUEST;
     InvalidBatchEntryId = "InvalidBatchEntryId", "AWS.SimpleQueueService.InvalidBatchEntryId", BAD_REQUEST;
+    InvalidClientTokenId = "UnrecognizedClientException", "InvalidClientTokenId", FORBIDDEN;
     InvalidMessageContents = "InvalidMessageContents", "InvalidMessageContents", BAD_REQUEST;
     InvalidParameterValue = "InvalidParameterValueException", "InvalidParameterValue", BAD_REQUEST;
+    InvalidSecurity = "InvalidSecurity", "InvalidSecurity", FORBIDDEN;
     MalformedQueryString = "MalformedQueryString", "MalformedQueryString", BAD_REQUEST;
     MissingAction = "MissingAction", "MissingAction", BAD_REQUEST;
+    MissingAuthenticationToken = "MissingAuthenticationTokenException", "MissingAuthenticationToken", FORBIDDEN;
     MissingParameter = "MissingRequiredParameterException", "MissingParameter", BAD_REQUEST;
     OverLimit = "OverLimit", "OverLimit", FORBIDDEN;
     QueueDoesNotExist = "QueueDoesNotExist", "AWS.SimpleQueueService.NonExistentQueue", BAD_REQUEST;
     QueueNameExists = "QueueNameExists", "QueueAlreadyExists", BAD_REQUEST;
     ReceiptHandleIsInvalid = "ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", NOT_FOUND;
+    RequestExpired = "RequestExpired", "RequestExpired", BAD_REQUEST;
+    RequestThrottled = "RequestThrottled", "RequestThrottled", FORBIDDEN;
     RequestTooLarge = "InvalidParameterValueException", "InvalidParameterValue", PAYLOAD_TOO_LARGE;
     ResourceNotFound = "ResourceNotFoundException", "ResourceNotFoundException", NOT_FOUND;
     Serialization = "SerializationException", "MalformedInput", BAD_REQUEST;
     ServiceUnavailable = "ServiceUnavailable", "ServiceUnavailable", SERVICE_UNAVAILABLE;
+    SignatureDoesNotMatch = "InvalidSignatureException", "SignatureDoesNotMatch", FORBIDDEN;
     TooManyEntriesInBatchRequest = "TooManyEntriesInBatchRequest", "AWS.SimpleQueueService.TooManyEntriesInBatchRequest", BAD_REQUEST;
     UnsupportedOperation = "UnsupportedOperation", "AWS.SimpleQueueService.UnsupportedOperation", BAD_REQUEST;
+}
+
+impl Kind {
+    /// Whether the sender failed to prove who it is.
+    pub(crate) fn is_authentication(self) -> bool {
+        matches!(
+            self,
+            Self::IncompleteSignature
+                | Self::InvalidClientTokenId
+                | Self::InvalidSecurity
+                | Self::MissingAuthenticationToken
+                | Self::RequestExpired
+                | Self::SignatureDoesNotMatch
+        )
+    }
 }
 
 /// Why a request, or one entry of a batch, failed.
@@ -99,7 +121,7 @@ impl SqsError {
 }
 
 impl From<RequestError> for SqsError {
-    /// SDKs retry 5xx responses, so everything that a retry can cure gets one.
+    /// SDKs retry 5xx responses, so everything that a retry can cure gets one, except throttling, which they know by its code.
     fn from(error: RequestError) -> Self {
         let code = error.code();
         let kind = match code {
@@ -110,7 +132,11 @@ impl From<RequestError> for SqsError {
                 return Self::no_queue();
             }
             ErrorCode::QueueExists | ErrorCode::TopicExists => Kind::QueueNameExists,
-            ErrorCode::TopicClaimed | ErrorCode::GroupClaimed => Kind::AccessDenied,
+            ErrorCode::TopicClaimed | ErrorCode::GroupClaimed | ErrorCode::PermissionDenied => {
+                Kind::AccessDenied
+            }
+            ErrorCode::Unauthenticated => Kind::InvalidClientTokenId,
+            ErrorCode::QuotaExceeded => Kind::RequestThrottled,
             _ if code.retryable() => Kind::ServiceUnavailable,
             _ => match code.class() {
                 StatusClass::InvalidArgument | StatusClass::OutOfRange => Kind::InvalidParameterValue,
@@ -122,15 +148,29 @@ impl From<RequestError> for SqsError {
     }
 }
 
+impl From<SignatureError> for SqsError {
+    fn from(SignatureError { fault, error }: SignatureError) -> Self {
+        let kind = match fault {
+            None => return error.into(),
+            Some(SignatureFault::Malformed) => Kind::IncompleteSignature,
+            Some(SignatureFault::Stale) => Kind::RequestExpired,
+            Some(SignatureFault::UnknownKey) => Kind::InvalidClientTokenId,
+            Some(SignatureFault::Mismatch) => Kind::SignatureDoesNotMatch,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn exactly_what_a_retry_can_cure_is_unavailable() {
+    fn exactly_what_a_retry_can_cure_is_retried() {
         for &code in ErrorCode::ALL {
             let error = SqsError::from(RequestError::new(code, "why"));
-            assert_eq!(error.kind == Kind::ServiceUnavailable, code.retryable(), "{code}");
+            let is_retried = matches!(error.kind, Kind::ServiceUnavailable | Kind::RequestThrottled);
+            assert_eq!(is_retried, code.retryable(), "{code}");
         }
     }
 }

@@ -1,19 +1,23 @@
 //! The SQS front of the broker: the Amazon SQS API, version 2012-11-05, over the queues of [`tidemill_broker_core`].
 //!
 //! `server` and `service` handle HTTP, `protocol` decodes and encodes JSON and Query, and each function in `actions` checks
-//! SQS's limits and calls the core. Signatures are not verified. `docs/guides/from-sqs.md` lists the differences from SQS.
+//! SQS's limits and calls the core. `intake` authenticates each request.
+//! `docs/guides/from-sqs.md` lists the differences from SQS.
 
 mod action;
 mod actions;
 mod address;
 mod body;
+mod connection;
 mod error;
 mod headers;
+mod intake;
 mod limits;
 mod message_attributes;
 mod params;
 mod protocol;
 mod queue_attributes;
+mod quota;
 mod server;
 mod service;
 

@@ -1,4 +1,4 @@
-"""One cluster for all tests, and clients that can reach nothing else."""
+"""An open and a secure cluster for all tests, and clients that can reach nothing else."""
 
 import json
 import os
@@ -11,6 +11,7 @@ import botocore.session
 import pytest
 from botocore.config import Config
 from cluster import Cluster, free_addresses, is_ready, wait_until
+from secure import SecureCluster
 from support import BINARY, CLIENTS, Queue
 
 
@@ -31,8 +32,8 @@ def running(*args, http):
 
 
 @pytest.fixture(scope="session")
-def cluster(tmp_path_factory):
-    grpc, http, sqs = free_addresses(3)
+def environment():
+    """Keep the SDKs from looking for real keys."""
     for name in list(os.environ):
         if name.startswith(("AWS_", "TIDEMILL_")) or name.lower().endswith("_proxy"):
             del os.environ[name]
@@ -43,8 +44,13 @@ def cluster(tmp_path_factory):
         AWS_EC2_METADATA_DISABLED="true",
         AWS_CONFIG_FILE=os.devnull,
         AWS_SHARED_CREDENTIALS_FILE=os.devnull,
-        AWS_ENDPOINT_URL=f"http://{sqs}",
     )
+
+
+@pytest.fixture(scope="session")
+def cluster(environment, tmp_path_factory):
+    grpc, http, sqs = free_addresses(3)
+    os.environ["AWS_ENDPOINT_URL"] = f"http://{sqs}"
     data = tmp_path_factory.mktemp("data")
     flags = [f"--data-dir={data}", f"--listen={grpc}", "--bookies=1", "--set=broker.memory-bytes=128MiB"]
     with running("up", *flags, f"--sqs={sqs}", http=http):
@@ -64,13 +70,44 @@ def second_broker(cluster):
 
 
 @pytest.fixture(scope="session")
-def connect(cluster, tmp_path_factory):
-    """Return a function that creates a client. It does not validate, so that bad input reaches the broker."""
+def sessions(environment, tmp_path_factory):
+    """A botocore session for each protocol."""
     models = tmp_path_factory.mktemp("models")
     (models / "sqs").mkdir()
     (models / "sqs/2012-11-05").symlink_to(CLIENTS / "query/botocore/data/sqs/2012-11-05")
     sessions = {"json": botocore.session.get_session(), "query": botocore.session.get_session()}
     sessions["query"].set_config_variable("data_path", str(models))
+    return sessions
+
+
+@pytest.fixture(scope="session")
+def secure(sessions, tmp_path_factory):
+    grpc, http, sqs = free_addresses(3)
+    folder = tmp_path_factory.mktemp("secure")
+    secure = SecureCluster(folder / "data", folder / "log", grpc, sqs, sessions)
+    flags = [f"--data-dir={secure.data}", f"--listen={grpc}", f"--http={http}", f"--sqs={sqs}", "--kafka=off"]
+    flags += ["--bookies=1", "--set=broker.memory-bytes=128MiB", "--set=broker.internal-partitions=2"]
+    command = [BINARY, "up", "--secure", *flags]
+    variables = os.environ | {"TIDEMILL_LOG": "info"}
+    with secure.log.open("w") as log, subprocess.Popen(command, stderr=log, env=variables) as process:
+        try:
+            wait_until("tidemill up", lambda: process.poll() is not None or "\nconsole: " in secure.log.read_text())
+            assert process.returncode is None, secure.log.read_text()
+            yield secure
+        finally:
+            process.terminate()
+    assert process.returncode == 0
+
+
+@pytest.fixture(scope="session")
+def root(secure):
+    """An administrator of the secure cluster."""
+    return secure.user("root", "manage:cluster")
+
+
+@pytest.fixture(scope="session")
+def connect(cluster, sessions):
+    """Return a function that creates a client. It does not validate, so that bad input reaches the broker."""
 
     def connect(protocol, address=cluster.sqs, attempts=10):
         config = Config(parameter_validation=False, retries={"total_max_attempts": attempts, "mode": "standard"})

@@ -4,6 +4,8 @@
 
 pub mod credential;
 pub mod jwt;
+pub mod scram;
+pub mod sigv4;
 
 /// Why credentials were not accepted. The text never contains a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

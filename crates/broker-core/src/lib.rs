@@ -51,7 +51,10 @@ mod topic_config;
 pub mod topic_settings;
 mod transactions;
 
-pub use access::{Access, AuthMode, ConnectionPermit, Credentials, Method, Principal, Profile, Quota};
+pub use access::{
+    Access, AuthMode, ConnectionPermit, Credentials, Method, Patience, Pause, Principal, Profile, Quota, ScramExchange,
+};
+pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
 pub use broker::{Broker, BrokerSlot};
 pub use config::{BrokerConfig, ConfigError};
 pub use console::ConsoleMode;

@@ -14,7 +14,7 @@ mod tags;
 use std::sync::Arc;
 
 use serde_json::Value;
-use tidemill_broker_core::{Broker, RequestCharge, RequestContext, StopTokens, api::QueueInfo};
+use tidemill_broker_core::{Broker, Pause, RequestCharge, RequestContext, StopTokens, api::QueueInfo};
 use tidemill_runtime::{Clock, SystemClock};
 use tidemill_types::TopicName;
 
@@ -35,12 +35,13 @@ pub(crate) struct Call {
     pub(crate) tokens: StopTokens,
 }
 
-/// `charge` covers `params`.
+/// `charge` covers `params`. `pause` is what the quota of bytes out asks for; only a receive waits for it.
 pub(crate) async fn run(
     call: &Call,
     action: Action,
     mut params: Params,
     charge: RequestCharge,
+    pause: Option<Pause>,
 ) -> Result<Value> {
     let p = &mut params;
     match action {
@@ -50,7 +51,14 @@ pub(crate) async fn run(
             let receive = receive::Receive::parse(call, p).await?;
             // A long poll must not hold the memory of other requests.
             drop((params, charge));
-            receive.run(call).await
+            if let Some(pause) = pause {
+                pause.await;
+            }
+            tokio::select! {
+                biased;
+                error = call.ctx.principal.ended() => Err(error.into()),
+                output = receive.run(call) => output,
+            }
         }
         Action::DeleteMessage => settle::one(call, p, settle::delete).await,
         Action::DeleteMessageBatch => settle::batch(call, p, settle::delete).await,

@@ -1,13 +1,17 @@
 //! A task that moves messages out of a dead-letter queue.
 //!
 //! It runs on the broker that started it. Its progress is a setting of the queue, so that any broker can list or cancel it.
+//! It acts as the user that started it, and stops when that user's credentials expire or it loses any access.
 
 use std::{cmp::Reverse, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidemill_broker_core::{Deadline, RequestContext, api::QueueInfo};
-use tidemill_types::Settings;
+use tidemill_types::{
+    Settings,
+    user::{Permission, ResourceKind},
+};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -26,10 +30,12 @@ pub(super) const CANCEL: &str = "sqs.move.cancel";
 /// Messages that a task without a rate moves between two checks for a cancellation.
 const STEP: u32 = 1_000;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// A task that has not reported for this long has lost its broker. One step takes at most three action timeouts.
+/// A task that has not reported for this long has lost its broker or its rights. One step takes at most three action timeouts.
 const LOST_AFTER_MS: i64 = 120_000;
 const BROKER_STOPPED: &str =
     "The broker that ran the task stopped. Start another task to move the remaining messages.";
+const LOST: &str = "The broker that ran the task stopped, or the access of the user that started it changed or expired. \
+                    Start another task to move the remaining messages.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
@@ -61,6 +67,9 @@ pub(super) struct Task {
     pub(super) failure: Option<String>,
     pub(super) started_ms: i64,
     updated_ms: i64,
+    /// The user that started it, unless the listener is open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
 }
 
 impl Task {
@@ -82,7 +91,18 @@ impl Task {
             failure: None,
             started_ms: previous.map_or(now_ms, |task| now_ms.max(task.started_ms.saturating_add(1))),
             updated_ms: now_ms,
+            user: None,
         }
+    }
+
+    pub(super) fn started_by(self, ctx: &RequestContext) -> Self {
+        Self { user: ctx.principal.is_user().then(|| ctx.principal.name().to_owned()), ..self }
+    }
+
+    /// Only the user that started a task and administrators may list or cancel it.
+    pub(super) fn is_visible_to(&self, ctx: &RequestContext) -> bool {
+        self.user.as_deref() == Some(ctx.principal.name())
+            || ctx.permits(Permission::Manage, ResourceKind::Cluster, "")
     }
 
     /// The tasks of a queue, newest first.
@@ -91,7 +111,7 @@ impl Task {
         let mut tasks: Vec<Self> = stored.filter_map(|(_, text)| serde_json::from_str(text).ok()).collect();
         for task in tasks.iter_mut().filter(|task| task.status.is_active()) {
             if now_ms.saturating_sub(task.updated_ms) > LOST_AFTER_MS {
-                (task.status, task.failure) = (Status::Failed, Some(BROKER_STOPPED.to_owned()));
+                (task.status, task.failure) = (Status::Failed, Some(LOST.to_owned()));
             } else if settings.get(CANCEL) == Some(&task.id) {
                 task.status = Status::Cancelling;
             }
@@ -119,8 +139,16 @@ impl Task {
             }
             self.report(&call, &source).await
         };
-        if let Some(Err(error)) = call.tokens.stopped.run_until_cancelled(work).await {
-            tracing::warn!(%error, queue = source.name, "cannot record the end of an SQS move task");
+        tokio::select! {
+            biased;
+            reason = call.ctx.principal.ended() => {
+                tracing::info!(%reason, queue = source.name, "an SQS move task stopped with its user's access");
+            }
+            ended = call.tokens.stopped.run_until_cancelled(work) => {
+                if let Some(Err(error)) = ended {
+                    tracing::warn!(%error, queue = source.name, "cannot record the end of an SQS move task");
+                }
+            }
         }
     }
 

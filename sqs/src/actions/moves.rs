@@ -3,6 +3,7 @@
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use tidemill_broker_core::{api::QueueInfo, quoted};
+use tidemill_types::user::{Permission, ResourceKind};
 
 use super::{
     Call,
@@ -25,6 +26,8 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
     let destination = params.string("DestinationArn")?.filter(|arn| !arn.is_empty());
     let rate = params.number("MaxNumberOfMessagesPerSecond", 1..=MAX_RATE)?;
     let source = queue(call, "SourceArn", &source_arn).await?;
+    // The task would be denied too, but only after this request has succeeded.
+    call.ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
     if !call.broker.list_queues(&call.ctx).await?.iter().any(|queue| is_source(queue, &source)) {
         let reason = "Source queue must be configured as a Dead Letter Queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
@@ -38,6 +41,11 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
                 "Must be another queue of the same type",
             ));
         }
+        if let Some(topic) = target.topics.first()
+            && !call.ctx.permits(Permission::Manage, ResourceKind::Topic, &topic.name)
+        {
+            call.ctx.require(Permission::Write, ResourceKind::Topic, &topic.name)?;
+        }
     }
     let (source, stats) = call.broker.describe_queue(&call.ctx, &source.name).await?;
     let earlier = Task::all(&source.settings, now_ms());
@@ -45,7 +53,8 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
         let reason = "There is already a task running. Only one active task is allowed for each source queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
     }
-    let task = Task::new(earlier.first(), destination, rate, stats.available + stats.unread, now_ms());
+    let task = Task::new(earlier.first(), destination, rate, stats.available + stats.unread, now_ms())
+        .started_by(&call.ctx);
     let forgotten = earlier.iter().skip(MAX_TASKS as usize - 1).map(|old| (old.key(), None));
     let changes: Vec<_> = forgotten.chain([task.change()]).collect();
     call.configure(&source, &changes).await?;
@@ -60,9 +69,10 @@ pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
     let decoded = BASE64_URL_SAFE_NO_PAD.decode(&given).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let (name, id) = decoded.as_deref().and_then(|text| text.split_once(' ')).ok_or_else(not_found)?;
     let source = call.queue_at(&call.endpoint.arn(name)).await?.ok_or_else(not_found)?;
+    call.ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
     let task = Task::all(&source.settings, now_ms())
         .into_iter()
-        .find(|task| task.id == id && task.status.is_active());
+        .find(|task| task.id == id && task.status.is_active() && task.is_visible_to(&call.ctx));
     let task = task.ok_or_else(not_found)?;
     call.configure(&source, &[(CANCEL.to_owned(), Some(task.id))]).await?;
     Ok(json!({ "ApproximateNumberOfMessagesMoved": task.moved }))
@@ -85,8 +95,12 @@ pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
             ("StartedTimestamp", task.started_ms.into()),
         ])
     };
-    let results: Vec<Value> =
-        Task::all(&source.settings, now_ms()).into_iter().take(max as usize).map(entry).collect();
+    let results: Vec<Value> = Task::all(&source.settings, now_ms())
+        .into_iter()
+        .filter(|task| task.is_visible_to(&call.ctx))
+        .take(max as usize)
+        .map(entry)
+        .collect();
     Ok(json!({ "Results": results }))
 }
 

@@ -25,9 +25,19 @@ pub(crate) enum Protocol {
     Query,
 }
 
+fn target(headers: &HeaderMap) -> &str {
+    let target = headers.get(TARGET).and_then(|v| v.to_str().ok()).unwrap_or_default();
+    target.strip_prefix("AmazonSQS.").unwrap_or(target)
+}
+
 impl Protocol {
     pub(crate) fn of(headers: &HeaderMap) -> Self {
         if headers.contains_key(TARGET) { Self::Json } else { Self::Query }
+    }
+
+    /// The action of a JSON request, which is known before its body is read.
+    pub(crate) fn announced_action(headers: &HeaderMap) -> Option<Action> {
+        Action::parse(target(headers))
     }
 
     pub(crate) fn content_type(self) -> &'static str {
@@ -39,10 +49,7 @@ impl Protocol {
 
     pub(crate) fn decode(self, head: &Parts, body: &[u8]) -> Result<(Action, Params)> {
         let (name, mut params) = match self {
-            Self::Json => {
-                let target = head.headers.get(TARGET).and_then(|v| v.to_str().ok()).unwrap_or_default();
-                (target.strip_prefix("AmazonSQS.").unwrap_or(target).to_owned(), json::decode(body)?)
-            }
+            Self::Json => (target(&head.headers).to_owned(), json::decode(body)?),
             Self::Query => {
                 let mut params = query::decode(head.uri.query().unwrap_or_default().as_bytes(), body)?;
                 let missing = || SqsError::new(Kind::MissingAction, "The request must contain an Action.");

@@ -3,7 +3,8 @@ const assert = require("node:assert/strict");
 const { SQS, QueueDoesNotExist } = require("@aws-sdk/client-sqs");
 
 async function main(endpoint) {
-  const sqs = new SQS({ endpoint, region: "us-east-1", credentials: { accessKeyId: "test", secretAccessKey: "test" } });
+  const { AWS_ACCESS_KEY_ID: accessKeyId = "test", AWS_SECRET_ACCESS_KEY: secretAccessKey = "test" } = process.env;
+  const sqs = new SQS({ endpoint, region: "us-east-1", credentials: { accessKeyId, secretAccessKey } });
   const Attributes = { FifoQueue: "true", ContentBasedDeduplication: "true", VisibilityTimeout: "3600" };
   const { QueueUrl } = await sqs.createQueue({ QueueName: "node.fifo", Attributes });
   assert.equal(QueueUrl, `${endpoint}/000000000000/node.fifo`);

@@ -1,0 +1,103 @@
+//! Authenticates a request by its AWS signature. The access key id is the user's name.
+//!
+//! A signature covers the body, so there are two steps, and a front reads the body only if the first one succeeds.
+
+use std::time::SystemTime;
+
+pub use tidemill_auth::sigv4::{Fault as SignatureFault, Head as SignedHead};
+use tidemill_auth::sigv4::{Refusal, Signature};
+use tidemill_runtime::net::tls::Peer;
+
+use super::{
+    Access, Method, Principal,
+    accounts::{Found, Key},
+    authenticate::unauthenticated,
+};
+use crate::{context::RequestContext, error::RequestError};
+
+/// Why a signed request was refused. It is already in the audit log.
+#[derive(Debug)]
+pub struct SignatureError {
+    /// `None` if the signature is not the reason.
+    pub fault: Option<SignatureFault>,
+    /// The error for the client.
+    pub error: RequestError,
+}
+
+/// A recent signature with a known key. It proves nothing until [`Access::verify_signature`] accepts it.
+pub struct PendingSignature<'a> {
+    signature: Signature<'a>,
+    found: Found,
+}
+
+impl PendingSignature<'_> {
+    /// The user that the request claims to be from.
+    #[must_use]
+    pub fn user(&self) -> &str {
+        self.signature.access_key
+    }
+}
+
+fn unknown_key() -> Refusal {
+    // The id is left out, because a client may have put its secret there by mistake.
+    let message = "the access key id is not the name of a user that has a generated token";
+    Refusal { fault: SignatureFault::UnknownKey, message: message.to_owned() }
+}
+
+impl Access {
+    /// Checks the form, the time and the access key of a signature.
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED`, or a retryable error if the users cannot be read.
+    pub async fn begin_signature<'a>(
+        &self,
+        ctx: &RequestContext,
+        peer: &Peer,
+        head: &SignedHead<'a>,
+    ) -> Result<PendingSignature<'a>, SignatureError> {
+        let failed = |error| SignatureError { fault: None, error: self.refuse(ctx, error) };
+        Self::client(peer).map_err(failed)?;
+        let signature =
+            Signature::parse(head, SystemTime::now()).map_err(|e| self.refuse_signature(ctx, e))?;
+        let found = self.accounts.find(Key::Name(signature.access_key)).await.map_err(failed)?;
+        let found = found.filter(|found| found.record.credential.is_some());
+        let found = found.ok_or_else(|| self.refuse_signature(ctx, unknown_key()))?;
+        Ok(PendingSignature { signature, found })
+    }
+
+    /// Verifies a signature with the body of its request.
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED`.
+    pub async fn verify_signature(
+        &self,
+        ctx: &RequestContext,
+        pending: PendingSignature<'_>,
+        body: &[u8],
+    ) -> Result<Principal, SignatureError> {
+        let PendingSignature { signature, mut found } = pending;
+        let verify = |found: &Found| {
+            let credential = found.record.credential.as_ref().ok_or_else(unknown_key)?;
+            signature.verify(&credential.sqs_secret_key.0, body)
+        };
+        let mut result = verify(&found);
+        // The key may be newer than this broker's copy of the user.
+        if result.is_err()
+            && Box::pin(self.accounts.refresh()).await.is_ok()
+            && let Ok(Some(current)) = self.accounts.find(Key::Name(signature.access_key)).await
+            && current.record.credential != found.record.credential
+        {
+            result = verify(&current);
+            found = current;
+        }
+        result.map_err(|refusal| self.refuse_signature(ctx, refusal))?;
+        Ok(found.principal(Method::SigV4, None))
+    }
+
+    fn refuse_signature(&self, ctx: &RequestContext, refusal: Refusal) -> SignatureError {
+        SignatureError {
+            fault: Some(refusal.fault),
+            error: self.refuse(ctx, unauthenticated(refusal.message)),
+        }
+    }
+}
