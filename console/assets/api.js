@@ -1,16 +1,46 @@
 // Requests to the broker.
 
-/** The broker's name, and whether actions are on. Filled in before the first page is shown. */
-export const session = { broker: "", actions: false };
+const [TOKEN, REASON] = ["tidemill-token", "tidemill-sign-out-reason"];
 
-/** @param {string} url @param {RequestInit} options */
-async function request(url, options) {
-  const response = await fetch(url, options).catch(() => {
+/** The broker's name, whether actions are on, the user, and whether it may see the cluster and the users. Filled in before the first page is shown. */
+export const session = { broker: "", actions: false, user: null, grants: [], cluster: false, users: false };
+
+export const isEncrypted = location.protocol === "https:";
+export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
+
+/** Keeps `token` if the broker accepts it. @param {string} token */
+export async function signIn(token) {
+  if (!/^[!-~]+$/.test(token)) throw new Error("A token has only ASCII letters, digits and punctuation, and no spaces.");
+  await request("/ui/api/session", {}, token);
+  sessionStorage.setItem(TOKEN, token);
+  location.reload();
+}
+
+/** The reload discards everything that the page has loaded. @param {string} [reason] */
+export function signOut(reason = "") {
+  sessionStorage.removeItem(TOKEN);
+  sessionStorage.setItem(REASON, reason);
+  location.reload();
+}
+
+/** Why the last token was dropped. It is returned once. */
+export function signOutReason() {
+  const reason = sessionStorage.getItem(REASON);
+  sessionStorage.removeItem(REASON);
+  return reason || null;
+}
+
+/** @param {string} url @param {RequestInit} options @param {string | null} [token] */
+async function request(url, options, token = sessionStorage.getItem(TOKEN)) {
+  const headers = { ...options.headers, ...(token && isEncrypted && { authorization: `Bearer ${token}` }) };
+  const response = await fetch(url, { ...options, headers }).catch(() => {
     throw new Error("The broker does not respond. Check that it is running.");
   });
   const text = await response.text();
   if (response.headers.get("content-type") !== "application/json") throw new Error(text || response.statusText);
   const body = JSON.parse(text);
+  // After AUTHENTICATION_EXPIRED the token may still be valid. The next request shows that.
+  if (body.code === "UNAUTHENTICATED" && session.user) signOut(`You were signed out: ${body.message}.`);
   if (!response.ok) throw Object.assign(new Error(`${body.message} (${body.code})`), { status: response.status });
   return body;
 }

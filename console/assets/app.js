@@ -1,11 +1,13 @@
 // Chooses the page from the path.
 
-import { read, session } from "./api.js";
+import { account, signInForm } from "./account.js";
+import { hasToken, read, session, signOut, signOutReason } from "./api.js";
 import { h, muted, problem } from "./dom.js";
 import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { queue, queues } from "./queues.js";
 import { topic, topics } from "./topics.js";
+import { users } from "./users.js";
 
 const RETRY_MS = 2_000;
 
@@ -15,6 +17,7 @@ const SECTIONS = new Map([
   ["topics", ["Topics", topics, topic]],
   ["groups", ["Consumer groups", groups, group]],
   ["queues", ["Queues", queues, queue]],
+  ["users", ["Users", users]],
 ]);
 
 const unknown = () => muted("There is no such page. Choose a section above.");
@@ -24,10 +27,19 @@ async function start() {
   try {
     Object.assign(session, await read("session"));
   } catch (error) {
+    if (error.status === 401 || error.status === 403) {
+      if (hasToken()) return signOut(`You were signed out: ${error.message}.`);
+      document.title = "Sign in · Tidemill";
+      document.querySelector("nav").replaceChildren();
+      main.replaceChildren(h("h1", {}, "Sign in"), signInForm(error.status === 403 ? error.message : signOutReason()));
+      return;
+    }
     main.replaceChildren(problem(error.message), muted("This page keeps trying."));
     setTimeout(start, RETRY_MS);
     return;
   }
+  if (session.users) document.querySelector("nav").append(h("a", { href: "/ui/users" }, "Users"));
+  if (session.user) document.querySelector("header").append(account());
   const [, , kind = "", encoded = ""] = location.pathname.split("/");
   const query = encoded ? `name=${encoded.replaceAll("+", "%2B").replaceAll("&", "%26")}` : location.search;
   const name = new URLSearchParams(query).get("name");

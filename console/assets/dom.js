@@ -4,6 +4,8 @@ import { session } from "./api.js";
 import { count } from "./format.js";
 
 const REFRESH_MS = 2_000;
+/** Each denial is a line in the audit log, so a denied request is repeated less often. */
+const DENIED_MS = 30_000;
 const PAGE = 50;
 
 /** @param {string} tag @param {Record<string, unknown>} attributes @param {...unknown} children */
@@ -60,7 +62,7 @@ export function show(element, children) {
 
 /**
  * An element that shows `render(await load())` and refreshes itself. `refresh()` does so at once, and `redraw()` renders the same data again.
- * After an error, the last content stays, dimmed, and `failed` is called.
+ * After an error, the last content stays, dimmed, and `failed` is called. A denial removes it.
  * @param {() => Promise<any>} load @param {(data: any) => unknown} render
  */
 export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } = {}) {
@@ -90,7 +92,8 @@ export function live(load, render, { everyMs = REFRESH_MS, failed = () => {} } =
       if (turn !== latest) return;
       [content.className, waitMs, current] = ["stale", REFRESH_MS, null];
       failed();
-      const advice = error.status === 404 ? "Choose a section above to see what exists." : "This page keeps trying.";
+      if (error.status === 403) [shown, waitMs] = ["", DENIED_MS];
+      const advice = { 403: "Ask an administrator for access.", 404: "Choose a section above to see what exists." }[error.status] ?? "This page keeps trying.";
       const text = `${error.message.replace(/\.?$/, ".")} ${advice}`;
       if (status.textContent !== text) status.replaceChildren(problem(text));
       if (!shown) content.replaceChildren();
@@ -114,13 +117,14 @@ export function pager(state, total, refresh) {
 }
 
 /** A list with a search box. `empty` says what to do when there is nothing at all. */
-export function searchableList({ noun, load, heads, row, empty }) {
+export function searchableList({ noun, load, heads, row, empty, everyMs }) {
+  const none = session.cluster ? empty : `There are no ${noun} that your grants let you see.`;
   const state = { search: "", page: 0 };
   const list = live(() => load(state), (data) => [
     data.incomplete && problem("Some coordinators did not respond, so this list may be incomplete."),
-    data.total > 0 ? table(heads, data.rows.map(row)) : muted(state.search ? `No ${noun} match. Try a shorter search.` : empty),
+    data.total > 0 ? table(heads, data.rows.map(row)) : muted(state.search ? `No ${noun} match. Try a shorter search.` : none),
     pager(state, data.total, list.refresh),
-  ]);
+  ], { everyMs });
   const input = (event) => {
     Object.assign(state, { search: event.target.value, page: 0 });
     list.refresh();

@@ -93,7 +93,18 @@ function transactions(list) {
     list.rows.map((t) => [t.id, t.state, age(t.startedMs), duration(t.timeoutMs), count(t.partitions)]));
 }
 
+/** The overview of a user that may not describe the cluster. */
+function ownAccess() {
+  return [
+    section("Your grants", session.grants.length > 0
+      ? [session.grants.map((grant) => h("p", {}, code(grant))), muted("Topics, Groups and Queues list what these grants cover.")]
+      : muted("You have no grants. Ask an administrator for access.")),
+    section("Cluster", muted("Health, members, traffic and transactions need the grant ", code("describe:cluster"), ".")),
+  ];
+}
+
 export function overview() {
+  if (!session.cluster) return ownAccess();
   const summary = h("div", {});
   let disks = {};
   function load() {

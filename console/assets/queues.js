@@ -2,7 +2,7 @@
 
 import { act, read } from "./api.js";
 import { History, trends } from "./chart.js";
-import { action, actions, code, facts, h, link, live, muted, ownership, searchableList, section } from "./dom.js";
+import { action, actions, code, facts, h, link, live, muted, ownership, problem, searchableList, section } from "./dom.js";
 import { age, count, duration, some } from "./format.js";
 import { record } from "./records.js";
 
@@ -41,12 +41,19 @@ export function queue(name) {
     ])),
     depth.add(q.available).chart("Backlog", [depth.trend()], count),
   ]);
-  const messages = live(() => read("messages", { name }), ({ rows }) => [
+  // A user may have the grant to purge without the one to read.
+  let denied = null;
+  const peek = () => denied ?? read("messages", { name }).catch((error) => {
+    if (error.status !== 403) throw error;
+    denied = { rows: [], denial: error.message };
+    return denied;
+  });
+  const messages = live(peek, ({ rows, denial }) => [
     actions(
       rows.some((row) => row.deadLetter) && bulkAction(name, "redrive", "Redrive",
         ["Move the dead letters in ", code(name), " back to the queues that they came from?"], "moved back"),
       bulkAction(name, "purge", "Purge", ["Remove all messages from ", code(name), "? This cannot be undone."], "removed")),
-    rows.length > 0 ? rows.map(record) : muted("The queue is empty. Send a message with ", code(`tidemill queue send ${name} hello`), "."),
+    denial ? problem(denial) : rows.length > 0 ? rows.map(record) : muted("The queue is empty. Send a message with ", code(`tidemill queue send ${name} hello`), "."),
   ]);
   return [summary, section("Oldest messages", messages)];
 }

@@ -15,6 +15,7 @@ macro_rules! files {
 const FILES: &[(&str, &str, &str)] = &files! {
     "style.css": "text/css; charset=utf-8",
     "icon.svg": "image/svg+xml",
+    "account.js": SCRIPT,
     "app.js": SCRIPT,
     "api.js": SCRIPT,
     "chart.js": SCRIPT,
@@ -25,6 +26,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "queues.js": SCRIPT,
     "records.js": SCRIPT,
     "topics.js": SCRIPT,
+    "users.js": SCRIPT,
 };
 
 /// Every page is the same document. Its script reads the path.

@@ -11,12 +11,16 @@ use std::{
 
 use axum::{
     Router,
+    extract::{ConnectInfo, Request},
     middleware::from_fn_with_state,
     response::Redirect,
     routing::{any, get},
 };
 use tidemill_broker_core::{BrokerSlot, ConsoleMode, Front};
-use tidemill_runtime::Metrics;
+use tidemill_runtime::{
+    Metrics,
+    net::{ConnectionInfo, tls::Peer},
+};
 
 /// The console of one HTTP port. The port opens before the broker starts, so the broker is attached later.
 #[derive(Clone, Default)]
@@ -54,13 +58,33 @@ impl Console {
     }
 }
 
-/// Routes that send the browser to the console on another HTTP port.
+/// Routes that send the browser to the console on another HTTP port, with the scheme of the request.
 pub fn redirect_to(address: SocketAddr) -> Router {
-    let redirect = get(async move |uri: axum::http::Uri| {
-        Redirect::temporary(&format!("http://{address}{}", uri.path()))
+    let redirect = get(async move |request: Request| {
+        let info = request.extensions().get::<ConnectInfo<ConnectionInfo>>();
+        let scheme = if info.is_some_and(|info| info.peer != Peer::Plaintext) { "https" } else { "http" };
+        Redirect::temporary(&format!("{scheme}://{address}{}", request.uri().path()))
     });
     Router::new()
         .route("/ui", redirect.clone())
         .route("/ui/", redirect.clone())
         .route("/ui/{*page}", redirect)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use tower::ServiceExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_redirect_keeps_the_scheme() {
+        for (peer, scheme) in [(Peer::Plaintext, "http"), (Peer::Client(None), "https")] {
+            let info = ConnectInfo(ConnectionInfo { remote_addr: None, peer });
+            let request = Request::builder().uri("/ui/topics").extension(info).body(Body::empty()).unwrap();
+            let response = redirect_to("127.0.0.1:1".parse().unwrap()).oneshot(request).await.unwrap();
+            assert_eq!(response.headers()["location"], format!("{scheme}://127.0.0.1:1/ui/topics"));
+        }
+    }
 }

@@ -2,11 +2,13 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
+import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { connect } from "node:tls";
 import { after, before, test } from "node:test";
 
 import { chromium } from "playwright-core";
@@ -46,15 +48,19 @@ const meter = (bookie) => page.getByRole("meter", { name: `Disk use of ${bookie}
 const bookieRow = (bookie) => page.getByRole("row").filter({ hasText: bookie });
 const screenshot = (name) => page.screenshot({ path: `${name}.png` });
 
-before(async () => {
-  cluster = await up("data", "--brokers=2");
+async function launch(...flags) {
   const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
-  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"], timeout: LIMIT_MS });
+  browser = await chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", ...flags], timeout: LIMIT_MS });
   page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
   page.setDefaultTimeout(LIMIT_MS);
   page.on("pageerror", (error) => violations.push(error.message));
   page.on("console", (message) => /Content Security|Trusted/.test(message.text()) && violations.push(message.text()));
-  page.on("request", (request) => request.url().startsWith("http://127.0.0.1:") || violations.push(request.url()));
+  page.on("request", (request) => /^https?:\/\/127\.0\.0\.1:/.test(request.url()) || violations.push(request.url()));
+}
+
+before(async () => {
+  cluster = await up("data", "--brokers=2");
+  await launch();
 });
 
 after(async () => {
@@ -242,6 +248,65 @@ test("a frozen bookie shows its last reported free space, and the others their d
   }
   await page.reload();
   await meter("bookie-1").waitFor();
+});
+
+/** A browser that trusts only the key of the server at `url`, after Node has verified its certificate. */
+async function trusting(url, ca) {
+  const socket = connect({ host: "127.0.0.1", port: Number(new URL(url).port), ca });
+  await once(socket, "secureConnect");
+  const key = new X509Certificate(socket.getPeerCertificate().raw).publicKey.export({ type: "spki", format: "der" });
+  socket.destroy();
+  return launch(`--ignore-certificate-errors-spki-list=${createHash("sha256").update(key).digest("base64")}`);
+}
+
+test("a secure console shows each user what its grants allow", async () => {
+  const { server, url } = await up("secure", "--secure", "--bookies=1", "--set=broker.internal-partitions=2");
+  const [caFile, admin] = [join(folder, "secure/tls/ca.crt"), readFileSync(join(folder, "secure/admin.token"), "utf8").trim()];
+  const env = { ...process.env, TIDEMILL_CA_FILE: caFile, TIDEMILL_TOKEN: admin };
+  const manage = (...args) => execFileSync(BINARY, [`--server=${server}`, ...args], { env, encoding: "utf8", stdio: "pipe" }).trim();
+  for (const name of ["orders", "salaries"]) manage("topic", "create", name, "--partitions=1");
+  const token = manage("user", "create", "reader", "--allow=read:topic:orders", "-o", "token");
+  const slow = manage("user", "create", "slow", "--allow=read:queue:jobs-*", "--quota-bytes-out=1", "-o", "token");
+  await browser.close();
+  await trusting(url, readFileSync(caFile));
+  const status = (path, bearer) => page.evaluate(([path, bearer]) =>
+    fetch(`/ui/api/${path}`, { headers: bearer ? { authorization: `Bearer ${bearer}` } : {} }).then((r) => r.status), [path, bearer]);
+  async function signIn(text) {
+    await page.getByLabel("Token").fill(text);
+    await click("button", "Sign in");
+  }
+
+  await page.goto(url);
+  await signIn("tm_wrong");
+  await see("not valid");
+  await screenshot("sign-in");
+  await signIn(token);
+  await see("Signed in as reader");
+  await see("describe:cluster");
+  await screenshot("limited");
+  await click("link", "Topics");
+  await page.getByRole("link", { name: "orders" }).waitFor();
+  assert.doesNotMatch(await page.locator("body").innerText(), /salaries|Users/);
+  await click("link", "orders");
+  await see("End offset");
+  await click("button", "Send a test record");
+  await confirm("Send");
+  await see("lacks the grant write:topic:orders");
+  await screenshot("denied");
+  for (const path of ["cluster", "disks", "traffic", "users", "topic?name=salaries", "records?name=salaries", "group?name=g", "queue?name=q", "messages?name=q"]) {
+    assert.deepEqual([await status(path), await status(path, token)], [401, 403], path);
+  }
+  assert.deepEqual([await status("session", slow), await status("session", slow)], [200, 429]);
+
+  manage("user", "delete", "reader", "--yes");
+  await see("You were signed out");
+  await signIn(admin);
+  await click("link", "Users");
+  await see("read:topic:jobs-*");
+  await screenshot("users");
+  await click("button", "Sign out");
+  await page.getByLabel("Token").waitFor();
+  assert.equal(await page.evaluate("sessionStorage.length + localStorage.length"), 0);
 });
 
 test("no page broke the content security policy or loaded anything from elsewhere", () => {

@@ -1,21 +1,26 @@
 //! The JSON API of the pages. It is not a public interface. Reads are GET requests, and actions are POST requests with a form.
 
+mod caller;
 mod cluster;
 mod groups;
 mod queues;
 mod records;
 mod topics;
+mod users;
 
 use std::{collections::HashMap, str::FromStr, sync::Arc, time::Duration};
 
 use axum::{
     body::to_bytes,
     extract::{Path, Request, State},
-    http::{Method, StatusCode, header::CONTENT_TYPE},
+    http::{
+        Method, StatusCode,
+        header::{CONTENT_TYPE, WWW_AUTHENTICATE},
+    },
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
-use tidemill_broker_core::{Broker, ConsoleMode, Deadline, Listener, RequestContext, RequestError, quoted};
+use tidemill_broker_core::{Broker, ConsoleMode, Quota, RequestContext, RequestError, quoted};
 use tidemill_types::{ErrorCode, StatusClass};
 
 use crate::{Attached, Console};
@@ -72,13 +77,17 @@ pub(crate) async fn serve(
     request: Request,
 ) -> Response {
     let (status, body) = match Box::pin(dispatch(&console, &operation, request)).await {
-        Ok(value) => (StatusCode::OK, value),
-        Err(e) => (status_of(e.code()), json!({ "code": e.code().wire(), "message": e.details().message })),
+        Ok(text) => (StatusCode::OK, text),
+        Err(e) => (
+            status_of(e.code()),
+            json!({ "code": e.code().wire(), "message": e.details().message }).to_string(),
+        ),
     };
-    (status, [(CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+    let challenge = (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, "Bearer")]);
+    (status, challenge, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
-async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply {
+async fn dispatch(console: &Console, operation: &str, request: Request) -> Result<String, RequestError> {
     let console = console.0.get().ok_or_else(|| RequestError::not_ready("it is starting"))?;
     let is_action = request.method() == Method::POST;
     let disabled = |what: &str, mode: &str| {
@@ -92,41 +101,47 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply
         ConsoleMode::ReadOnly if is_action => return disabled("the console's actions are off", "actions"),
         ConsoleMode::ReadOnly | ConsoleMode::Actions => {}
     }
-    let principal = console.slot.access().without_credentials(&Default::default()).unwrap_or_default();
-    let ctx = RequestContext {
-        principal,
-        ..RequestContext::anonymous(Listener("console"), Deadline::within(TIMEOUT))
-    };
+    let (head, body) = request.into_parts();
+    let ctx = caller::authenticate(console.slot.access(), operation, &head).await?;
+    // A browser keeps idle connections open, so only a running request counts as one.
+    let _connection = ctx.principal.connect()?;
+    caller::await_turn(&ctx.principal).await?;
     let form = if is_action {
-        let body = ctx.deadline.bound(to_bytes(request.into_body(), MAX_FORM)).await;
+        let body = ctx.deadline.bound(to_bytes(body, MAX_FORM)).await;
         let allowed = format!("a form of at most {MAX_FORM} bytes");
         body.map_err(|_| RequestError::deadline())?
             .map_err(|e| RequestError::field(ErrorCode::MessageTooLarge, "body", &e.to_string(), &allowed))?
     } else {
-        request.uri().query().unwrap_or_default().to_owned().into()
+        head.uri.query().unwrap_or_default().to_owned().into()
     };
+    ctx.principal.charge(Quota::BytesIn, form.len() as u64);
     let parameters = form_urlencoded::parse(&form).into_owned().collect();
     let call = Call { console, broker: console.slot.get()?, ctx, parameters };
+    let text = run(&call, is_action, operation).await?.to_string();
+    call.ctx.principal.charge(Quota::BytesOut, text.len() as u64);
+    Ok(text)
+}
+
+async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
     match (is_action, operation) {
-        (false, "session") => {
-            Ok(json!({ "broker": console.name, "actions": console.mode == ConsoleMode::Actions }))
-        }
-        (false, "cluster") => cluster::status(&call).await,
-        (false, "disks") => cluster::disks(&call).await,
-        (false, "traffic") => cluster::traffic(&call),
-        (false, "transactions") => cluster::transactions(&call).await,
-        (false, "topics") => topics::list(&call),
-        (false, "topic") => topics::describe(&call).await,
-        (false, "records") => records::browse(&call).await,
-        (false, "groups") => groups::list(&call).await,
-        (false, "group") => groups::describe(&call).await,
-        (false, "queues") => queues::list(&call).await,
-        (false, "queue") => queues::describe(&call).await,
-        (false, "messages") => queues::peek(&call).await,
-        (true, "publish") => records::publish(&call).await,
-        (true, "reset") => groups::reset(&call).await,
-        (true, "purge") => queues::purge(&call).await,
-        (true, "redrive") => queues::redrive(&call).await,
+        (false, "session") => Ok(caller::session(call)),
+        (false, "users") => users::list(call).await,
+        (false, "cluster") => cluster::status(call).await,
+        (false, "disks") => cluster::disks(call).await,
+        (false, "traffic") => cluster::traffic(call),
+        (false, "transactions") => cluster::transactions(call).await,
+        (false, "topics") => topics::list(call),
+        (false, "topic") => topics::describe(call).await,
+        (false, "records") => records::browse(call).await,
+        (false, "groups") => groups::list(call).await,
+        (false, "group") => groups::describe(call).await,
+        (false, "queues") => queues::list(call).await,
+        (false, "queue") => queues::describe(call).await,
+        (false, "messages") => queues::peek(call).await,
+        (true, "publish") => records::publish(call).await,
+        (true, "reset") => groups::reset(call).await,
+        (true, "purge") => queues::purge(call).await,
+        (true, "redrive") => queues::redrive(call).await,
         _ => Err(RequestError::invalid("operation", quoted(operation), "one that the console's pages use")),
     }
 }
@@ -134,6 +149,9 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Reply
 fn status_of(code: ErrorCode) -> StatusCode {
     match code.class() {
         StatusClass::NotFound => StatusCode::NOT_FOUND,
+        StatusClass::Unauthenticated => StatusCode::UNAUTHORIZED,
+        StatusClass::PermissionDenied => StatusCode::FORBIDDEN,
+        _ if code == ErrorCode::QuotaExceeded => StatusCode::TOO_MANY_REQUESTS,
         _ if code.retryable() => StatusCode::SERVICE_UNAVAILABLE,
         StatusClass::Internal | StatusClass::DataLoss => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::BAD_REQUEST,

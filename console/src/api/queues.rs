@@ -6,6 +6,7 @@ use tidemill_broker_core::{
     api::{QueueInfo, QueueStats, ReceivedMessage},
     names::group_name,
 };
+use tidemill_types::user::{Permission, ResourceKind};
 
 use super::{Call, Reply, records::parts};
 
@@ -42,7 +43,9 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (queue, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(stats));
     reply["owner"] = json!(call.broker.group_overview(&call.ctx, &group_name(&queue.name)?).await?.owner);
-    if let Some(topic) = &queue.options.dead_letter_topic {
+    if let Some(topic) = &queue.options.dead_letter_topic
+        && call.ctx.permits(Permission::Describe, ResourceKind::Group, topic.as_str())
+    {
         reply["deadLetterIsQueue"] = json!(call.broker.queue_info(&call.ctx, topic.as_str()).await.is_ok());
     }
     Ok(reply)

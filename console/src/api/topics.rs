@@ -9,7 +9,10 @@ use tidemill_broker_core::{
     api::{TopicInfo, TopicQuery},
     quoted,
 };
-use tidemill_types::ErrorCode;
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
 
 use super::{Call, PAGE, Reply};
 
@@ -29,6 +32,8 @@ pub(super) fn list(call: &Call<'_>) -> Reply {
 
 pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {
     let name = call.text("name");
+    // The core leaves out a topic that the caller may not see, which would read as a missing one.
+    call.ctx.require(Permission::Describe, ResourceKind::Topic, name)?;
     let found = call.broker.describe(&call.ctx, vec![name.to_owned()])?.topics.pop();
     found.ok_or_else(|| {
         RequestError::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
