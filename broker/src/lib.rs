@@ -13,6 +13,7 @@ mod peers;
 mod request_body;
 mod server;
 mod service;
+mod throttle;
 mod typed;
 
 pub use error::BrokerError;

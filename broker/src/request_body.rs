@@ -27,7 +27,8 @@ const PREFIX: usize = 5;
 /// A request up to this size is not charged, so that heartbeats and fetches never wait behind writes.
 const SMALL: usize = 64 << 10;
 /// No method accepts a larger message. The decoder refuses it from its prefix alone.
-const LARGEST: usize = if producer::MAX_MESSAGE > 16 << 20 { producer::MAX_MESSAGE } else { 16 << 20 };
+pub(crate) const LARGEST: usize =
+    if producer::MAX_MESSAGE > 16 << 20 { producer::MAX_MESSAGE } else { 16 << 20 };
 /// The highest ratio that gzip can reach.
 const MAX_GZIP_RATIO: usize = 1_032;
 /// How long a request waits for memory. Waiting requests fill their connection's window and can hold up the admitted ones, so this is short.

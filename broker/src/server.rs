@@ -44,6 +44,7 @@ use crate::{
         transactions::TransactionService,
         users::UsersService,
     },
+    throttle::Throttled,
     typed::TypedErrors,
 };
 
@@ -169,7 +170,7 @@ pub(crate) async fn start(
         .add_service(reflection_alpha);
     let services =
         TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
-    let services = Authenticated(ChargedRequests(services, slot.clone()), slot.access().clone());
+    let services = Authenticated(Throttled(ChargedRequests(services, slot.clone())), slot.access().clone());
     let access = slot.access().clone();
     let incoming = listener.incoming().map_ok(move |socket| Connection::accept(socket, &access));
     let serve = net::serve_clients(incoming, services, MAX_STREAMS, close.cancelled_owned());

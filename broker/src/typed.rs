@@ -47,7 +47,8 @@ where
 
     fn call(&mut self, mut request: Request<A>) -> Self::Future {
         // A call that comes too late goes no further: not even its body is waited for.
-        let deadline = context::deadline(request.headers());
+        let deadline =
+            request.extensions().get().copied().unwrap_or_else(|| context::deadline(request.headers()));
         if deadline.passed() {
             let late = status(RequestError::deadline_not_written()).into_http();
             return std::future::ready(Ok(late)).boxed();

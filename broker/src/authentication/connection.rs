@@ -6,12 +6,15 @@ use parking_lot::Mutex;
 use tidemill_broker_core::{Access, ConnectionPermit, Principal, RequestError};
 use tidemill_runtime::net::{Admission, ConnectionInfo, Restricted, Socket};
 
+use crate::throttle::Window;
+
 /// What is read of a connection before it authenticates: the HTTP/2 preface and a few requests' headers.
 const UNAUTHENTICATED_BYTES: usize = 64 << 10;
 
 /// An extension of every request.
 pub(crate) struct Connection {
     pub(crate) info: ConnectionInfo,
+    pub(crate) window: Window,
     admission: Admission,
     /// By user. Each request has its own credentials, so a proxy can send those of several users.
     permits: Mutex<HashMap<String, ConnectionPermit>>,
@@ -26,6 +29,7 @@ impl Connection {
         }
         Restricted::new(socket, UNAUTHENTICATED_BYTES, &admission).with_info(Arc::new(Self {
             info,
+            window: Window::default(),
             admission,
             permits: Mutex::default(),
         }))

@@ -119,7 +119,8 @@ fn too_large(transport_message: &str) -> RequestError {
 
 /// Why a stream of requests broke.
 pub(crate) fn broken_stream(status: &Status) -> RequestError {
-    unreadable(status).unwrap_or_else(|| {
+    let over_quota = || from_status(status).filter(|error| error.code() == ErrorCode::QuotaExceeded);
+    unreadable(status).or_else(over_quota).unwrap_or_else(|| {
         RequestError::new(ErrorCode::NotReady, format!("the request stream broke: {}", status.message()))
     })
 }

@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
-    BrokerSlot,
+    BrokerSlot, Patience,
     api::{FetchStreamRequest, FetchStreamResponse},
     limits,
 };
@@ -27,7 +27,8 @@ impl Consumer for ConsumerService {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Reply<v1::FetchResponse> {
         let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
         let request = fetch::request(request.into_inner()).map_err(error::status)?;
-        let found = broker.fetch(&ctx, request).await.map_err(error::status)?;
+        let found =
+            broker.fetch_paced(&ctx, request, Patience::Until(ctx.deadline)).await.map_err(error::status)?;
         let message =
             v1::FetchResponse { partitions: found.partitions.into_iter().map(fetch::fetched).collect() };
         let charges = Charges::default();

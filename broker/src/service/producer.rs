@@ -18,6 +18,7 @@ use super::dispatch::{Reply, call};
 use crate::{
     context,
     convert::{count, error, record, topic_id},
+    throttle,
 };
 
 /// The largest request to this service, in bytes: the batches, and room for the other fields.
@@ -52,8 +53,9 @@ impl Producer for ProducerService {
         let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
         let frames =
             Inbound::of(request, MAX_MESSAGE).map(|f| f.map(frame).map_err(|s| error::broken_stream(&s)));
+        let max_credit = throttle::stream_credit(&ctx.principal);
         let events = broker.produce_stream(ctx, frames.boxed());
-        Ok(Response::new(events.map(|e| e.map(ack).map_err(error::status)).boxed()))
+        Ok(Response::new(events.map(move |e| e.map(|e| ack(e, max_credit)).map_err(error::status)).boxed()))
     }
 
     async fn init_producer(
@@ -143,7 +145,7 @@ fn frame(f: v1::ProduceFrame) -> ProduceFrame {
     }
 }
 
-fn ack(event: ProduceEvent) -> v1::ProduceAck {
+fn ack(event: ProduceEvent, max_credit: u64) -> v1::ProduceAck {
     let result = |(correlation, result): (u64, Result<ProduceOutcome, RequestError>)| match result {
         Ok(done) => v1::ProduceResult {
             correlation,
@@ -158,8 +160,8 @@ fn ack(event: ProduceEvent) -> v1::ProduceAck {
     };
     match event {
         ProduceEvent::Credit(c) => v1::ProduceAck {
-            stream_credit: c.stream_bytes,
-            partition_credit: c.partition_bytes,
+            stream_credit: c.stream_bytes.min(max_credit),
+            partition_credit: c.partition_bytes.min(max_credit),
             results: Vec::new(),
         },
         ProduceEvent::Results(all) => {

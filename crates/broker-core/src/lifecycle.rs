@@ -92,9 +92,10 @@ impl Lifecycle {
         tasks: Supervisor,
     ) -> Result<Self, crate::ConfigError> {
         let tokens = StopTokens::default();
-        let slot = BrokerSlot::new(crate::Access::new(&config)?, tokens.stopping.clone());
+        let metrics = BrokerMetrics::new();
+        let slot = BrokerSlot::new(crate::Access::new(&config, &metrics.access)?, tokens.stopping.clone());
         let endpoint = config.endpoint(bound);
-        Ok(Self { config, clock, endpoint, tasks, metrics: BrokerMetrics::new(), peers, slot, tokens })
+        Ok(Self { config, clock, endpoint, tasks, metrics, peers, slot, tokens })
     }
 
     /// Where fronts find the broker.

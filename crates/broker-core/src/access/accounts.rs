@@ -22,7 +22,7 @@ use super::{
     principal::{Caller, Kind, Method, Principal},
     quota::Usage,
 };
-use crate::{deadline::Deadline, error::RequestError};
+use crate::{deadline::Deadline, error::RequestError, metrics::access::AccessMetrics};
 
 /// Time between two reads of the table's version. It bounds how long a revoked user keeps its access.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
@@ -42,13 +42,13 @@ pub(super) struct Account {
 }
 
 impl Account {
-    fn new(record: UserRecord) -> Arc<Self> {
+    fn new(record: UserRecord, metrics: &AccessMetrics) -> Arc<Self> {
         Arc::new(Self {
             name: record.name.clone(),
             record: RwLock::new(Arc::new(record)),
             revoked: Mutex::default(),
-            usage: Usage::default(),
-            auditor: Auditor::default(),
+            usage: Usage::new(metrics),
+            auditor: Auditor::new(metrics),
         })
     }
 
@@ -56,7 +56,7 @@ impl Account {
         self.record.read().clone()
     }
 
-    fn update(&self, new: UserRecord) {
+    pub(super) fn update(&self, new: UserRecord) {
         let old = self.record();
         let keeps_access = old.version == new.version
             || (old.signing_key == new.signing_key
@@ -112,6 +112,7 @@ struct Table {
 pub(super) struct Accounts {
     /// The user of the administrator's token file. It hides a stored user of its name.
     pub(super) built_in: Option<UserRecord>,
+    metrics: AccessMetrics,
     table: RwLock<Table>,
     quorum: OnceLock<MetaClient>,
     /// When the last read began, and its result. It is locked during a read.
@@ -119,9 +120,10 @@ pub(super) struct Accounts {
 }
 
 impl Accounts {
-    pub(super) fn new(built_in: Option<UserRecord>) -> Self {
+    pub(super) fn new(built_in: Option<UserRecord>, metrics: AccessMetrics) -> Self {
         let accounts = Self {
             built_in,
+            metrics,
             table: RwLock::default(),
             quorum: OnceLock::new(),
             last_read: Default::default(),
@@ -221,7 +223,7 @@ impl Accounts {
                     account.update(user);
                     account
                 }
-                None => Account::new(user),
+                None => Account::new(user, &self.metrics),
             };
             let user = account.record();
             table.by_digest.extend(user.credential.iter().map(|c| (c.digest.0, account.clone())));
@@ -261,7 +263,7 @@ mod tests {
             (vec![recreated], true),
             (Vec::new(), true),
         ] {
-            let accounts = Accounts::new(None);
+            let accounts = Accounts::new(None, AccessMetrics::default());
             accounts.replace(Some(1), vec![user(1, "read:topic:a")]);
             let principal = accounts.cached(Key::Name("app")).unwrap().principal(Method::Token, None);
             accounts.replace(Some(2), next);

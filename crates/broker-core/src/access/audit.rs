@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 
 use super::{principal::Method, quota::Bucket};
-use crate::{context::RequestContext, error::RequestError};
+use crate::{context::RequestContext, error::RequestError, metrics::access::AccessMetrics};
 
 /// Lines per second for each principal, for its denials and for its allowed requests.
 const RATE: u64 = 20;
@@ -11,8 +11,8 @@ const RATE: u64 = 20;
 const BURST: u64 = 200;
 
 /// Limits the lines of one principal, so that it can neither flood the log nor hide the lines of others.
-#[derive(Default)]
 pub(super) struct Auditor {
+    metrics: AccessMetrics,
     allowed: Mutex<Limit>,
     denied: Mutex<Limit>,
 }
@@ -35,6 +35,10 @@ impl Limit {
 }
 
 impl Auditor {
+    pub(super) fn new(metrics: &AccessMetrics) -> Self {
+        Self { metrics: metrics.clone(), allowed: Mutex::default(), denied: Mutex::default() }
+    }
+
     pub(super) fn decision(
         &self,
         ctx: &RequestContext,
@@ -43,6 +47,7 @@ impl Auditor {
         resource: impl FnOnce() -> String,
         error: Option<&RequestError>,
     ) {
+        self.metrics.denials.inc_by(error.is_some().into());
         let Some(suppressed) = if error.is_some() { &self.denied } else { &self.allowed }.lock().pass()
         else {
             return;
@@ -64,6 +69,7 @@ impl Auditor {
     }
 
     pub(super) fn failed_authentication(&self, ctx: &RequestContext, error: &RequestError) {
+        self.metrics.failed_authentications.inc();
         let Some(suppressed) = self.denied.lock().pass() else { return };
         tracing::info!(
             target: "audit",

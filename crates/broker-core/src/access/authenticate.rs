@@ -18,6 +18,7 @@ use crate::{
     config::{BrokerConfig, ConfigError},
     context::RequestContext,
     error::RequestError,
+    metrics::access::AccessMetrics,
 };
 
 /// What a client presents besides its certificate.
@@ -63,26 +64,26 @@ impl From<AuthError> for RequestError {
 }
 
 impl Access {
-    pub(crate) fn new(config: &BrokerConfig) -> Result<Self, ConfigError> {
+    pub(crate) fn new(config: &BrokerConfig, metrics: &AccessMetrics) -> Result<Self, ConfigError> {
         let (mode, internal_tls) = (config.auth, ServerTls::internal_mode());
         if mode != AuthMode::Off && internal_tls != Mode::Required {
             let why = "it needs --tls-dir and --internal-tls required, or callers could bypass the broker";
             return Err(ConfigError { key: "auth", why: why.to_owned() });
         }
         let trusted = |name: &str, method, manages_users| {
-            let auditor = (mode != AuthMode::Off).then(Auditor::default);
+            let auditor = (mode != AuthMode::Off).then(|| Auditor::new(metrics));
             let name = format!("system:{name}");
             Principal(Kind::Trusted(Arc::new(Trusted { name, method, manages_users, auditor })))
         };
         Ok(Self {
             mode,
             internal_tls,
-            accounts: Accounts::new(config::administrator(config)?),
+            accounts: Accounts::new(config::administrator(config)?, metrics.clone()),
             verifier: config::verifier(config)?,
             anonymous: trusted("anonymous", Method::None, mode == AuthMode::Off),
             broker: trusted(Role::Broker.as_str(), Method::Role, true),
             operator: trusted(Role::Operator.as_str(), Method::Role, true),
-            auditor: Auditor::default(),
+            auditor: Auditor::new(metrics),
         })
     }
 

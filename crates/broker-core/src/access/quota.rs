@@ -15,8 +15,12 @@ use tokio::time::Instant;
 use super::{
     accounts::Account,
     principal::{Kind, Method, Principal},
+    read_turn::Reads,
 };
-use crate::error::{RequestError, quoted};
+use crate::{
+    error::{RequestError, quoted},
+    metrics::access::AccessMetrics,
+};
 
 /// A rate that is limited per user and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,11 +33,33 @@ pub enum Quota {
     Requests,
 }
 
+impl Quota {
+    /// Its name in metrics.
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            Self::BytesIn => "bytes_in",
+            Self::BytesOut => "bytes_out",
+            Self::Requests => "requests",
+        }
+    }
+
+    /// What it counts, for people.
+    pub(super) fn unit(self) -> &'static str {
+        match self {
+            Self::BytesIn => "bytes in",
+            Self::BytesOut => "bytes out",
+            Self::Requests => "requests",
+        }
+    }
+}
+
 /// A token bucket that can go into debt, so that a request larger than the burst is slowed and not refused.
 #[derive(Default)]
 pub(super) struct Bucket {
     /// Tokens taken and not yet refilled.
-    used: f64,
+    pub(super) used: f64,
+    /// Tokens refilled or given back so far.
+    pub(super) repaid: f64,
     updated: Option<Instant>,
 }
 
@@ -41,7 +67,13 @@ impl Bucket {
     fn refill(&mut self, rate: u64) {
         let now = Instant::now();
         let elapsed = self.updated.replace(now).map_or(0.0, |at| (now - at).as_secs_f64());
-        self.used = (self.used - elapsed * rate as f64).max(0.0);
+        self.repay(elapsed * rate as f64);
+    }
+
+    pub(super) fn repay(&mut self, tokens: f64) {
+        let tokens = tokens.min(self.used);
+        self.used -= tokens;
+        self.repaid += tokens;
     }
 
     /// Takes `amount` from a bucket that holds one second of `rate`. Returns the time until it is out of debt.
@@ -61,10 +93,38 @@ impl Bucket {
 }
 
 /// What one user currently uses of this broker.
-#[derive(Default)]
 pub(super) struct Usage {
     buckets: [Mutex<Bucket>; 3],
     connections: AtomicU64,
+    pub(super) reads: Reads,
+    pub(super) metrics: AccessMetrics,
+}
+
+impl Usage {
+    pub(super) fn new(metrics: &AccessMetrics) -> Self {
+        let (buckets, connections, reads) = Default::default();
+        Self { buckets, connections, reads, metrics: metrics.clone() }
+    }
+}
+
+impl Account {
+    /// The limit per second, or 0 for none.
+    pub(super) fn rate(&self, quota: Quota) -> u64 {
+        let quotas = self.record().quotas;
+        match quota {
+            Quota::BytesIn => quotas.bytes_in_per_second,
+            Quota::BytesOut => quotas.bytes_out_per_second,
+            Quota::Requests => quotas.requests_per_second,
+        }
+    }
+
+    /// Calls `f` with the refilled bucket and the rate. Returns `None` if the user has no such quota.
+    pub(super) fn with_bucket<T>(&self, quota: Quota, f: impl FnOnce(&mut Bucket, u64) -> T) -> Option<T> {
+        let rate = Some(self.rate(quota)).filter(|rate| *rate > 0)?;
+        let mut bucket = self.usage.buckets[quota as usize].lock();
+        bucket.refill(rate);
+        Some(f(&mut bucket, rate))
+    }
 }
 
 /// Counts as one connection of a user until it is dropped.
@@ -79,7 +139,7 @@ impl Drop for ConnectionPermit {
 }
 
 impl Principal {
-    fn metered(&self) -> Option<&Arc<Account>> {
+    pub(super) fn metered(&self) -> Option<&Arc<Account>> {
         match &self.0 {
             Kind::User(caller) if caller.method != Method::Forwarded => Some(&caller.account),
             _ => None,
@@ -89,12 +149,7 @@ impl Principal {
     /// Adds `amount` to the user's usage. Returns how long the client must pause to be within this quota again.
     pub fn charge(&self, quota: Quota, amount: u64) -> Duration {
         let Some(account) = self.metered() else { return Duration::ZERO };
-        let quotas = account.record().quotas;
-        let rate = match quota {
-            Quota::BytesIn => quotas.bytes_in_per_second,
-            Quota::BytesOut => quotas.bytes_out_per_second,
-            Quota::Requests => quotas.requests_per_second,
-        };
+        let rate = account.rate(quota);
         if rate == 0 {
             Duration::ZERO
         } else {
@@ -112,13 +167,16 @@ impl Principal {
         let has_room = |open: u64| (limit == 0 || open < limit).then_some(open + 1);
         match account.usage.connections.try_update(Ordering::Relaxed, Ordering::Relaxed, has_room) {
             Ok(_) => Ok(ConnectionPermit(Some(account.clone()))),
-            Err(_) => Err(RequestError::new(
-                ErrorCode::QuotaExceeded,
-                format!(
-                    "user {} has reached its quota of {limit} connections to this broker",
-                    quoted(self.name())
-                ),
-            )),
+            Err(_) => {
+                account.usage.metrics.refused("connections");
+                Err(RequestError::new(
+                    ErrorCode::QuotaExceeded,
+                    format!(
+                        "user {} has reached its quota of {limit} connections to this broker",
+                        quoted(self.name())
+                    ),
+                ))
+            }
         }
     }
 }

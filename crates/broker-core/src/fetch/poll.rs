@@ -11,9 +11,9 @@ use tidemill_record::Limits;
 
 use super::{items::Item, read, records, room::Room};
 use crate::{
+    access::{Patience, ReadTurn},
     api::{FetchRequest, FetchResponse},
     broker::Broker,
-    budget::Charge,
     context::RequestContext,
     deadline::Deadline,
     error::RequestError,
@@ -35,9 +35,36 @@ impl Broker {
         ctx: &RequestContext,
         request: FetchRequest,
     ) -> Result<FetchResponse, RequestError> {
+        self.fetch_with(ctx, request, None).await
+    }
+
+    /// As [`Self::fetch`], but it first waits for the caller's quota of bytes out, and charges what it reads.
+    ///
+    /// # Errors
+    /// As [`Self::fetch`], or `QUOTA_EXCEEDED`.
+    pub async fn fetch_paced(
+        &self,
+        ctx: &RequestContext,
+        request: FetchRequest,
+        patience: Patience,
+    ) -> Result<FetchResponse, RequestError> {
+        self.fetch_with(ctx, request, Some(patience)).await
+    }
+
+    async fn fetch_with(
+        &self,
+        ctx: &RequestContext,
+        request: FetchRequest,
+        pacing: Option<Patience>,
+    ) -> Result<FetchResponse, RequestError> {
         /// Each fetch starts at another partition, so that the size limit does not starve the last ones.
         static TURN: AtomicUsize = AtomicUsize::new(0);
-        let (max_bytes, min_bytes) = size_limits(&request)?;
+        let (mut max_bytes, mut min_bytes) = size_limits(&request)?;
+        // A smaller limit on decoded records would make the next fetch read the same batch again.
+        if pacing.is_some() && !request.decode {
+            max_bytes = max_bytes.min(ctx.principal.read_limit(u32::MAX) as usize);
+            min_bytes = min_bytes.min(max_bytes);
+        }
         let wait = ctx.deadline.at_most(Duration::from_millis(request.max_wait_ms.into()));
         let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
         let mut items: Vec<Item> =
@@ -46,7 +73,7 @@ impl Broker {
         let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
             let mut room = Room::new(max_bytes, workspace);
-            self.fill(ctx, &mut items, start, &mut room, (min_bytes, wait)).await?;
+            self.fill(ctx, &mut items, start, &mut room, (min_bytes, wait), pacing).await?;
             if !request.decode {
                 break (items.into_iter().map(Item::into_response).collect(), room);
             }
@@ -83,9 +110,21 @@ impl Broker {
         start: usize,
         room: &mut Room,
         (min_bytes, wait): (usize, Deadline),
+        pacing: Option<Patience>,
     ) -> Result<(), RequestError> {
         loop {
-            if ctx.deadline.bound(read::round(self, items, start, room)).await.is_err() && room.used == 0 {
+            let turn = match pacing {
+                // A fetch that holds memory does not wait.
+                Some(patience) if room.is_unused() => ReadTurn::wait(ctx, patience).await?,
+                _ => ReadTurn::default(),
+            };
+            let before = room.used;
+            let read = ctx.deadline.bound(read::round(self, items, start, room)).await;
+            if pacing.is_some() {
+                ctx.principal.charge_read(room.used - before);
+            }
+            drop(turn);
+            if read.is_err() && room.used == 0 {
                 return Err(RequestError::deadline());
             }
             if let Some(bytes) = room.take_shortfall() {
@@ -106,7 +145,7 @@ impl Broker {
             }
             let _waiting = Waiting::new(&self.metrics.fetch_waiting);
             if room.used == 0 {
-                room.charge = Charge::default();
+                room.release();
             }
             let until = if room.used == 0 { wait } else { wait.at_most(PRESSURE_CHECK) };
             if !self.wait_for_data(items, until).await || wait.passed() {

@@ -18,6 +18,8 @@ pub(super) struct Room {
     workspace: usize,
     /// The charge was waited for, so the next first batch is kept whatever its size.
     prepaid: bool,
+    /// The charge was waited for, and has not been given back.
+    waited: bool,
     /// The memory that the first read needed and did not get.
     shortfall: Option<usize>,
 }
@@ -25,7 +27,16 @@ pub(super) struct Room {
 impl Room {
     pub(super) fn new(max_bytes: usize, workspace: usize) -> Self {
         let charge = Charge::default();
-        Self { left: max_bytes, used: 0, full: false, charge, workspace, prepaid: false, shortfall: None }
+        Self {
+            left: max_bytes,
+            used: 0,
+            full: false,
+            charge,
+            workspace,
+            prepaid: false,
+            waited: false,
+            shortfall: None,
+        }
     }
 
     /// Cuts `read` to what fits, and charges for it. Without memory, nothing of it is kept.
@@ -51,6 +62,17 @@ impl Room {
     /// Continues with the memory that was waited for.
     pub(super) fn prepay(&mut self, charge: Charge) {
         (self.charge, self.prepaid, self.full) = (charge, true, false);
+        self.waited = true;
+    }
+
+    /// Gives back the memory of an empty response.
+    pub(super) fn release(&mut self) {
+        (self.charge, self.waited) = (Charge::default(), false);
+    }
+
+    /// Whether it holds no memory.
+    pub(super) fn is_unused(&self) -> bool {
+        self.used == 0 && !self.waited
     }
 }
 

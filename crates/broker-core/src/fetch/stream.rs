@@ -8,6 +8,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
+    access::Patience,
     api::{FetchRequest, FetchResponse, FetchStreamRequest, FetchStreamResponse, FetchedPartition, Record},
     broker::Broker,
     context::RequestContext,
@@ -52,7 +53,7 @@ async fn serve(
         if in_progress.is_none()
             && let Some(request) = cursor.next_fetch()
         {
-            in_progress = Some(Box::pin(broker.fetch(ctx, request)));
+            in_progress = Some(Box::pin(broker.fetch_paced(ctx, request, Patience::Unlimited)));
         }
         if in_progress.is_none() && !more {
             return Ok(());

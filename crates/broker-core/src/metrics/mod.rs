@@ -1,5 +1,6 @@
 //! A broker's metrics. They are documented in `docs/ops/broker.md`.
 
+pub(crate) mod access;
 mod compaction;
 pub(crate) mod lag;
 mod queues;
@@ -55,6 +56,7 @@ pub(crate) struct BrokerMetrics {
     pub(crate) tail_cache_bytes: Gauge<u64, AtomicU64>,
     pub(crate) tail_cache_hits: Counter,
     pub(crate) tail_cache_misses: Counter,
+    pub(crate) access: access::AccessMetrics,
     pub(crate) compaction: CompactionMetrics,
     pub(crate) tier: tier::TierMetrics,
     pub(crate) lag: LagMetrics,
@@ -101,6 +103,7 @@ impl BrokerMetrics {
             tail_cache_hits: Counter::default(),
             tail_cache_misses: Counter::default(),
             bucket: crate::bucket::BucketMetrics::default(),
+            access: access::AccessMetrics::default(),
             compaction: CompactionMetrics::default(),
             tier: tier::TierMetrics::default(),
             lag: LagMetrics::default(),
@@ -209,6 +212,7 @@ impl BrokerMetrics {
         );
         r.register("tail_cache_hits", "Reads served from the tail cache", self.tail_cache_hits.clone());
         r.register("tail_cache_misses", "Reads that went to bookies", self.tail_cache_misses.clone());
+        self.access.fill(r);
         self.bucket.fill(r);
         self.compaction.fill(r);
         self.tier.fill(r);

@@ -8,6 +8,7 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::chunk::{Chunk, is_compressed};
 use crate::{
+    access::{Patience, ReadTurn},
     api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
     broker::Broker,
     budget::Charge,
@@ -45,12 +46,16 @@ pub(super) async fn fetch(
     wanted: &[Wanted],
     isolation: Isolation,
 ) -> Result<Fetched, RequestError> {
+    let mut turn = ReadTurn::wait(ctx, Patience::Unlimited).await?;
     let budget = &broker.messages.consume_budget;
     let mut charge = Charge::default();
     let mut allowance = DECOMPRESS_BYTES;
     // A long poll holds no memory. If there is no room for what it returns, the data is dropped and fetched again.
     loop {
-        let (parts, failed) = read(broker, ctx, target, wanted, isolation).await?;
+        let (parts, failed) = turn.long_poll(read(broker, ctx, target, wanted, isolation)).await?;
+        if ctx.principal.is_overdrawn() {
+            return Ok(Fetched { failed, ..Fetched::default() });
+        }
         let batches = || parts.iter().flat_map(|(_, batches)| batches);
         // Twice: a front copies the records into its response.
         let raw = 2 * batches().map(|b| b.bytes.len()).sum::<usize>();
@@ -72,6 +77,7 @@ pub(super) async fn fetch(
             continue;
         };
         budget.try_resize(&mut charge, raw + 2 * used);
+        ctx.principal.charge_read(raw / 2);
         return Ok(Fetched { chunks, charge: Arc::new(charge), failed });
     }
 }
@@ -108,7 +114,7 @@ async fn read(
     let partitions = wanted.iter().map(partition).collect();
     let request = FetchRequest {
         partitions,
-        max_bytes: MAX_BYTES,
+        max_bytes: ctx.principal.read_limit(MAX_BYTES),
         max_wait_ms: MAX_WAIT_MS,
         isolation,
         ..FetchRequest::default()
