@@ -1,12 +1,20 @@
 //! What a handler knows about a request besides its body.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tidemill_broker_core::{Broker, Deadline, Listener, RequestContext};
-use tidemill_kafka_wire::RequestHeader;
+use tidemill_broker_core::{AuthMode, Broker, Deadline, Listener, RequestContext};
+use tidemill_kafka_wire::{ApiKey, RequestHeader};
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
 use tokio::sync::{Mutex, Semaphore};
 
-use crate::share_sessions::Sessions;
+use crate::{
+    codes::{self, Refusal},
+    names,
+    share_sessions::Sessions,
+};
 
 /// Timeout of a request that names none. It is below the 30 seconds after which clients give up.
 const TIMEOUT: Duration = Duration::from_secs(25);
@@ -18,6 +26,9 @@ const MAX_TIMEOUT_MS: i32 = 300_000;
 pub(crate) struct Settings {
     pub(crate) listener: Listener,
     pub(crate) auto_create_topics: bool,
+    pub(crate) auth: AuthMode,
+    /// The name of each API in the audit log.
+    pub(crate) operations: HashMap<ApiKey, Arc<str>>,
     pub(crate) metrics: crate::metrics::ListenerMetrics,
     /// What its share sessions may still use.
     pub(crate) share_budget: Arc<Semaphore>,
@@ -35,6 +46,46 @@ pub(crate) struct Call {
 }
 
 impl Call {
+    /// Checks a grant ahead of the core: to return the code of that kind of resource, or before revealing that it exists.
+    pub(crate) fn check(
+        &self,
+        permission: Permission,
+        kind: ResourceKind,
+        name: &str,
+    ) -> Result<(), Refusal> {
+        // The core audits what it allows.
+        if self.ctx.permits(permission, kind, name) {
+            return Ok(());
+        }
+        self.ctx.require(permission, kind, name).map_err(|e| match e.code() {
+            ErrorCode::PermissionDenied => Refusal(codes::denied(kind), e.to_string()),
+            _ => e.into(),
+        })
+    }
+
+    pub(crate) fn check_topic(&self, permission: Permission, name: &str) -> Result<(), Refusal> {
+        self.check(permission, ResourceKind::Topic, name)
+    }
+
+    /// As [`Self::check`], for the group that the client calls `id`.
+    pub(crate) fn check_group(&self, permission: Permission, id: &str) -> Result<(), Refusal> {
+        let name = names::group(id)
+            .map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))?;
+        self.check(permission, ResourceKind::Group, name.as_str())
+    }
+
+    /// Whether a response may mention a topic that the request did not name.
+    pub(crate) fn sees(&self, topic: &str) -> bool {
+        self.ctx.permits(Permission::Describe, ResourceKind::Topic, topic)
+    }
+
+    /// The field of authorized operations of a group, if it is `wanted`.
+    pub(crate) fn group_operations(&self, wanted: bool, id: &str) -> i32 {
+        names::group(id).map_or(i32::MIN, |name| {
+            crate::acl::authorized(wanted, &self.ctx, ResourceKind::Group, name.as_str())
+        })
+    }
+
     /// Starts the default timeout.
     pub(crate) fn started(mut self) -> Self {
         self.ctx.deadline = Deadline::within(TIMEOUT);

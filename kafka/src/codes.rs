@@ -3,7 +3,7 @@
 use tidemill_broker_core::RequestError;
 use tidemill_group::{GroupError, classic::ClassicError};
 use tidemill_kafka_wire::Code;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::ResourceKind};
 
 /// A refusal with its reason, for responses that have a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +12,22 @@ pub(crate) struct Refusal(pub(crate) Code, pub(crate) String);
 impl From<RequestError> for Refusal {
     fn from(e: RequestError) -> Self {
         Self(admin(&e), e.to_string())
+    }
+}
+
+impl From<Refusal> for Code {
+    fn from(refusal: Refusal) -> Self {
+        refusal.0
+    }
+}
+
+/// The code for a missing grant.
+pub(crate) fn denied(kind: ResourceKind) -> Code {
+    match kind {
+        ResourceKind::Topic => Code::TOPIC_AUTHORIZATION_FAILED,
+        ResourceKind::Group => Code::GROUP_AUTHORIZATION_FAILED,
+        ResourceKind::Transaction => Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+        ResourceKind::Cluster => Code::CLUSTER_AUTHORIZATION_FAILED,
     }
 }
 
@@ -26,6 +42,7 @@ fn common(e: &RequestError, temporary: Code) -> Code {
         ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::TopicTombstoned => {
             Code::UNKNOWN_TOPIC_OR_PARTITION
         }
+        ErrorCode::PermissionDenied => Code::TOPIC_AUTHORIZATION_FAILED,
         ErrorCode::InvalidTopicName => Code::INVALID_TOPIC_EXCEPTION,
         ErrorCode::InvalidGroupName => Code::INVALID_GROUP_ID,
         ErrorCode::InvalidArgument | ErrorCode::Unsupported => Code::INVALID_REQUEST,
@@ -85,6 +102,7 @@ pub(crate) fn admin(e: &RequestError) -> Code {
 pub(crate) fn coordinator(e: &RequestError) -> Code {
     match e.code() {
         ErrorCode::NotOwner => Code::NOT_COORDINATOR,
+        ErrorCode::PermissionDenied => Code::GROUP_AUTHORIZATION_FAILED,
         ErrorCode::UnknownGroup => Code::GROUP_ID_NOT_FOUND,
         ErrorCode::UnknownMember => Code::UNKNOWN_MEMBER_ID,
         ErrorCode::FencedMember => Code::ILLEGAL_GENERATION,
@@ -95,6 +113,11 @@ pub(crate) fn coordinator(e: &RequestError) -> Code {
         // This also makes clients look the coordinator up again, which is right whether it is loading or has moved.
         _ => common(e, Code::COORDINATOR_NOT_AVAILABLE),
     }
+}
+
+/// An error of a request about a transactional id.
+pub(crate) fn transaction(e: &RequestError) -> Code {
+    if e.code() == ErrorCode::PermissionDenied { denied(ResourceKind::Transaction) } else { coordinator(e) }
 }
 
 /// A refusal of the group coordinator.
@@ -140,7 +163,7 @@ mod tests {
             Code::CONCURRENT_TRANSACTIONS,
         ];
         for code in ErrorCode::ALL.iter().filter(|code| code.retryable()) {
-            for translate in [write, read, admin, coordinator] {
+            for translate in [write, read, admin, coordinator, transaction] {
                 assert!(retried.contains(&translate(&RequestError::new(*code, "fault"))), "{code:?}");
             }
         }

@@ -4,6 +4,7 @@
 //! earlier ones have their responses, as in Kafka.
 
 use std::{
+    future::ready,
     io::{self, IoSlice},
     sync::Arc,
     time::Duration,
@@ -11,8 +12,11 @@ use std::{
 
 use bytes::Bytes;
 use tidemill_broker_core::{Broker, Deadline, FrontContext, RequestCharge, RequestContext, RequestError};
-use tidemill_kafka_wire::{ApiKey, DecodeError, RequestHeader};
-use tidemill_runtime::net::Socket;
+use tidemill_kafka_wire::{
+    ApiKey, Code, DecodeError, Reader, RequestHeader, Wire,
+    messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
+};
+use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
     sync::{Semaphore, mpsc},
@@ -23,12 +27,18 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     call::{Call, Settings},
     dispatch::{self, Pending, Reply},
+    login::{self, Login},
+    throttle,
 };
 
 /// Largest produce request, in bytes. It is Kafka's default limit.
 const MAX_PRODUCE_FRAME: usize = 100 << 20;
 /// Largest request of any other API, in bytes.
 const MAX_FRAME: usize = 8 << 20;
+/// Largest SASL message, and largest request before authentication, in bytes.
+const MAX_LOGIN_FRAME: usize = 32 << 10;
+/// All that a connection may send before it has authenticated, in bytes.
+const MAX_LOGIN_BYTES: usize = 64 << 10;
 /// API key, version, correlation id and the length of the client id.
 const MIN_FRAME: usize = 10;
 /// Requests of one connection that may wait for their responses.
@@ -46,6 +56,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a new connection waits for the broker to publish its addresses.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// A client that is silent for this long is taken not to use SASL. It is below the time that it has to authenticate.
+const CERTIFICATE_DELAY: Duration = Duration::from_secs(5);
+/// Time for the responses in flight once the credentials have expired or were revoked.
+const GRACE: Duration = Duration::from_secs(1);
 
 /// Why a connection is closed.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +71,7 @@ pub(crate) enum Closed {
     #[error("{0}")]
     Broker(#[from] RequestError),
     #[error(
-        "a request has {found} bytes; expected {MIN_FRAME} to {max}. This listener uses neither TLS nor SASL"
+        "a request has {found} bytes; expected {MIN_FRAME} to {max}. Check the client's security.protocol"
     )]
     Length { found: i32, max: usize },
     #[error("version {version} of API {key} is not supported")]
@@ -75,13 +89,10 @@ struct Connection {
 }
 
 pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontContext) {
-    let remote = if let Socket::Kernel(stream) = &socket { stream.peer_addr().ok() } else { None };
-    // A dual-stack listener sees IPv4 clients as `::ffff:a.b.c.d`.
-    let remote = remote.map(|at| std::net::SocketAddr::new(at.ip().to_canonical(), at.port()));
+    let remote = socket.info().remote_addr;
     let disconnect = CancellationToken::new();
     let anonymous = RequestContext::anonymous(settings.listener, Deadline::NONE);
-    let principal = front.slot.access().without_credentials(&socket.peer()).unwrap_or_default();
-    let ctx = RequestContext { principal, remote, disconnect: Some(disconnect.clone()), ..anonymous };
+    let ctx = RequestContext { remote, disconnect: Some(disconnect.clone()), ..anonymous };
     let connection = Connection { front, settings, ctx };
     match disconnect.run_until_cancelled(connection.run(socket)).await {
         None | Some(Ok(())) => {}
@@ -103,32 +114,68 @@ impl Connection {
     async fn run(&self, socket: Socket) -> Result<(), Closed> {
         let broker = self.front.slot.get()?.clone();
         broker.listeners_advertised(Deadline::within(STARTUP_TIMEOUT)).await?;
-        let (input, output) = tokio::io::split(socket);
+        let login = Login::new(&broker, self.front.slot.access(), socket.peer());
+        let (input, output) = tokio::io::split(Restricted::new(socket, MAX_LOGIN_BYTES, &login.admission));
         let (queue, responses) = mpsc::channel(MAX_IN_FLIGHT);
         // A stopping broker reads no more requests, but sends the responses that it owes.
-        let read = async {
-            let stopping = &self.front.tokens.stopping;
-            stopping
-                .run_until_cancelled(self.read(&broker, BufReader::new(input), queue))
-                .await
-                .unwrap_or(Ok(()))
+        let stop = self.front.tokens.stopping.child_token();
+        let principals = login.principal.subscribe();
+        let ended = async {
+            let error = login::ended(principals).await;
+            stop.cancel();
+            tokio::time::sleep(GRACE).await;
+            error
         };
-        tokio::try_join!(read, self.write(&broker, output, responses)).map(drop)
+        let read = Box::pin(self.read(&broker, login, BufReader::new(input), queue));
+        let read = async { stop.run_until_cancelled(read).await.unwrap_or(Ok(())) };
+        tokio::select! {
+            result = async { tokio::try_join!(read, self.write(&broker, output, responses)) } => result.map(drop),
+            error = ended => Err(error.into()),
+        }
+    }
+
+    fn context(&self, login: &Login<'_>, api: ApiKey) -> RequestContext {
+        let (principal, operation) =
+            (login.principal.borrow().clone(), self.settings.operations.get(&api).cloned());
+        RequestContext { principal, operation, ..self.ctx.clone() }
+    }
+
+    /// Waits for the next request, and authenticates the client by its certificate if the request needs that.
+    async fn next_request(
+        &self,
+        login: &mut Login<'_>,
+        input: &mut BufReader<impl AsyncRead + Unpin>,
+    ) -> Result<(ApiKey, usize, [u8; 4]), Closed> {
+        if login.has_unused_certificate() {
+            match timeout(CERTIFICATE_DELAY, input.fill_buf()).await {
+                Ok(filled) => filled.map(drop)?,
+                Err(_) => Box::pin(login.use_certificate(&self.ctx)).await?,
+            }
+        }
+        if input.fill_buf().await?.is_empty() {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        let (api, len, start) = timeout(TRANSFER_TIMEOUT, read_start(input)).await??;
+        if !(login.admission.is_granted() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
+            let ctx = self.context(login, api);
+            Box::pin(login.use_certificate(&ctx)).await?;
+        }
+        Ok((api, len, start))
     }
 
     async fn read(
         &self,
         broker: &Arc<Broker>,
+        mut login: Login<'_>,
         mut input: BufReader<impl AsyncRead + Unpin>,
         queue: mpsc::Sender<Pending>,
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
         let share_sessions = Arc::default();
         loop {
-            if input.fill_buf().await?.is_empty() {
-                return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
-            }
-            let (api, len, start) = timeout(TRANSFER_TIMEOUT, read_start(&mut input)).await??;
+            let (api, len, start) = self.next_request(&mut login, &mut input).await?;
+            let ctx = self.context(&login, api);
+            throttle::admit(&ctx.principal, api, len).await;
             let Ok(place) = queue.reserve().await else { return Ok(()) };
             let turn = match api {
                 ApiKey::Produce => None,
@@ -137,11 +184,28 @@ impl Connection {
             let (frame, mut charge) = self.read_frame(broker, &mut input, start, len).await?;
             self.settings.metrics.count_request(api);
             let (header, mut body) = RequestHeader::decode(api, frame)?;
+            if api == ApiKey::ApiVersions {
+                place.send(Box::pin(ready(Ok(dispatch::api_versions(
+                    &ctx.principal,
+                    header,
+                    !login.is_open,
+                )))));
+                continue;
+            }
+            if dispatch::is_sasl(api) {
+                drop(place);
+                if let Err(error) = Box::pin(sasl(&mut login, &ctx, (header, body), &mut input, &queue)).await
+                {
+                    // The writer closes the connection after it has sent the refusal.
+                    return send(&queue, Err(error)).await;
+                }
+                continue;
+            }
             let call = Call {
                 broker: broker.clone(),
                 settings: self.settings.clone(),
                 header,
-                ctx: self.ctx.clone(),
+                ctx,
                 share_sessions: Arc::clone(&share_sessions),
             };
             if api == ApiKey::Produce {
@@ -216,6 +280,54 @@ impl Connection {
     }
 }
 
+async fn send(queue: &mpsc::Sender<Pending>, reply: Result<Reply, Closed>) -> Result<(), Closed> {
+    let place = queue.reserve().await.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
+    place.send(Box::pin(ready(reply)));
+    Ok(())
+}
+
+/// Serves a SASL request.
+async fn sasl(
+    login: &mut Login<'_>,
+    ctx: &RequestContext,
+    (header, mut body): (RequestHeader, Reader),
+    input: &mut (impl AsyncRead + Unpin),
+    queue: &mpsc::Sender<Pending>,
+) -> Result<(), Closed> {
+    if header.api == ApiKey::SaslAuthenticate {
+        let token = SaslAuthenticateRequest::read(&mut body)?.token;
+        let error = match login.step(ctx, &token).await {
+            Ok(response) => return send(queue, Ok(Reply::new(&header, &response))).await,
+            Err(error) => error,
+        };
+        // Clients give up after a refusal, but try again after a lost connection.
+        if !error.code().retryable() {
+            let (error, message) = (Code::SASL_AUTHENTICATION_FAILED, Some(error.to_string()));
+            let response = SaslAuthenticateResponse { error, message, ..Default::default() };
+            send(queue, Ok(Reply::new(&header, &response))).await?;
+        }
+        return Err(error.into());
+    }
+    let (response, result) = login.handshake(ctx, &SaslHandshakeRequest::read(&mut body)?.mechanism);
+    send(queue, Ok(Reply::new(&header, &response))).await?;
+    result?;
+    // After version 0, the messages of both sides have a length but no header.
+    while header.version == 0 && login.is_exchanging() {
+        let message = timeout(TRANSFER_TIMEOUT, read_bare_message(input)).await??;
+        let token = login.step(ctx, &message).await?.token;
+        let length = u32::try_from(token.len()).unwrap_or(u32::MAX).to_be_bytes();
+        send(queue, Ok(Reply { buffers: vec![[&length[..], &token].concat().into()], charge: None })).await?;
+    }
+    Ok(())
+}
+
+async fn read_bare_message(input: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>, Closed> {
+    let (found, max, mut message) = (input.read_i32().await?, MAX_LOGIN_FRAME, Vec::new());
+    let len = usize::try_from(found).ok().filter(|len| *len <= max).ok_or(Closed::Length { found, max })?;
+    fill(input, &mut message, len).await?;
+    Ok(message)
+}
+
 /// Reads a frame's length, API key and version, and checks them before anything is allocated.
 async fn read_start(input: &mut (impl AsyncRead + Unpin)) -> Result<(ApiKey, usize, [u8; 4]), Closed> {
     let found = input.read_i32().await?;
@@ -232,7 +344,12 @@ async fn read_start(input: &mut (impl AsyncRead + Unpin)) -> Result<(ApiKey, usi
     let api = ApiKey::from_number(key)
         .filter(|api| *api == ApiKey::ApiVersions || api.versions().contains(&version))
         .ok_or(Closed::Unsupported { key, version })?;
-    Ok((api, within(if api == ApiKey::Produce { MAX_PRODUCE_FRAME } else { MAX_FRAME })?, start))
+    let max = match api {
+        ApiKey::Produce => MAX_PRODUCE_FRAME,
+        ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => MAX_LOGIN_FRAME,
+        _ => MAX_FRAME,
+    };
+    Ok((api, within(max)?, start))
 }
 
 /// Reads until `frame` has `len` bytes.
@@ -255,5 +372,5 @@ async fn write_all(output: &mut (impl AsyncWrite + Unpin), buffers: &[Bytes]) ->
             written => IoSlice::advance_slices(&mut left, written),
         }
     }
-    Ok(())
+    Ok(timeout(TRANSFER_TIMEOUT, output.flush()).await??)
 }

@@ -1,15 +1,13 @@
 //! Decodes a request and chooses its handler.
 
-use std::future::ready;
-
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
-use tidemill_broker_core::ResponseCharge;
+use tidemill_broker_core::{Principal, ResponseCharge};
 use tidemill_kafka_wire::{
     ApiKey, Code, DecodeError, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
-        ApiRange, ApiVersionsResponse, DescribeAclsRequest, FetchRequest, FinalizedFeature, ProduceRequest,
-        SupportedFeature,
+        ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, FinalizedFeature,
+        ProduceRequest, SupportedFeature,
     },
 };
 
@@ -17,9 +15,10 @@ use crate::{
     call::Call,
     connection::Closed,
     handlers::{
-        configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, share_fetch,
+        acls, configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, share_fetch,
         share_groups, share_offsets, tools, topics, transactions,
     },
+    throttle,
 };
 
 /// An encoded response. It is empty for a request that gets none.
@@ -31,28 +30,45 @@ pub(crate) struct Reply {
 }
 
 impl Reply {
-    fn new(header: &RequestHeader, body: &dyn Wire) -> Self {
+    pub(crate) fn new(header: &RequestHeader, body: &dyn Wire) -> Self {
         Self { buffers: encode_response(header, body), charge: None }
+    }
+
+    /// A response that counts against the user's quotas, and says how long the client must pause.
+    fn charged<R: Request>(principal: &Principal, header: &RequestHeader, mut body: R::Response) -> Self {
+        let reply = Self::new(header, &body);
+        match throttle::charge_response(principal, R::API, reply.buffers.iter().map(Bytes::len).sum()) {
+            0 => reply,
+            ms => {
+                R::throttle(&mut body, ms);
+                Self::new(header, &body)
+            }
+        }
     }
 }
 
 /// A response that is not ready yet.
 pub(crate) type Pending = BoxFuture<'static, Result<Reply, Closed>>;
 
-fn api_versions(mut header: RequestHeader) -> Reply {
+pub(crate) fn is_sasl(api: ApiKey) -> bool {
+    matches!(api, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)
+}
+
+/// SASL is left out where it is not offered, so that clients do not send their passwords there.
+pub(crate) fn api_versions(principal: &Principal, mut header: RequestHeader, offers_sasl: bool) -> Reply {
     let range = |api: &ApiKey| {
         let (min, max) = api.versions().into_inner();
         // librdkafka turns gzip, snappy and lz4 off unless Produce is advertised from version 0.
         ApiRange { key: *api as i16, min: if *api == ApiKey::Produce { 0 } else { min }, max }
     };
-    let mut response =
-        ApiVersionsResponse { apis: ApiKey::ALL.iter().map(range).collect(), ..Default::default() };
+    let apis = ApiKey::ALL.iter().filter(|api| offers_sasl || !is_sasl(**api));
+    let mut response = ApiVersionsResponse { apis: apis.map(range).collect(), ..Default::default() };
     announce(&mut response, "transaction.version", 2);
     if !header.api.versions().contains(&header.version) {
         // Every client can read version 0, and then retries with a version that is listed.
         (header.version, response.error) = (0, Code::UNSUPPORTED_VERSION);
     }
-    Reply::new(&header, &response)
+    Reply::charged::<ApiVersionsRequest>(principal, &header, response)
 }
 
 /// Lists a feature as supported and finalized at `level`. Clients use some APIs only then.
@@ -70,7 +86,7 @@ pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, De
     Ok(Box::pin(async move {
         let response = produce::finish(&call, submitted).await;
         if acks != 0 {
-            return Ok(Reply::new(&call.header, &response));
+            return Ok(Reply::charged::<ProduceRequest>(&call.ctx.principal, &call.header, response));
         }
         // Closing the connection is the only way to make such a client refresh its metadata.
         match response.topics.into_iter().flat_map(|t| t.partitions).find_map(|p| p.message) {
@@ -83,14 +99,32 @@ pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, De
 /// Decodes any other request. Its handler starts when the result is first polled.
 pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
     match call.header.api {
-        ApiKey::Produce => Err(Closed::Unsupported { key: 0, version: call.header.version }),
-        ApiKey::ApiVersions => Ok(ready(Ok(api_versions(call.header))).boxed()),
+        // The connection serves these itself.
+        api @ (ApiKey::Produce | ApiKey::ApiVersions | ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) => {
+            Err(Closed::Unsupported { key: api as i16, version: call.header.version })
+        }
         ApiKey::Fetch => {
             let request = FetchRequest::read(body)?;
             Ok(Box::pin(async move {
-                let header = call.header.clone();
-                let (response, charge) = fetch::fetch(call, request).await;
-                Ok(Reply { charge: Some(charge), ..Reply::new(&header, &response) })
+                let (header, principal) = (call.header.clone(), call.ctx.principal.clone());
+                let (response, charge) = match throttle::record_bytes(&principal) {
+                    Some(bytes) => {
+                        fetch::fetch(
+                            call,
+                            FetchRequest { max_bytes: request.max_bytes.min(bytes), ..request },
+                        )
+                        .await
+                    }
+                    // Clients accept a response without partitions only if it has a throttle time.
+                    None => {
+                        (FetchResponse { throttle_ms: 1, ..Default::default() }, ResponseCharge::default())
+                    }
+                };
+                check_current(&principal)?;
+                Ok(Reply {
+                    charge: Some(charge),
+                    ..Reply::charged::<FetchRequest>(&principal, &header, response)
+                })
             }))
         }
         ApiKey::ListOffsets => run(call, body, positions::list_offsets),
@@ -124,7 +158,9 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::DescribeConfigs => run(call, body, configs::describe),
         ApiKey::AlterConfigs => run(call, body, configs::replace),
         ApiKey::IncrementalAlterConfigs => run(call, body, configs::alter),
-        ApiKey::DescribeAcls => run(call, body, |_, _: DescribeAclsRequest| ready(tools::describe_acls())),
+        ApiKey::DescribeAcls => run(call, body, acls::describe),
+        ApiKey::CreateAcls => run(call, body, acls::create),
+        ApiKey::DeleteAcls => run(call, body, acls::delete),
         ApiKey::DescribeLogDirs => run(call, body, tools::describe_log_dirs),
         ApiKey::InitProducerId => run(call, body, transactions::init_producer),
         ApiKey::AddPartitionsToTxn => run(call, body, transactions::add_partitions),
@@ -137,6 +173,12 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
     }
 }
 
+/// A handler whose principal has ended sees nothing, so its response could report denials or missing topics. Closing the
+/// connection instead makes the client authenticate again and retry.
+fn check_current(principal: &Principal) -> Result<(), Closed> {
+    principal.ended().now_or_never().map_or(Ok(()), |error| Err(error.into()))
+}
+
 fn run<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>
 where
     R: Request + Send + 'static,
@@ -144,8 +186,9 @@ where
 {
     let request = R::read(body)?;
     Ok(Box::pin(async move {
-        let header = call.header.clone();
+        let (header, principal) = (call.header.clone(), call.ctx.principal.clone());
         let response = handler(call.started(), request).await;
-        Ok(Reply::new(&header, &response))
+        check_current(&principal)?;
+        Ok(Reply::charged::<R>(&principal, &header, response))
     }))
 }

@@ -8,15 +8,19 @@
 //! A handler translates one request into operations of [`tidemill_broker_core`], and their results into Kafka's terms. The APIs
 //! and the differences from Kafka are documented in `docs/guides/from-kafka.md`.
 
+mod acl;
 mod call;
 mod codes;
 mod connection;
 mod dispatch;
 mod handlers;
+mod login;
 mod metrics;
 mod names;
+mod sasl;
 mod server;
 mod share_sessions;
+mod throttle;
 mod topic_config;
 
 pub use server::{DEFAULT_PORT, external_front, front};

@@ -6,6 +6,8 @@ use tidemill_broker_core::{Broker, api::PartitionRef};
 use tidemill_kafka_wire::{Code, Uuid};
 use tidemill_types::{Epoch, GroupName, TopicId, TopicName};
 
+use crate::call::Call;
+
 /// The group that a Kafka client means. Bytes that a group name cannot contain are percent-encoded.
 pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
     let mut name = String::with_capacity(id.len());
@@ -54,11 +56,12 @@ pub(crate) fn topic_id(uuid: Uuid) -> TopicId {
     TopicId(u64::try_from(uuid.0 & u128::from(u64::MAX)).unwrap_or(0))
 }
 
-/// The topic with a 128-bit id.
-pub(crate) fn topic_of(broker: &Broker, uuid: Uuid) -> Option<(String, TopicId)> {
+/// The topic with a 128-bit id, if the caller may describe it.
+pub(crate) fn topic_of(call: &Call, uuid: Uuid) -> Option<(String, TopicId)> {
     let id = topic_id(uuid);
-    let name =
-        broker.topic_name_of(id).filter(|name| topic_uuid(broker, id) == uuid && !is_internal(name))?;
+    let is_visible =
+        |name: &String| topic_uuid(&call.broker, id) == uuid && !is_internal(name) && call.sees(name);
+    let name = call.broker.topic_name_of(id).filter(is_visible)?;
     Some((name, id))
 }
 

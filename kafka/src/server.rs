@@ -3,8 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt;
-use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Listener};
-use tidemill_runtime::net;
+use tidemill_broker_core::{AuthMode, BrokerConfig, Front, FrontContext, Listener};
+use tidemill_kafka_wire::ApiKey;
+use tidemill_runtime::net::{self, tls::Protocol};
 use tokio::task::JoinSet;
 
 use crate::{call::Settings, connection, metrics::ListenerMetrics, share_sessions};
@@ -31,10 +32,14 @@ pub fn external_front(socket: net::Listener, config: &BrokerConfig) -> Front {
 
 fn named(socket: net::Listener, listener: Listener, config: &BrokerConfig) -> Front {
     let (member, auto_create_topics) = (config.name.clone(), config.kafka_auto_create_topics);
+    let auth = config.auth;
+    let socket = socket.with_tls(Protocol::Kafka { plaintext: auth != AuthMode::Required });
     Front::new(listener.0, move |context| {
         let metrics = ListenerMetrics::register(&context.metrics, &member, listener);
         let share_budget = share_sessions::budget();
-        serve(socket, Arc::new(Settings { listener, auto_create_topics, metrics, share_budget }), context)
+        let operations = ApiKey::ALL.iter().map(|api| (*api, format!("{api:?}").into())).collect();
+        let settings = Settings { listener, auto_create_topics, auth, operations, metrics, share_budget };
+        serve(socket, Arc::new(settings), context)
     })
 }
 

@@ -150,7 +150,8 @@ impl Session {
 
     /// Counts a request for records, and returns its number.
     pub(crate) fn begin_request(&mut self, call: &Call) -> u32 {
-        self.release.get_or_insert_with(|| (call.broker.clone(), call.ctx.clone()));
+        // The credentials of an earlier request may expire before the session ends.
+        self.release = Some((call.broker.clone(), call.ctx.clone()));
         self.requests = self.requests.wrapping_add(1);
         self.requests
     }

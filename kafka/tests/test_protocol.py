@@ -214,6 +214,7 @@ def test_a_token_after_a_sasl_handshake_is_not_read_as_a_request(cluster):
     token = struct.pack(">hhih", API_VERSIONS, 0, 2, -1)
     connection = Connection(cluster.kafka)
     connection.socket.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in (handshake, token)))
+    assert connection.receive() == (1, struct.pack(">hi", 33, 0))
     assert connection.is_closed()
 
 

@@ -42,7 +42,7 @@ def from_earliest(cluster, group, **config):
 
 def consumer(cluster, name, **config):
     config = {"group_id": name, "share_acknowledgement_mode": "explicit", "fetch_wait_max_ms": 100, **config}
-    member = ShareConsumer(cluster._config(config))
+    member = ShareConsumer(cluster.config(config))
     member.subscribe([name])
     return closing(member)
 

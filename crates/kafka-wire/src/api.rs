@@ -10,6 +10,23 @@ pub trait Request: Wire {
     const API: ApiKey;
     /// The body of its response.
     type Response: Wire;
+
+    /// Tells the client how long to pause, if the response has a field for that.
+    fn throttle(response: &mut Self::Response, ms: i32);
+}
+
+macro_rules! throttle {
+    (SaslHandshake) => {
+        fn throttle(_: &mut Self::Response, _: i32) {}
+    };
+    (SaslAuthenticate) => {
+        throttle!(SaslHandshake);
+    };
+    ($other:ident) => {
+        fn throttle(response: &mut Self::Response, ms: i32) {
+            response.throttle_ms = ms;
+        }
+    };
 }
 
 macro_rules! apis {
@@ -56,6 +73,8 @@ macro_rules! apis {
         $(impl Request for $request {
             const API: ApiKey = ApiKey::$name;
             type Response = $response;
+
+            throttle!($name);
         })*
     };
 }
@@ -74,6 +93,7 @@ apis! {
     SyncGroup = 14, 0..=5, Some(4), SyncGroupRequest -> SyncGroupResponse;
     DescribeGroups = 15, 0..=5, Some(5), DescribeGroupsRequest -> DescribeGroupsResponse;
     ListGroups = 16, 0..=5, Some(3), ListGroupsRequest -> ListGroupsResponse;
+    SaslHandshake = 17, 0..=1, None, SaslHandshakeRequest -> SaslHandshakeResponse;
     ApiVersions = 18, 0..=4, Some(3), ApiVersionsRequest -> ApiVersionsResponse;
     CreateTopics = 19, 0..=7, Some(5), CreateTopicsRequest -> CreateTopicsResponse;
     DeleteTopics = 20, 0..=6, Some(4), DeleteTopicsRequest -> DeleteTopicsResponse;
@@ -85,9 +105,12 @@ apis! {
     EndTxn = 26, 0..=5, Some(3), EndTxnRequest -> EndTxnResponse;
     TxnOffsetCommit = 28, 0..=5, Some(3), TxnOffsetCommitRequest -> TxnOffsetCommitResponse;
     DescribeAcls = 29, 0..=3, Some(2), DescribeAclsRequest -> DescribeAclsResponse;
+    CreateAcls = 30, 0..=3, Some(2), CreateAclsRequest -> CreateAclsResponse;
+    DeleteAcls = 31, 0..=3, Some(2), DeleteAclsRequest -> DeleteAclsResponse;
     DescribeConfigs = 32, 0..=4, Some(4), DescribeConfigsRequest -> DescribeConfigsResponse;
     AlterConfigs = 33, 0..=2, Some(2), AlterConfigsRequest -> AlterConfigsResponse;
     DescribeLogDirs = 35, 0..=4, Some(2), DescribeLogDirsRequest -> DescribeLogDirsResponse;
+    SaslAuthenticate = 36, 0..=2, Some(2), SaslAuthenticateRequest -> SaslAuthenticateResponse;
     CreatePartitions = 37, 0..=3, Some(2), CreatePartitionsRequest -> CreatePartitionsResponse;
     DeleteGroups = 42, 0..=2, Some(2), DeleteGroupsRequest -> DeleteGroupsResponse;
     IncrementalAlterConfigs = 44, 0..=1, Some(1), IncrementalAlterConfigsRequest -> AlterConfigsResponse;

@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::TopicConfig;
+use tidemill_types::{
+    TopicConfig,
+    user::{Permission, ResourceKind},
+};
 
 use super::{
     share_config,
@@ -44,6 +47,9 @@ fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
 }
 
 async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+    if kind == BROKER {
+        call.check(Permission::Describe, ResourceKind::Cluster, "")?;
+    }
     match kind {
         TOPIC => Ok(topic_entries(call, &topics::existing(call, name).await?.0.config)),
         GROUP => share_config::describe(call, name).await,

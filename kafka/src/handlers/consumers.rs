@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use tidemill_broker_core::{RequestError, heartbeat_interval_ms};
 use tidemill_group::{GroupError, Leave, Member, MemberId, NO_TOPICS, Poll, PollAction, classic::Phase};
 use tidemill_kafka_wire::{Code, Nullable, messages::*};
-use tidemill_types::{Assignor, ErrorCode, GroupConfig, GroupName, PartitionId, TopicName, Version};
+use tidemill_types::{
+    Assignor, ErrorCode, GroupConfig, GroupName, PartitionId, TopicName, Version, user::Permission,
+};
 
 use crate::{
     call::Call,
@@ -75,6 +77,10 @@ async fn try_heartbeat(
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerGroupHeartbeatResponse, Refusal> {
     let group = group(&request.group)?;
+    call.check_group(Permission::Read, &request.group)?;
+    if request.epoch >= 0 {
+        request.topics.iter().flatten().try_for_each(|topic| call.check_topic(Permission::Read, topic))?;
+    }
     let is_unnamed = request.member.is_empty() && request.epoch == 0;
     let member = if is_unnamed { uuid::Uuid::new_v4().to_string() } else { request.member };
     let mut response = ConsumerGroupHeartbeatResponse {
@@ -178,7 +184,8 @@ pub(crate) async fn describe(
                 ..Default::default()
             };
             let described = describe_one(&call, &group).await.unwrap_or_else(failed);
-            groups.push(DescribedConsumerGroup { group, ..described });
+            let operations = call.group_operations(request.include_operations, &group);
+            groups.push(DescribedConsumerGroup { group, operations, ..described });
         }
     }
     ConsumerGroupDescribeResponse { throttle_ms: 0, groups }

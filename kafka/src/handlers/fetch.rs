@@ -86,7 +86,7 @@ pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchRespon
 
 fn resolve(call: &Call, topic: &FetchTopic) -> Result<(String, Option<TopicId>), Code> {
     if call.header.version >= TOPIC_IDS {
-        let (name, id) = names::topic_of(&call.broker, topic.id).ok_or(Code::UNKNOWN_TOPIC_ID)?;
+        let (name, id) = names::topic_of(call, topic.id).ok_or(Code::UNKNOWN_TOPIC_ID)?;
         return Ok((name, Some(id)));
     }
     if names::is_internal(&topic.name) {

@@ -74,6 +74,7 @@ pub(crate) async fn describe(call: Call, request: DescribeGroupsRequest) -> Desc
         if seen.insert(group.clone()) {
             let described = describe_one(&call, &group).await;
             groups.push(DescribedGroup {
+                operations: call.group_operations(request.include_operations, &group),
                 group,
                 ..described.unwrap_or_else(|error| DescribedGroup { error, ..Default::default() })
             });

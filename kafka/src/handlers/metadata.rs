@@ -11,10 +11,14 @@ use tidemill_broker_core::{
     limits,
 };
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{ErrorCode, TopicName};
+use tidemill_types::{
+    ErrorCode, TopicName,
+    user::{Permission, ResourceKind},
+};
 
 use super::topics::DEFAULT_PARTITIONS;
 use crate::{
+    acl,
     call::Call,
     codes::{self, Refusal},
     names,
@@ -46,7 +50,7 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
             let mut wanted = BTreeSet::new();
             for MetadataTopicRef { id, name } in requested {
                 let name = name.filter(|name| !name.is_empty() || id.0 == 0);
-                match name.or_else(|| Some(names::topic_of(&call.broker, id)?.0)) {
+                match name.or_else(|| Some(names::topic_of(&call, id)?.0)) {
                     Some(name) => drop(wanted.insert(name)),
                     None => {
                         let name = (call.header.version < 12).then(String::new);
@@ -71,7 +75,15 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
     };
     let brokers = brokers(&call).await;
     let ids: HashMap<&str, i32> = brokers.iter().map(|b| (b.name.as_str(), b.id.cast_signed())).collect();
-    topics.extend(found.iter().map(|topic| describe_topic(&call, topic, &ids)));
+    topics.extend(found.iter().map(|topic| MetadataTopic {
+        operations: acl::authorized(
+            request.include_topic_operations,
+            &call.ctx,
+            ResourceKind::Topic,
+            topic.topic.name.as_str(),
+        ),
+        ..describe_topic(&call, topic, &ids)
+    }));
     let broker = |b: &ListenerAddress| MetadataBroker {
         id: b.id.cast_signed(),
         host: b.endpoint.host.clone(),
@@ -83,6 +95,12 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
         cluster_id: Some(call.broker.cluster_id().to_string()),
         controller: controller(&brokers),
         topics,
+        cluster_operations: acl::authorized(
+            request.include_cluster_operations,
+            &call.ctx,
+            ResourceKind::Cluster,
+            "",
+        ),
         ..Default::default()
     }
 }
@@ -100,6 +118,10 @@ async fn find_topics(
             Err(_) => drop(failed.insert(name, Code::INVALID_TOPIC_EXCEPTION)),
             Ok(topic) if topic.is_internal() => drop(failed.insert(name, Code::UNKNOWN_TOPIC_OR_PARTITION)),
             Ok(topic) => {
+                if let Err(refusal) = call.check_topic(Permission::Describe, &name) {
+                    failed.insert(name, refusal.0);
+                    continue;
+                }
                 unseen.extend(call.broker.topic_id_of(&name).is_none().then_some(topic));
                 valid.push(name);
             }
@@ -110,7 +132,7 @@ async fn find_topics(
         for name in
             unseen.iter().map(TopicName::as_str).filter(|name| call.broker.topic_id_of(name).is_none())
         {
-            if !create {
+            if !create || !ctx.permits(Permission::Manage, ResourceKind::Topic, name) {
                 failed.insert(name.to_owned(), Code::UNKNOWN_TOPIC_OR_PARTITION);
             } else if let Err(error) =
                 call.broker.create_topic(&ctx, name, DEFAULT_PARTITIONS, &HashMap::new(), false).await
@@ -165,6 +187,7 @@ pub(crate) async fn describe_cluster(call: Call, request: DescribeClusterRequest
         return response;
     }
     let brokers = brokers(&call).await;
+    response.operations = acl::authorized(request.include_operations, &call.ctx, ResourceKind::Cluster, "");
     response.controller = controller(&brokers);
     response.brokers.extend(brokers.iter().map(|b| ClusterBroker {
         id: b.id.cast_signed(),
@@ -206,6 +229,7 @@ async fn coordinator(call: &Call, key_type: i8, key: &str) -> Result<ListenerAdd
         }
         1 => {
             let id = TransactionalId::new(key).map_err(|e| Refusal(Code::INVALID_REQUEST, e.to_string()))?;
+            call.check(Permission::Describe, ResourceKind::Transaction, key)?;
             call.broker.find_transaction_coordinator(&call.ctx, &id).await
         }
         _ => return Err(Refusal(Code::INVALID_REQUEST, format!("key type {key_type} is not supported"))),

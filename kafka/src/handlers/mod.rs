@@ -1,5 +1,6 @@
 //! One function for each API.
 
+pub(crate) mod acls;
 pub(crate) mod configs;
 pub(crate) mod consumers;
 pub(crate) mod fetch;

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use tidemill_broker_core::{
+    RequestError,
     api::{FetchedOffset, PartitionRef},
     limits::MAX_GROUP_PARTITIONS,
 };
 use tidemill_group::{Committed, GroupError};
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{Epoch, ErrorCode, PartitionId};
+use tidemill_types::{Epoch, ErrorCode, PartitionId, user::Permission};
 
 use super::members::identity;
 use crate::{call::Call, codes, names};
@@ -18,25 +19,28 @@ pub(super) fn committed(offset: i64, leader_epoch: i32, metadata: Option<&str>) 
     Committed { offset, epoch: names::epoch(leader_epoch).0, metadata, ..Committed::default() }
 }
 
-/// The partitions of a request in its order, with the id of each that exists.
-struct Partitions(Vec<(String, i32, Option<PartitionId>)>);
+/// The partitions of a request in its order, with the id of each that exists and that the caller may use.
+struct Partitions(Vec<(String, i32, Result<PartitionId, Code>)>);
 
 impl Partitions {
     fn resolve<'a>(call: &Call, all: impl Iterator<Item = (&'a String, i32)>) -> Self {
-        let id = |topic: &str, index| call.broker.partition_id(topic, names::index(index)).ok();
+        let id = |topic: &str, index| {
+            call.check_topic(Permission::Read, topic)?;
+            call.broker.partition_id(topic, names::index(index)).map_err(|_| Code::UNKNOWN_TOPIC_OR_PARTITION)
+        };
         Self(all.map(|(topic, index)| (topic.clone(), index, id(topic, index))).collect())
     }
 
     fn ids(&self) -> impl Iterator<Item = Option<PartitionId>> {
-        self.0.iter().map(|(_, _, id)| *id)
+        self.0.iter().map(|(_, _, id)| id.ok())
     }
 
-    /// The response, from one code for each partition that exists, or from one for the whole request.
+    /// The response, from one code for each partition that has an id, or from one for the whole request.
     fn respond(self, result: Result<Vec<Code>, Code>) -> Vec<TopicErrors> {
         let mut result = result.map(Vec::into_iter);
         let errors = self.0.into_iter().map(|(topic, index, id)| {
             let error = match &mut result {
-                Ok(codes) => id.and_then(|_| codes.next()).unwrap_or(Code::UNKNOWN_TOPIC_OR_PARTITION),
+                Ok(codes) => id.err().or_else(|| codes.next()).unwrap_or(Code::UNKNOWN_TOPIC_OR_PARTITION),
                 Err(code) => *code,
             };
             (topic, PartitionError { index, error })
@@ -58,6 +62,7 @@ pub(crate) async fn commit(call: Call, request: OffsetCommitRequest) -> OffsetCo
     let offsets: Vec<_> = partitions.ids().zip(&all).filter_map(offset).collect();
     let result = async {
         let who = identity(&request.group, &request.member, request.instance.clone())?;
+        call.check_group(Permission::Read, &request.group)?;
         // A consumer that assigns partitions itself, or a tool, has no generation.
         let generation = (request.generation >= 0).then(|| names::generation(request.generation));
         if offsets.is_empty() {
@@ -170,7 +175,11 @@ async fn read(
 
 fn translate(found: FetchedOffset) -> (String, CommittedPartition) {
     let mut partition = CommittedPartition { index: found.partition.cast_signed(), ..Default::default() };
-    match found.result.map_err(|e| codes::coordinator(&e)) {
+    let code = |e: RequestError| match e.code() {
+        ErrorCode::PermissionDenied => Code::TOPIC_AUTHORIZATION_FAILED,
+        _ => codes::coordinator(&e),
+    };
+    match found.result.map_err(code) {
         Ok((_, Some(c))) => {
             (partition.offset, partition.metadata) = (c.offset, c.metadata);
             partition.leader_epoch = names::leader_epoch(Epoch(c.epoch));

@@ -9,7 +9,10 @@ use tidemill_kafka_wire::{
     Code,
     messages::{ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic},
 };
-use tidemill_types::Epoch;
+use tidemill_types::{
+    Epoch,
+    user::{Permission, ResourceKind},
+};
 
 use super::transactions::flow;
 use crate::{
@@ -30,7 +33,15 @@ fn refusal(e: &RequestError) -> Refusal {
 
 /// Hands each write to its partition, where it is ordered after those of earlier requests.
 pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
-    if request.transactional_id.is_some() {
+    if let Some(id) = &request.transactional_id {
+        if let Err(denied) = call.check(Permission::Write, ResourceKind::Transaction, id) {
+            let refused = |p: &ProducePartition| (p.index, Err(denied.clone()));
+            return request
+                .topics
+                .into_iter()
+                .map(|t| (t.name, t.partitions.iter().map(refused).collect()))
+                .collect();
+        }
         return Box::pin(submit_in_transaction(call, request)).await;
     }
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -96,7 +107,9 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
             let append_time_ms = stamped_ms.filter(|_| result.is_ok()).unwrap_or(-1);
             let (error, message) = codes::outcome(result);
             // With a log start, clients can tell that retention, and not a loss, made the partition forget their producer.
-            let log_start = call.broker.log_start(&name, names::index(index)).map_or(-1, |offset| offset.0);
+            let log_start = call.broker.log_start(&name, names::index(index));
+            let log_start =
+                log_start.filter(|_| error == Code::NONE || call.sees(&name)).map_or(-1, |offset| offset.0);
             partitions.push(ProducedPartition {
                 index,
                 error,

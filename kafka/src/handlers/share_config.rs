@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     quoted,
 };
 use tidemill_kafka_wire::Code;
-use tidemill_types::{ErrorCode, StartAt, TopicName};
+use tidemill_types::{ErrorCode, StartAt, TopicName, user::Permission};
 
 use super::share_groups::{HEARTBEAT_INTERVAL_MS, group};
 use crate::{call::Call, codes::Refusal, topic_config::Entry};
@@ -30,6 +30,7 @@ fn fixed() -> [(&'static str, String); 4] {
 }
 
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
+    call.check_group(Permission::Describe, id)?;
     let config = call.broker.share_config(&call.ctx, &group(id)?).await?;
     let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());
     let start = match config.start_at {
@@ -119,6 +120,7 @@ pub(super) async fn alter(
     validate_only: bool,
 ) -> Result<(), Refusal> {
     let name = group(id)?;
+    call.check_group(Permission::Manage, id)?;
     let changes =
         changes.iter().map(|(key, value)| translate(key, value.as_deref())).collect::<Result<Vec<_>, _>>()?;
     if validate_only {

@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     api::{AcquireRequest, AcquiredBatch, ShareAction},
 };
 use tidemill_kafka_wire::{Code, RecordBatch, Uuid, messages::*};
-use tidemill_types::{ErrorCode, PartitionId};
+use tidemill_types::{ErrorCode, PartitionId, user::Permission};
 
 use super::share_groups::group;
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
     codes::{self, Refusal},
     names,
     share_sessions::{CLOSE, OPEN, Session},
+    throttle,
 };
 
 /// The kinds of acknowledgements. A gap is an offset at which the client found no record.
@@ -66,7 +67,8 @@ fn partition(topic: Uuid, index: i32) -> PartitionId {
 
 fn check_partition(call: &Call, topic: Uuid, index: i32) -> Result<(), Refusal> {
     let unknown = || Refusal(Code::UNKNOWN_TOPIC_ID, "no topic has this id".to_owned());
-    let (name, _) = names::topic_of(&call.broker, topic).ok_or_else(unknown)?;
+    let (name, _) = names::topic_of(call, topic).ok_or_else(unknown)?;
+    call.check_topic(Permission::Read, &name)?;
     call.broker.partition_id(&name, names::index(index)).map(drop).map_err(|e| failure(&e))
 }
 
@@ -147,10 +149,11 @@ pub(crate) async fn fetch(call: Call, request: ShareFetchRequest) -> ShareFetchR
     try_fetch(&call, request).await.unwrap_or_else(failed)
 }
 
-async fn try_fetch(call: &Call, request: ShareFetchRequest) -> Result<ShareFetchResponse, Refusal> {
+async fn try_fetch(call: &Call, mut request: ShareFetchRequest) -> Result<ShareFetchResponse, Refusal> {
     if request.session_epoch == OPEN && has_acknowledgements(&request.topics) {
         return Err(invalid("a request that opens a share session cannot acknowledge records"));
     }
+    call.check_group(Permission::Read, &request.group)?;
     let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
     let session = sessions.advance(call, &group, &request.member, request.session_epoch)?;
     let added = request.topics.iter().flat_map(|t| t.partitions.iter().map(|p| partition(t.id, p.index)));
@@ -158,6 +161,7 @@ async fn try_fetch(call: &Call, request: ShareFetchRequest) -> Result<ShareFetch
         request.forgotten.iter().flat_map(|t| t.partitions.iter().map(|index| partition(t.id, *index)));
     session.update(call, added, forgotten)?;
     let mut results = settle(call, session, &request.topics).await;
+    request.max_bytes = request.max_bytes.min(throttle::record_bytes(&call.ctx.principal).unwrap_or(0));
     let wants_records = !request.is_renewal && request.max_records > 0 && request.max_bytes > 0;
     if request.session_epoch != CLOSE && wants_records {
         acquire(call, session, &request, &mut results).await;
@@ -231,6 +235,7 @@ async fn try_acknowledge(
             "only a fetch opens a share session".to_owned(),
         ));
     }
+    call.check_group(Permission::Read, &request.group)?;
     let (group, mut sessions) = (group(&request.group)?, call.share_sessions.lock().await);
     let session = sessions.advance(call, &group, &request.member, request.session_epoch)?;
     let partition = |p: AcquiredPartition| AcknowledgedPartition {

@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     api::{QueueTopic, ShareMember},
 };
 use tidemill_kafka_wire::{Code, Nullable, messages::*};
-use tidemill_types::{ErrorCode, GroupName, TopicName};
+use tidemill_types::{ErrorCode, GroupName, TopicName, user::Permission};
 
 use super::members::MAX_CLIENT_CHARS;
 use crate::{
@@ -66,6 +66,8 @@ async fn try_heartbeat(
         call.broker.leave_share_group(&call.ctx, &group, &request.member).await.map_err(|e| refusal(&e))?;
         return Ok(response);
     }
+    call.check_group(Permission::Read, &request.group)?;
+    request.topics.iter().flatten().try_for_each(|topic| call.check_topic(Permission::Read, topic))?;
     let known = u32::try_from(request.epoch).map_err(|_| {
         Refusal(Code::INVALID_REQUEST, format!("invalid member epoch {}: expected -1 or more", request.epoch))
     })?;
@@ -93,7 +95,8 @@ pub(crate) async fn describe(call: Call, request: ShareGroupDescribeRequest) -> 
             let failed =
                 |Refusal(error, why)| DescribedShareGroup { error, message: Some(why), ..Default::default() };
             let described = describe_one(&call, &group).await.unwrap_or_else(failed);
-            groups.push(DescribedShareGroup { group, ..described });
+            let operations = call.group_operations(request.include_operations, &group);
+            groups.push(DescribedShareGroup { group, operations, ..described });
         }
     }
     ShareGroupDescribeResponse { throttle_ms: 0, groups }
@@ -106,7 +109,8 @@ async fn describe_one(call: &Call, id: &str) -> Result<DescribedShareGroup, Refu
         .ok_or_else(|| Refusal(Code::GROUP_ID_NOT_FOUND, format!("share group {name} does not exist")))?;
     let epoch = group.epoch.try_into().unwrap_or(i32::MAX);
     let member = |m: ShareMember| {
-        let topics: Vec<String> = m.topics.iter().flatten().map(ToString::to_string).collect();
+        let topics: Vec<String> =
+            m.topics.iter().flatten().map(ToString::to_string).filter(|topic| call.sees(topic)).collect();
         let assigned = group.topics.iter().filter(|topic| topics.contains(&topic.name));
         DescribedShareMember {
             member: m.id,

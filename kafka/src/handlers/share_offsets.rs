@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_broker_core::api::ShareOffset;
 use tidemill_kafka_wire::{Code, Uuid, messages::*};
-use tidemill_types::Offset;
+use tidemill_types::{Offset, user::Permission};
 
 use super::share_groups::{group, refusal};
 use crate::{
@@ -13,9 +13,9 @@ use crate::{
     names,
 };
 
-/// The id of a topic, or 0 if there is none.
+/// The id of a topic, or 0 if there is none that the caller may see.
 fn topic_uuid(call: &Call, name: &str) -> Uuid {
-    let id = call.broker.topic_id_of(name).filter(|_| !names::is_internal(name));
+    let id = call.broker.topic_id_of(name).filter(|_| !names::is_internal(name) && call.sees(name));
     id.map(|id| names::topic_uuid(&call.broker, id)).unwrap_or_default()
 }
 
@@ -53,12 +53,14 @@ async fn describe_one(
         |topics| topics.into_iter().map(|t| (t.name, t.partitions)).collect(),
     );
     let topic = |(name, indexes): (String, Vec<i32>)| {
+        let (error, _) = codes::outcome(call.check_topic(Permission::Describe, &name));
         let partition = |index| {
             let found = offsets.get(&(name.clone(), index));
             let (start_offset, lag) = (found.map_or(-1, |o| o.start.0), found.and_then(|o| o.lag));
             ShareOffsetOfPartition {
                 index,
                 start_offset,
+                error,
                 lag: lag.map_or(-1, u64::cast_signed),
                 ..Default::default()
             }
@@ -75,8 +77,10 @@ pub(crate) async fn alter(
 ) -> AlterShareGroupOffsetsResponse {
     let (mut starts, mut topics) = (Vec::new(), Vec::new());
     for ShareStartsOfTopic { name, partitions } in request.topics {
+        let allowed = call.check_topic(Permission::Read, &name);
         let partition = |ShareStart { index, start_offset }| {
-            let listed = match call.broker.partition_id(&name, names::index(index)) {
+            let id = || call.broker.partition_id(&name, names::index(index)).map_err(|e| refusal(&e));
+            let listed = match allowed.clone().and_then(|()| id()) {
                 Ok(_) if start_offset < 0 => Err(Refusal(
                     Code::INVALID_REQUEST,
                     format!("invalid start offset {start_offset}: expected 0 or more"),
@@ -85,7 +89,7 @@ pub(crate) async fn alter(
                     starts.push((id, Offset(start_offset)));
                     Ok(())
                 }
-                Err(e) => Err(refusal(&e)),
+                Err(refused) => Err(refused),
             };
             let (error, message) = codes::outcome(listed);
             AlteredSharePartition { index, error, message }
@@ -113,7 +117,11 @@ pub(crate) async fn delete(
 ) -> DeleteShareGroupOffsetsResponse {
     let topic = |ShareTopicName { name }| {
         let id = topic_uuid(&call, &name);
-        let error = if id == Uuid::default() { Code::UNKNOWN_TOPIC_OR_PARTITION } else { Code::NONE };
+        let error = match call.check_topic(Permission::Read, &name) {
+            Err(denied) => denied.0,
+            Ok(()) if id == Uuid::default() => Code::UNKNOWN_TOPIC_OR_PARTITION,
+            Ok(()) => Code::NONE,
+        };
         DeletedShareTopic { name, id, error, message: None }
     };
     let topics: Vec<_> = request.topics.into_iter().map(topic).collect();

@@ -35,12 +35,6 @@ fn state(state: TransactionState) -> &'static str {
     }
 }
 
-/// The response of a Kafka broker without an authorizer.
-pub(crate) fn describe_acls() -> DescribeAclsResponse {
-    let message = Some("Tidemill has no access control".to_owned());
-    DescribeAclsResponse { error: Code::SECURITY_DISABLED, message, ..Default::default() }
-}
-
 /// A broker has no directories. It reports one, with the size of one replica of each partition that it owns.
 pub(crate) async fn describe_log_dirs(
     call: Call,
@@ -64,6 +58,12 @@ pub(crate) async fn describe_log_dirs(
             dir.topics.extend(
                 names::by_topic(sizes).into_iter().map(|(name, partitions)| LogDirTopic { name, partitions }),
             );
+        }
+        Err(e) if e.code() == ErrorCode::PermissionDenied => {
+            return DescribeLogDirsResponse {
+                error: Code::CLUSTER_AUTHORIZATION_FAILED,
+                ..Default::default()
+            };
         }
         Err(_) => dir.error = Code::KAFKA_STORAGE_ERROR,
     }
@@ -112,7 +112,7 @@ pub(crate) async fn describe_transactions(
             call.broker.describe_transaction(&call.ctx, &transactional_id(&id)?).await.map_err(|e| {
                 match e.code() {
                     ErrorCode::UnknownTransaction => Code::TRANSACTIONAL_ID_NOT_FOUND,
-                    _ => codes::coordinator(&e),
+                    _ => codes::transaction(&e),
                 }
             })
         };

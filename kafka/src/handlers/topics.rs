@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use tidemill_broker_core::{limits::MAX_PARTITIONS, names::topic_name, quoted};
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{Replication, TopicConfig, TopicRecord};
+use tidemill_types::{Replication, TopicConfig, TopicRecord, user::Permission};
 
 use crate::{
     call::Call,
@@ -17,6 +17,7 @@ pub(super) const DEFAULT_PARTITIONS: u32 = 1;
 
 /// A topic as the quorum has it now, with the owner of its claim.
 pub(super) async fn existing(call: &Call, name: &str) -> Result<(TopicRecord, Option<String>), Refusal> {
+    call.check_topic(Permission::Describe, name)?;
     let found = call.broker.current_topics(&call.ctx, &[topic_name(name)?]).await?.pop();
     match found {
         Some((topic, control))
@@ -30,6 +31,7 @@ pub(super) async fn existing(call: &Call, name: &str) -> Result<(TopicRecord, Op
 
 /// A topic that Kafka clients may change: one that no object owns.
 pub(super) async fn unclaimed(call: &Call, name: &str) -> Result<TopicRecord, Refusal> {
+    call.check_topic(Permission::Manage, name)?;
     match existing(call, name).await? {
         (topic, None) => Ok(topic),
         (_, Some(owner)) => {
@@ -51,6 +53,7 @@ pub(crate) async fn create(call: Call, request: CreateTopicsRequest) -> CreateTo
 }
 
 async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
+    call.check_topic(Permission::Manage, &topic.name)?;
     // Tidemill places partitions itself, so a manual assignment only gives their number.
     let partitions = match (topic.partitions, topic.assignments.len()) {
         (-1, 0) => DEFAULT_PARTITIONS,
@@ -104,7 +107,7 @@ pub(crate) async fn delete(call: Call, request: DeleteTopicsRequest) -> DeleteTo
     let mut topics = Vec::new();
     for TopicToDelete { name, id } in wanted {
         let by_id = name.is_none();
-        let name = name.or_else(|| Some(names::topic_of(&call.broker, id)?.0));
+        let name = name.or_else(|| Some(names::topic_of(&call, id)?.0));
         let unknown_id = || Refusal(Code::UNKNOWN_TOPIC_ID, "no topic has this id".to_owned());
         let deleted = async {
             let topic = unclaimed(&call, name.as_deref().ok_or_else(unknown_id)?).await?;

@@ -5,13 +5,22 @@ use tidemill_broker_core::{
     api::{Decision, EndTransaction, Flow, InitTransactions, Producer, TransactionOffsets, TransactionalId},
 };
 use tidemill_kafka_wire::{ApiKey, Code, messages::*};
-use tidemill_types::ErrorCode;
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
 
 use super::offsets::committed;
 use crate::{call::Call, codes, names};
 
 pub(super) fn transactional_id(id: &str) -> Result<TransactionalId, Code> {
     TransactionalId::new(id).map_err(|_| Code::INVALID_REQUEST)
+}
+
+/// A transactional id that the caller may use.
+fn own_id(call: &Call, id: &str) -> Result<TransactionalId, Code> {
+    call.check(Permission::Write, ResourceKind::Transaction, id)?;
+    transactional_id(id)
 }
 
 /// The flow that the version of a request implies. The implicit one is version 2 of Kafka's transaction protocol.
@@ -29,7 +38,7 @@ fn code(call: &Call, fenced_from: i16, e: &RequestError) -> Code {
         (ErrorCode::InvalidArgument, Some(("timeout_ms", _))) => Code::INVALID_TRANSACTION_TIMEOUT,
         (ErrorCode::InvalidArgument, Some(("metadata", _))) => Code::OFFSET_METADATA_TOO_LARGE,
         (ErrorCode::UnknownGroup, _) => Code::UNKNOWN_MEMBER_ID,
-        _ => codes::coordinator(e),
+        _ => codes::transaction(e),
     }
 }
 
@@ -37,11 +46,10 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
     let producer = async {
         let Some(id) = &request.transactional_id else {
             // An idempotent producer always gets a new id, as in Kafka.
-            let new = call
-                .broker
-                .init_producer(&call.ctx, None)
-                .await
-                .map_err(|_| Code::COORDINATOR_LOAD_IN_PROGRESS)?;
+            let new = call.broker.init_producer(&call.ctx, None).await.map_err(|e| match e.code() {
+                ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
+                _ => Code::COORDINATOR_LOAD_IN_PROGRESS,
+            })?;
             return Ok(Producer { id: new.id, epoch: 0 });
         };
         let init = InitTransactions {
@@ -72,6 +80,12 @@ fn respond(call: &Call, partitions: Vec<(String, i32)>, result: Result<(), Code>
             {
                 Code::OPERATION_NOT_ATTEMPTED
             }
+            Err(Code::TOPIC_AUTHORIZATION_FAILED)
+                if call.header.api == ApiKey::AddPartitionsToTxn
+                    && call.ctx.permits(Permission::Write, ResourceKind::Topic, &topic) =>
+            {
+                Code::OPERATION_NOT_ATTEMPTED
+            }
             _ => result.err().unwrap_or_default(),
         };
         (topic, PartitionError { index, error })
@@ -91,7 +105,8 @@ pub(crate) async fn add_partitions(
         .collect();
     let partitions: Vec<_> = all.iter().map(|(topic, index)| names::partition(topic, *index)).collect();
     let result = async {
-        let id = transactional_id(&request.transactional_id)?;
+        let id = own_id(&call, &request.transactional_id)?;
+        request.topics.iter().try_for_each(|t| call.check_topic(Permission::Write, &t.name))?;
         call.broker
             .add_partitions_to_transaction(&call.ctx, &id, producer, &partitions)
             .await
@@ -103,7 +118,8 @@ pub(crate) async fn add_partitions(
 pub(crate) async fn add_group(call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let result = async {
-        let (id, group) = (transactional_id(&request.transactional_id)?, names::group(&request.group)?);
+        let (id, group) = (own_id(&call, &request.transactional_id)?, names::group(&request.group)?);
+        call.check_group(Permission::Read, &request.group)?;
         call.broker
             .add_group_to_transaction(&call.ctx, &id, producer, &group)
             .await
@@ -125,8 +141,11 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
     }
     let result = async {
         let is_member = request.generation >= 0 || !request.member.is_empty();
+        let id = own_id(&call, &request.transactional_id)?;
+        call.check_group(Permission::Read, &request.group)?;
+        request.topics.iter().try_for_each(|t| call.check_topic(Permission::Read, &t.name))?;
         let offsets = TransactionOffsets {
-            id: transactional_id(&request.transactional_id)?,
+            id,
             producer: Producer { id: request.producer_id, epoch: request.producer_epoch },
             group: names::group(&request.group)?,
             member: is_member

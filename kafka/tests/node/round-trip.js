@@ -1,9 +1,15 @@
-// Usage: round-trip.js BOOTSTRAP TOPIC. Writes with and without transactions, reads in a group, and prints the values.
+// Usage: round-trip.js BOOTSTRAP TOPIC [CA_FILE]. Writes with and without transactions, reads in a group, and prints the values.
+// With a CA it uses SCRAM, as the user TOPIC with the password on standard input.
+const { readFileSync } = require("node:fs");
 const { Kafka, CompressionTypes, Partitioners, logLevel } = require("kafkajs");
 
-async function main(bootstrap, topic) {
+async function main(bootstrap, topic, ca) {
+  const security = ca && {
+    ssl: { ca: [readFileSync(ca)] },
+    sasl: { mechanism: "scram-sha-512", username: topic, password: readFileSync(0, "utf8") },
+  };
   const patience = { connectionTimeout: 60_000, requestTimeout: 60_000, retry: { retries: 20 } };
-  const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING, ...patience });
+  const kafka = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING, ...patience, ...security });
   const admin = kafka.admin();
   await admin.connect();
   await admin.createTopics({ topics: [{ topic, numPartitions: 1, replicationFactor: 1 }] });

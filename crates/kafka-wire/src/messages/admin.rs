@@ -66,19 +66,6 @@ messages! {
     AlterConfigsResponse { throttle_ms: i32, resources: Vec<AlteredResource> }
     AlteredResource { error: Code, message: Option<String>, kind: i8, name: String }
 
-    DescribeAclsRequest {
-        resource_type: i8,
-        resource_name: Option<String>,
-        pattern_type: i8 [1..],
-        principal: Option<String>,
-        host: Option<String>,
-        operation: i8,
-        permission: i8,
-    }
-    DescribeAclsResponse { throttle_ms: i32, error: Code, message: Option<String>, resources: Vec<AclResource> }
-    AclResource { resource_type: i8, resource_name: String, pattern_type: i8 [1..], acls: Vec<Acl> }
-    Acl { principal: String, host: String, operation: i8, permission: i8 }
-
     DescribeLogDirsRequest { topics: Option<Vec<TopicPartitions>> }
     DescribeLogDirsResponse { throttle_ms: i32, error: Code [3..], dirs: Vec<LogDir> }
     LogDir { error: Code, path: String, topics: Vec<LogDirTopic>, total_bytes: i64 [4..] = -1, usable_bytes: i64 [4..] = -1 }

@@ -8,9 +8,10 @@ mod consumers;
 mod groups;
 mod log;
 mod offsets;
+mod security;
 mod share;
 mod transactions;
 
 pub use self::{
-    admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, share::*, transactions::*,
+    admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, security::*, share::*, transactions::*,
 };

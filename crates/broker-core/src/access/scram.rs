@@ -1,0 +1,61 @@
+//! Authenticates users by SCRAM-SHA-512. An unknown user looks like a wrong password.
+
+use tidemill_auth::scram::{self, ClientFirst, Exchange};
+use tidemill_runtime::net::tls::Peer;
+
+use super::{
+    Access, Method, Principal,
+    accounts::{Found, Key},
+    authenticate::unauthenticated,
+};
+use crate::{broker::Broker, error::RequestError};
+
+/// A SCRAM exchange that waits for the client's proof.
+pub struct ScramExchange {
+    exchange: Exchange,
+    /// `None` if no user of that name has a password.
+    user: Option<Found>,
+}
+
+impl Broker {
+    /// Reads a client's first message, and returns the challenge. Pass errors to [`Access::refuse`].
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED` for a malformed message or a connection in plain text, or a retryable error.
+    pub async fn start_scram(
+        &self,
+        peer: &Peer,
+        message: &[u8],
+    ) -> Result<(ScramExchange, Vec<u8>), RequestError> {
+        Access::client(peer)?;
+        let (first, accounts) = (ClientFirst::parse(message)?, &self.access.accounts);
+        let mut user = accounts.find(Key::Name(first.user)).await?;
+        // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
+        if user.is_some() && accounts.refresh().await.is_ok() {
+            user = accounts.find(Key::Name(first.user)).await?;
+        }
+        let user = user.filter(|user| user.record.credential.is_some());
+        let keys = match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in)
+        {
+            (Some(credential), _) => credential.scram.0.clone(),
+            // Both values are the same on every broker and after a restart.
+            (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
+            (None, None) => scram::decoy(self.cluster_id().0.as_bytes(), first.user)?,
+        };
+        let (exchange, challenge) = first.challenge(keys)?;
+        Ok((ScramExchange { exchange, user }, challenge))
+    }
+}
+
+impl ScramExchange {
+    /// Checks the client's proof. Returns the user and the last message for the client. Pass errors to [`Access::refuse`].
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED`.
+    pub fn finish(self, message: &[u8]) -> Result<(Principal, Vec<u8>), RequestError> {
+        let proven = self.user.zip(self.exchange.finish(message)?);
+        let (user, signature) =
+            proven.ok_or_else(|| unauthenticated("the user name or the password is wrong"))?;
+        Ok((user.principal(Method::Scram, None), signature))
+    }
+}
