@@ -90,6 +90,13 @@ pub(crate) struct Args {
     /// Instead of the usual work: Kafka's Java client and performance tools, against the Kafka listener and against Kafka.
     #[arg(long, conflicts_with_all = ["profile", "scaling", "queues", "transactions"])]
     pub(crate) kafka_tools: bool,
+    /// Instead of the usual work: throughput in plain text and with TLS and authorization, beside Kafka with TLS, and a writer's latency
+    /// beside a flood. With --kafka-tools, Kafka's performance tools run too. --only and --skip choose among `100 B`, `1 KiB`, `read` and `neighbour`.
+    #[arg(long, conflicts_with_all = ["profile", "scaling", "queues", "transactions"])]
+    pub(crate) security: bool,
+    /// With --security: the flooding tenant's quota of bytes in, in MiB per second.
+    #[arg(long, default_value_t = 5, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=65_536))]
+    pub(crate) flood_quota: u64,
     /// Leave out the limits of the machine.
     #[arg(long)]
     pub(crate) no_limits: bool,

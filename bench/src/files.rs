@@ -10,6 +10,15 @@ pub(crate) fn emptied(dir: &Path) -> anyhow::Result<()> {
     fs::create_dir_all(dir).with_context(|| format!("cannot make {}", dir.display()))
 }
 
+/// A file that only its owner may read.
+pub(crate) fn write_private(file: &Path, text: &str) -> anyhow::Result<()> {
+    use std::{io::Write, os::unix::fs::OpenOptionsExt};
+    let opened = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
+    opened
+        .and_then(|mut f| f.write_all(text.as_bytes()))
+        .with_context(|| format!("cannot write {}", file.display()))
+}
+
 /// No folder.
 pub(crate) fn removed(dir: &Path) -> anyhow::Result<()> {
     match fs::remove_dir_all(dir) {

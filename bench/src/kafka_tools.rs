@@ -73,15 +73,34 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn measure(args: &Args, system: &dyn System, row: &mut dyn FnMut(&str, String)) -> anyhow::Result<()> {
-    system.fetch()?;
-    let mut running = system.start(Owners::Several)?;
-    // The load client is a Java program too, so it also needs a warm-up when the server does not.
+/// The load client is a Java program too, so it also needs a warm-up when the server does not.
+pub(crate) fn warm_up(args: &Args, system: &dyn System, running: &mut Running) -> anyhow::Result<()> {
     let warmup = if system.compiles_as_it_runs() { args.run_in() } else { args.time() };
     let mut written = 0;
     for work in work::run_in(warmup) {
-        written = piece::run(args, system, &mut running, &work, written)?.printed.all_records();
+        written = piece::run(args, system, running, &work, written)?.printed.all_records();
     }
+    Ok(())
+}
+
+/// Only the first write, and the read of its records.
+pub(crate) fn write_and_read(
+    args: &Args,
+    system: &dyn System,
+    running: &Running,
+    row: &mut dyn FnMut(&str, String),
+) -> anyhow::Result<()> {
+    let (topic, write) = ("tools", &WRITES[0]);
+    let records = if args.quick { write.records / 10 } else { write.records };
+    row("ProducerPerformance, 100 B", produce(args, system, running, topic, write, records)?);
+    row("ConsumerPerformance, 100 B", consume(args, system, running, topic, records + records / 2)?);
+    Ok(())
+}
+
+fn measure(args: &Args, system: &dyn System, row: &mut dyn FnMut(&str, String)) -> anyhow::Result<()> {
+    system.fetch()?;
+    let mut running = system.start(Owners::Several)?;
+    warm_up(args, system, &mut running)?;
 
     let latency = work::at_once(Kind::EndToEnd(TRICKLE), args.time());
     if args.wants("end to end") {
@@ -92,9 +111,9 @@ fn measure(args: &Args, system: &dyn System, row: &mut dyn FnMut(&str, String)) 
     for (index, write) in WRITES.iter().enumerate().filter(|(_, write)| args.wants(write.name)) {
         let topic = format!("tools-{index}");
         let records = if args.quick { write.records / 10 } else { write.records };
-        row(&format!("write {}", write.name), produce(args, &running, &topic, write, records)?);
+        row(&format!("write {}", write.name), produce(args, system, &running, &topic, write, records)?);
         if index == 0 {
-            row("catch-up read, 100 B", consume(args, &running, &topic, records + records / 2)?);
+            row("catch-up read, 100 B", consume(args, system, &running, &topic, records + records / 2)?);
         }
     }
     if args.wants("failover") {
@@ -107,7 +126,7 @@ fn measure(args: &Args, system: &dyn System, row: &mut dyn FnMut(&str, String)) 
     Ok(())
 }
 
-fn tool(args: &Args, running: &Running, class: &str, topic: &str) -> Command {
+fn tool(args: &Args, system: &dyn System, running: &Running, class: &str, topic: &str) -> Command {
     let mut java = Command::new("java");
     java.args([
         "-Xms1g",
@@ -119,11 +138,15 @@ fn tool(args: &Args, running: &Running, class: &str, topic: &str) -> Command {
     .arg(args.packages.join("kafka/*"))
     .arg(format!("org.apache.kafka.tools.{class}"))
     .args(["--bootstrap-server", &running.address, "--topic", topic]);
+    if let Some(file) = system.client_properties() {
+        java.arg("--command-config").arg(file);
+    }
     java
 }
 
 fn produce(
     args: &Args,
+    system: &dyn System,
     running: &Running,
     topic: &str,
     write: &Write,
@@ -132,7 +155,7 @@ fn produce(
     running.call(&format!("{topic} create partitions=8"), Duration::ZERO)?.finish(|| false)?;
     files::synced(&args.data)?;
     let (warmup, all) = (records / 2, records + records / 2);
-    let mut java = tool(args, running, "ProducerPerformance", topic);
+    let mut java = tool(args, system, running, "ProducerPerformance", topic);
     java.args([
         "--throughput",
         "-1",
@@ -158,8 +181,14 @@ fn steady_rate(printed: &str, records: u64) -> Option<f64> {
     printed.lines().find_map(|line| line.strip_prefix(&start)?.split(' ').next()?.parse().ok())
 }
 
-fn consume(args: &Args, running: &Running, topic: &str, records: u64) -> anyhow::Result<String> {
-    let mut java = tool(args, running, "ConsumerPerformance", topic);
+fn consume(
+    args: &Args,
+    system: &dyn System,
+    running: &Running,
+    topic: &str,
+    records: u64,
+) -> anyhow::Result<String> {
+    let mut java = tool(args, system, running, "ConsumerPerformance", topic);
     java.args(["--num-records", &records.to_string(), "--timeout", "60000"])
         .args(["--command-property", "receive.buffer.bytes=-1"]);
     let printed = process::done(java)?;

@@ -21,6 +21,7 @@ mod queues;
 mod report;
 mod run;
 mod scaling;
+mod security;
 mod stages;
 mod system;
 mod transactions;
@@ -39,6 +40,8 @@ fn main() -> ExitCode {
         scaling::run
     } else if args.queues {
         queues::run
+    } else if args.security {
+        security::run
     } else if args.kafka_tools {
         kafka_tools::run
     } else if args.transactions {

@@ -1,3 +1,6 @@
+import java.io.FileReader;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
@@ -32,6 +35,14 @@ final class Kafka implements Peer {
 
     private Properties properties() {
         Properties p = new Properties();
+        String security = System.getProperty("client.properties");
+        if (security != null) {
+            try (FileReader file = new FileReader(security)) {
+                p.load(file);
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            }
+        }
         p.put("bootstrap.servers", address);
         p.put("reconnect.backoff.max.ms", "100");
         p.put("retry.backoff.max.ms", "100");

@@ -74,6 +74,7 @@ pub(super) fn running(
 ) -> anyhow::Result<Running> {
     let port = process::ports(1)?[0];
     let mut java = Command::new("java");
+    java.args(place.client_properties.iter().map(|file| format!("-Dclient.properties={}", file.display())));
     java.args(["-Xms1g", "-Xmx2g", "-XX:+UseG1GC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp"])
         .arg(format!("{}:{}", classes(place, peer).display(), all_of(&jars(place, pom))))
         .args(["Main", peer, &address, &port.to_string()]);

@@ -1,6 +1,11 @@
 //! Kafka 4.4 in KRaft mode: three nodes that are brokers and controllers.
 
-use std::{fs, process::Command, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use super::{Owners, Place, Running, System, java};
 use crate::{
@@ -18,11 +23,37 @@ pub(super) struct Kafka {
     place: Place,
     /// Each append is flushed before it counts as stored.
     flush: bool,
+    /// With TLS on every listener: the folder with `ca.crt` and `keystore.pem`.
+    certificate: Option<PathBuf>,
+}
+
+/// The settings that make Kafka and its clients trust a CA.
+pub(super) fn trusting(ca: &Path) -> String {
+    format!("ssl.truststore.type=PEM\nssl.truststore.location={}\n", ca.display())
 }
 
 impl Kafka {
     pub(super) fn new(place: Place, flush: bool) -> Self {
-        Self { place, flush }
+        Self { place, flush, certificate: None }
+    }
+
+    pub(super) fn with_tls(self, certificate: &Path) -> Self {
+        Self { place: self.place.secure(), certificate: Some(certificate.to_owned()), ..self }
+    }
+
+    /// Writes the clients' settings. Returns the protocol of the listeners and the servers' settings for it.
+    fn prepare_listeners(&self) -> anyhow::Result<(&'static str, String)> {
+        let (Some(dir), Some(client)) = (&self.certificate, &self.place.client_properties) else {
+            return Ok(("PLAINTEXT", String::new()));
+        };
+        let trust = trusting(&dir.join("ca.crt"));
+        fs::write(client, format!("security.protocol=SSL\n{trust}"))?;
+        let server = format!(
+            "listener.security.protocol.map=SSL:SSL,CONTROLLER:SSL\ninter.broker.listener.name=SSL\n\
+             ssl.keystore.type=PEM\nssl.keystore.location={}\n{trust}",
+            dir.join("keystore.pem").display()
+        );
+        Ok(("SSL", server))
     }
 
     fn java(&self, heap: &str) -> Command {
@@ -42,7 +73,12 @@ impl Kafka {
 
 impl System for Kafka {
     fn name(&self) -> String {
-        if self.flush { "Kafka, flush".to_owned() } else { "Kafka".to_owned() }
+        let name = if self.flush { "Kafka, flush" } else { "Kafka" };
+        if self.certificate.is_some() { format!("{name}, TLS") } else { name.to_owned() }
+    }
+
+    fn client_properties(&self) -> Option<&Path> {
+        self.place.client_properties.as_deref()
     }
 
     fn settings(&self) -> String {
@@ -64,6 +100,7 @@ impl System for Kafka {
     fn start(&self, _owners: Owners) -> anyhow::Result<Running> {
         files::emptied(&self.place.data)?;
         fs::create_dir_all(&self.place.logs)?;
+        let (protocol, security) = self.prepare_listeners()?;
         let ports = process::ports(6)?;
         let (clients, controllers) = ports.split_at(3);
         let voters: Vec<String> =
@@ -75,11 +112,11 @@ impl System for Kafka {
             let flush = if self.flush { "log.flush.interval.messages=1\n" } else { "" };
             let config = format!(
                 "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\n\
-                 listeners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
+                 listeners={protocol}://127.0.0.1:{client},CONTROLLER://127.0.0.1:{controller}\n\
                  controller.listener.names=CONTROLLER\nlog.dirs={}\ndefault.replication.factor=3\n\
                  min.insync.replicas=2\noffsets.topic.replication.factor=3\n\
                  socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n\
-                 transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{flush}",
+                 transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{flush}{security}",
                 voters.join(","),
                 dir.join("log").display()
             );

@@ -1,7 +1,9 @@
 //! Tidemill's Kafka listener, driven by the same Java client as Kafka.
 
+use std::path::Path;
+
 use super::{Owners, Place, Running, System, Tidemill, java, kafka};
-use crate::{args::Args, job::Job, process, work::Work};
+use crate::{args::Args, files, job::Job, process, work::Work};
 
 pub(crate) struct KafkaListener {
     tidemill: Tidemill,
@@ -18,11 +20,25 @@ impl KafkaListener {
             port,
         })
     }
+
+    /// With `up --secure`. The client authenticates with SASL SCRAM-SHA-512 over TLS.
+    pub(crate) fn secure(self) -> Self {
+        Self { tidemill: self.tidemill.secure(), place: self.place.secure(), ..self }
+    }
 }
 
 impl System for KafkaListener {
     fn name(&self) -> String {
-        self.tidemill.name()
+        let name = self.tidemill.name();
+        if self.place.client_properties.is_some() {
+            format!("{name}, Kafka listener with SASL_SSL")
+        } else {
+            name
+        }
+    }
+
+    fn client_properties(&self) -> Option<&Path> {
+        self.place.client_properties.as_deref()
     }
 
     fn settings(&self) -> String {
@@ -36,6 +52,15 @@ impl System for KafkaListener {
 
     fn start(&self, owners: Owners) -> anyhow::Result<Running> {
         let servers = self.tidemill.start(owners)?.servers;
+        if let (Some(file), Some((user, token))) = (self.client_properties(), self.tidemill.credentials()?) {
+            let settings = format!(
+                "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n\
+                 sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
+                 username=\"{user}\" password=\"{token}\";\n{}",
+                kafka::trusting(&self.tidemill.tls_dir().join("ca.crt"))
+            );
+            files::write_private(file, &settings)?;
+        }
         java::running(&self.place, (kafka::POM, kafka::PEER), servers, format!("127.0.0.1:{}", self.port))
     }
 

@@ -9,7 +9,11 @@ mod pulsar;
 mod rabbitmq;
 mod tidemill;
 
-use std::{path::PathBuf, process::Command, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 pub(crate) use self::{kafka_listener::KafkaListener, tidemill::Tidemill};
 use crate::{
@@ -52,6 +56,11 @@ pub(crate) trait System {
     /// How many of so many written records each reader of a round may take.
     fn readable(&self, written: u64) -> u64 {
         written
+    }
+
+    /// The file with the security settings of Kafka's clients, if they need any.
+    fn client_properties(&self) -> Option<&Path> {
+        None
     }
 
     /// Gets what it needs. An error means that the system is missing.
@@ -113,6 +122,8 @@ pub(crate) struct Place {
     pub(crate) packages: PathBuf,
     /// Sources of the clients.
     pub(crate) clients: PathBuf,
+    /// The file with the security settings of Kafka's clients, if they need any.
+    client_properties: Option<PathBuf>,
 }
 
 impl Place {
@@ -123,8 +134,23 @@ impl Place {
             logs: whole(&args.out)?.join("logs"),
             packages: whole(&args.packages)?,
             clients: whole(&args.clients)?,
+            client_properties: None,
         })
     }
+
+    /// The same for a system whose Kafka clients need security settings.
+    fn secure(self) -> Self {
+        Self { client_properties: Some(self.data.join("client.properties")), ..self }
+    }
+}
+
+/// The Kafka peers, with TLS on every listener. `certificate` is a folder with `ca.crt` and `keystore.pem`.
+pub(crate) fn kafka_with_tls(args: &Args, certificate: &Path) -> anyhow::Result<Vec<Box<dyn System>>> {
+    let with_tls = |peer: &PeerName| {
+        let kafka = kafka::Kafka::new(Place::new(args, "kafka")?, *peer == PeerName::KafkaFlush);
+        Ok(Box::new(kafka.with_tls(certificate)) as Box<dyn System>)
+    };
+    args.peers.iter().map(with_tls).collect()
 }
 
 /// Tidemill first, then the peers.

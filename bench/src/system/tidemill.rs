@@ -20,6 +20,10 @@ use crate::{
     work::{IN_FLIGHT, Kind, Work},
 };
 
+/// The grants of the user that does the work on a secure cluster.
+const GRANTS: [&str; 2] = ["--allow=read,write,manage:topic:*", "--allow=read:group:*"];
+
+#[derive(Clone)]
 pub(crate) struct Tidemill {
     place: Place,
     binary: PathBuf,
@@ -27,6 +31,8 @@ pub(crate) struct Tidemill {
     sqs: String,
     /// The value of `up --kafka`.
     kafka: String,
+    /// On a secure cluster: the user of its clients, whose token is in the data directory.
+    user: Option<&'static str>,
 }
 
 impl Tidemill {
@@ -36,6 +42,7 @@ impl Tidemill {
             binary: std::path::absolute(&args.binary)?,
             sqs: "off".to_owned(),
             kafka: "off".to_owned(),
+            user: None,
         })
     }
 
@@ -49,6 +56,44 @@ impl Tidemill {
         Self { kafka: format!("127.0.0.1:{port}"), ..self }
     }
 
+    /// Runs with `up --secure`, and its clients as a user that is no administrator.
+    pub(crate) fn secure(self) -> Self {
+        Self { user: Some("bench"), ..self }
+    }
+
+    /// The folder with the certificates of a secure cluster.
+    pub(crate) fn tls_dir(&self) -> PathBuf {
+        self.place.data.join("tls")
+    }
+
+    /// The name and the token of its clients' user.
+    pub(super) fn credentials(&self) -> anyhow::Result<Option<(&str, String)>> {
+        let Some(user) = self.user else { return Ok(None) };
+        let token = fs::read_to_string(self.place.data.join(format!("{user}.token")));
+        Ok(Some((user, token.with_context(|| format!("no token of {user}"))?.trim().to_owned())))
+    }
+
+    /// Creates a user with these flags of `user create`. Returns the same system with clients of that user.
+    pub(crate) fn add_user(
+        &self,
+        running: &Running,
+        name: &'static str,
+        flags: &[&str],
+    ) -> anyhow::Result<Self> {
+        let mut create = Self { user: Some("admin"), ..self.clone() }.client()?;
+        create.args(["--server", &running.address, "user", "create", name, "-o", "token"]).args(flags);
+        files::write_private(&self.place.data.join(format!("{name}.token")), &process::done(create)?)?;
+        Ok(Self { user: Some(name), ..self.clone() })
+    }
+
+    fn client(&self) -> anyhow::Result<Command> {
+        let mut client = self.command();
+        if let Some((_, token)) = self.credentials()? {
+            client.env("TIDEMILL_CA_FILE", self.tls_dir().join("ca.crt")).env("TIDEMILL_TOKEN", token);
+        }
+        Ok(client)
+    }
+
     pub(crate) fn command(&self) -> Command {
         Command::new(&self.binary)
     }
@@ -60,6 +105,7 @@ impl Tidemill {
         let mut up = self.command();
         up.arg("up")
             .args(flags)
+            .args(self.user.map(|_| "--secure"))
             .args(["--sqs", &self.sqs, "--kafka", &self.kafka])
             .arg(format!("--data-dir={}", self.place.data.display()))
             .arg(format!("--listen=127.0.0.1:{}", ports[0]))
@@ -81,12 +127,15 @@ impl Tidemill {
                 std::thread::sleep(Duration::from_millis(10));
             }
         }
-        let address = format!("127.0.0.1:{}", ports[0]);
-        let mut first = self.command();
-        first.args(["--server", &address, "bench", "produce"]);
+        let running = Running { servers, address: format!("127.0.0.1:{}", ports[0]), client: None };
+        if let Some(user) = self.user {
+            self.add_user(&running, user, &GRANTS)?;
+        }
+        let mut first = self.client()?;
+        first.args(["--server", &running.address, "bench", "produce"]);
         first.args(["--topic=first", "--partitions=1", "--records=1", "--linger=0ms"]);
         process::done(first)?;
-        Ok(Running { servers, address, client: None })
+        Ok(running)
     }
 
     /// The process of a member such as `broker-1`.
@@ -125,7 +174,7 @@ impl Tidemill {
 
 impl System for Tidemill {
     fn name(&self) -> String {
-        "Tidemill".to_owned()
+        if self.user.is_some() { "Tidemill, secure" } else { "Tidemill" }.to_owned()
     }
 
     fn settings(&self) -> String {
@@ -151,7 +200,7 @@ impl System for Tidemill {
     }
 
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
-        let mut create = self.command();
+        let mut create = self.client()?;
         create
             .args(["--server", &running.address, "topic", "create", &work.topic()])
             .arg(format!("--partitions={}", work.partitions));
@@ -159,6 +208,10 @@ impl System for Tidemill {
     }
 
     fn syncs(&self) -> anyhow::Result<Option<(f64, f64)>> {
+        if self.user.is_some() {
+            // The metrics are served only with TLS.
+            return Ok(None);
+        }
         let of = |name| self.metric("bookie-", name);
         Ok(Some((of("tidemill_bookie_entries_total")?, of("tidemill_bookie_groups_total")?)))
     }
@@ -182,7 +235,7 @@ impl System for Tidemill {
     }
 
     fn load(&self, running: &Running, work: &Work, records: u64) -> anyhow::Result<Job> {
-        let mut c = self.command();
+        let mut c = self.client()?;
         c.args(["--server", &running.address, "bench", work.mode(), "--json", "--topic", &work.topic()])
             .arg(format!("--duration={}ms", work.time.as_millis()));
         if matches!(work.kind, Kind::CatchUp(_)) {
