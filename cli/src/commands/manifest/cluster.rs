@@ -6,9 +6,13 @@ use tidemill_crd::cluster::TopicDefaults;
 use super::read::{Manifest, Object};
 use crate::output;
 
-/// Names in a warning what is ignored of each Cluster.
+/// Names in a warning what is ignored of each Cluster, and each User, which is skipped.
 pub(super) fn warn(manifests: &[Manifest]) {
     for m in manifests {
+        if matches!(m.object, Object::User) {
+            let why = "skipped without Kubernetes; `tidemill user` manages the users of this cluster";
+            output::note(&format!("warning: {}: {}: {why}", m.at, m.full_name()));
+        }
         let Object::Cluster(_, raw) = &m.object else { continue };
         let ignored = ignored(raw);
         if !ignored.is_empty() {

@@ -8,6 +8,7 @@ pub(crate) enum Kind {
     Cluster,
     Topic,
     ConsumerGroup,
+    User,
 }
 
 impl Kind {
@@ -17,6 +18,7 @@ impl Kind {
             "Cluster" => Self::Cluster,
             "Topic" => Self::Topic,
             "ConsumerGroup" => Self::ConsumerGroup,
+            "User" => Self::User,
             _ => return None,
         })
     }
@@ -27,6 +29,7 @@ impl Kind {
             Self::Cluster => "Cluster",
             Self::Topic => "Topic",
             Self::ConsumerGroup => "ConsumerGroup",
+            Self::User => "User",
         }
     }
 
@@ -47,6 +50,7 @@ impl Kind {
             Self::Cluster => "cluster.tidemill.dev",
             Self::Topic => "topic.tidemill.dev",
             Self::ConsumerGroup => "consumergroup.tidemill.dev",
+            Self::User => "user.tidemill.dev",
         }
     }
 }

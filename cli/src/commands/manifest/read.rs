@@ -47,6 +47,8 @@ pub(crate) enum Object {
     Cluster(Box<Cluster>, Value),
     Topic(Box<Topic>),
     Group(Box<ConsumerGroup>),
+    /// Only the operator applies a User.
+    User,
 }
 
 impl Manifest {
@@ -55,6 +57,7 @@ impl Manifest {
             Object::Cluster(..) => Kind::Cluster,
             Object::Topic(_) => Kind::Topic,
             Object::Group(_) => Kind::ConsumerGroup,
+            Object::User => Kind::User,
         }
     }
 
@@ -194,7 +197,9 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
     let kind_name = text("/kind").unwrap_or_default();
     let kind = Kind::of(&kind_name);
     if kind.is_none() {
-        wrong.push(format!("kind: {kind_name:?} is not supported; expected Cluster, Topic or ConsumerGroup"));
+        wrong.push(format!(
+            "kind: {kind_name:?} is not supported; expected Cluster, Topic, ConsumerGroup or User"
+        ));
     }
     let name = text("/metadata/name").unwrap_or_default();
     let exported = value.pointer("/status/claimedBy");
@@ -247,17 +252,19 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
             violations(group::validate(&group, None))?;
             Object::Group(Box::new(group))
         }
+        Kind::User => Object::User,
     };
     Ok(Manifest { at, name, namespace, object, unmanaged_export })
 }
 
 /// Generating a schema takes far longer than checking a manifest against it, so each is generated once.
 fn schema(kind: Kind) -> &'static Result<Value, String> {
-    static SCHEMAS: [OnceLock<Result<Value, String>>; 3] = [const { OnceLock::new() }; 3];
+    static SCHEMAS: [OnceLock<Result<Value, String>>; 4] = [const { OnceLock::new() }; 4];
     let slot = match kind {
         Kind::Cluster => &SCHEMAS[0],
         Kind::Topic => &SCHEMAS[1],
         Kind::ConsumerGroup => &SCHEMAS[2],
+        Kind::User => &SCHEMAS[3],
     };
     slot.get_or_init(|| {
         structure::schema_of(kind.name()).map(Option::unwrap_or_default).map_err(|e| e.to_string())
@@ -337,6 +344,14 @@ mod tests {
     }
 
     #[test]
+    fn a_user_is_checked_against_its_schema() {
+        let user = topic("a", "").replace("Topic", "User");
+        assert_eq!(read(&user).unwrap_err(), ["f.yaml document 1: spec.partitions: is not a known field"]);
+        let all = read(&user.replace("partitions: 3", "grants: [read:topic:a]")).unwrap();
+        assert_eq!(all[0].full_name(), "user.tidemill.dev/a");
+    }
+
+    #[test]
     fn problems_name_file_document_and_field() {
         for (text, want) in [
             (topic("a", "  colour: red\n"), "f.yaml document 1: spec.colour: is not a known field"),
@@ -350,7 +365,7 @@ mod tests {
             ),
             (
                 topic("a", "").replace("Topic", "Pod"),
-                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic or ConsumerGroup",
+                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic, ConsumerGroup or User",
             ),
             (
                 topic("a", "").replace("v1alpha1", "v9"),

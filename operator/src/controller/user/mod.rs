@@ -5,11 +5,13 @@
 //! stored      the user in the Cluster
 //! credential  the generated credential and its Secret
 //! trust       the ConfigMap with the Cluster's CA certificates
+//! sweep       stored users whose User is gone
 //! ```
 
 mod credential;
 mod reconcile;
 mod stored;
+mod sweep;
 mod trust;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -89,7 +91,8 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
     let token = supervisor.token().clone();
     let mut complaints = Complaints::new("users");
     let generations = Mutex::new(Generations::new());
-    controller
+    let sweeping = sweep::run(shared.clone());
+    let reconciling = controller
         .with_config(Config::default().concurrency(CONCURRENCY))
         .watches_stream(changed, move |cluster| affected(&users, &cluster, &mut generations.lock()))
         .owns(config_maps.clone(), watcher::Config::default().labels(LABEL_CHILD))
@@ -104,8 +107,11 @@ pub async fn run(context: Arc<Context>, supervisor: Supervisor) {
         .for_each(|result| {
             complaints.hear(result);
             std::future::ready(())
-        })
-        .await;
+        });
+    tokio::select! {
+        () = Box::pin(reconciling) => {}
+        () = Box::pin(sweeping) => {}
+    }
 }
 
 /// The uid and the generation of each Cluster at its last event, by namespace and name.

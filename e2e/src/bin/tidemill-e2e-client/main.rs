@@ -5,6 +5,16 @@
 //! - `consume ADDRESS TOPIC GROUP` prints `record<tab>PARTITION<tab>OFFSET<tab>KEY<tab>VALUE` for each record, until it is stopped.
 //!
 //! Both print `retry<tab>REASON` when they retry.
+//!
+//! It is also a small Kafka client for a secure cluster. These commands take `ADDRESS TOKEN_FILE TOPIC`:
+//!
+//! - `kafka-produce` writes the record `over-kafka`.
+//! - `kafka-fetch` prints the first values.
+//! - `kafka-load` produces until the CA has rotated.
+//!
+//! `idle` keeps a container running for `kubectl exec`.
+
+mod kafka;
 
 use std::io::{Write, stdout};
 use std::time::Duration;
@@ -33,7 +43,21 @@ async fn main() -> Result<()> {
                 retry_if_transient(error.downcast()?).await?;
             }
         }
-        _ => bail!("usage: tidemill-e2e-client publish ADDRESS TOPIC | consume ADDRESS TOPIC GROUP"),
+        ["kafka-produce", address, token_file, topic] => {
+            kafka::Connection::open(address, token_file)?.produce(topic, "over-kafka")
+        }
+        ["kafka-fetch", address, token_file, topic] => {
+            let values = kafka::Connection::open(address, token_file)?.fetch(topic)?;
+            Ok(values.iter().try_for_each(|value| writeln!(stdout(), "{value}"))?)
+        }
+        ["kafka-load", address, token_file, topic] => {
+            kafka::produce_until_rotated(address, token_file, topic)
+        }
+        ["idle"] => std::future::pending().await,
+        _ => bail!(
+            "usage: tidemill-e2e-client publish ADDRESS TOPIC | consume ADDRESS TOPIC GROUP | idle \
+             | kafka-produce|kafka-fetch|kafka-load ADDRESS TOKEN_FILE TOPIC"
+        ),
     }
 }
 
