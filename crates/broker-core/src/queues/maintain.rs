@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use tidemill_queue::{PartitionQueue, Queue, Reason, Runs, stable_hash};
 use tidemill_record::Record;
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response};
 use crate::{
@@ -133,7 +133,14 @@ impl Broker {
                     .await;
                 // Part of the work may be done, so the caller must not repeat it blindly.
                 let (count, next) = step.map_err(|e| {
-                    RequestError::outcome_unknown(format!("the redrive stopped after {moved} messages: {e}"))
+                    let why = format!("the redrive stopped after {moved} messages: {e}");
+                    // A denied step has marked nothing.
+                    let is_denied = e.code() == ErrorCode::PermissionDenied;
+                    if is_denied {
+                        RequestError::new(e.code(), why)
+                    } else {
+                        RequestError::outcome_unknown(why)
+                    }
                 })?;
                 (moved, from) = (moved + count, next);
             }

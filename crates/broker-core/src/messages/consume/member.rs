@@ -139,7 +139,8 @@ impl Member {
             epoch: a.epoch,
             comes_back: self.join.instance.is_some(),
         };
-        let ctx = self.ctx.with_deadline(Deadline::within(LEAVE_TIMEOUT));
+        // The stream may have ended because the caller's access has.
+        let ctx = self.ctx.elevated().with_deadline(Deadline::within(LEAVE_TIMEOUT));
         if let Err(error) = forward::leave(&self.broker, &ctx, leave).await {
             tracing::debug!(group = %self.join.group, member = %self.join.member, %error, "cannot leave the group");
         }

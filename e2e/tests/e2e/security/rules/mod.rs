@@ -1,2 +1,5 @@
 //! Calls every RPC, Kafka API and SQS action as an anonymous caller, as a user without its grant and as a user with it.
 //! Each table is compared with the definitions, so a new call without a rule fails.
+
+mod grpc;
+mod kafka;

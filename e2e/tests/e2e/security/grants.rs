@@ -1,0 +1,217 @@
+//! The least grants are enough through either broker, and reach nothing that belongs to others.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use tidemill_e2e::security::{SecureCluster, with_token};
+use tidemill_proto::v1::{
+    self, admin_client::AdminClient, control_client::ControlClient, groups_client::GroupsClient,
+    messages_client::MessagesClient, queues_client::QueuesClient, transactions_client::TransactionsClient,
+    users_client::UsersClient,
+};
+use tidemill_runtime::net::{self, Dialer};
+use tonic::{Code, Status, transport::Channel};
+
+/// Only a hang takes this long.
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// A connection to each of two brokers.
+pub(super) async fn brokers(secure: &SecureCluster) -> Result<[Channel; 2]> {
+    let second = net::endpoint(&format!("127.0.0.1:{}", secure.cluster.port("broker-1")?))?;
+    Ok([secure.channel().await?, Dialer::with_tls(&secure.tls())?.connect(&second).await?])
+}
+
+/// One record for the topic `orders`.
+pub(super) fn publish() -> v1::PublishRequest {
+    let records = vec![v1::Record { value: Some("value".into()), ..Default::default() }];
+    v1::PublishRequest { topic: "orders".into(), records, ..Default::default() }
+}
+
+/// Reads the topic `orders`.
+pub(super) fn consume(group: &str) -> v1::ConsumeRequest {
+    v1::ConsumeRequest { topics: vec!["orders".into()], group: group.into(), ..Default::default() }
+}
+
+/// A cluster with the topics `secrets` and `orders`.
+async fn start() -> Result<(SecureCluster, [Channel; 2])> {
+    let secure = SecureCluster::small(2, &[])?;
+    let brokers = brokers(&secure).await?;
+    for name in ["secrets", "orders"] {
+        let topic = v1::CreateTopicRequest { name: name.into(), partitions: 1, ..Default::default() };
+        AdminClient::new(brokers[0].clone()).create_topic(with_token(&secure.admin, topic)?).await?;
+    }
+    Ok((secure, brokers))
+}
+
+#[track_caller]
+fn assert_denied<T>(result: Result<T, Status>, why: &str) {
+    let status = result.map(drop).unwrap_err();
+    assert!(status.code() == Code::PermissionDenied && status.message().contains(why), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_flow_until_access_is_revoked() -> Result<()> {
+    let (secure, brokers) = start().await?;
+    let mut clients = brokers.clone().map(MessagesClient::new);
+    let first = secure.user("first", &["write:topic:orders"]).await?;
+    let writer = secure.user("writer", &["write:topic:orders"]).await?;
+    for client in &mut clients {
+        assert_eq!(client.publish(with_token(&first, publish())?).await?.into_inner().failed, 0);
+    }
+    let mut users = UsersClient::new(brokers[0].clone());
+    let delete = |name: &str| {
+        with_token(&secure.admin, v1::DeleteUserRequest { name: name.into(), ..Default::default() })
+    };
+    users.delete_user(delete("first")?).await?;
+
+    let other = secure.user("other", &["read:topic:orders", "read:group:*"]).await?;
+    for (name, broker) in [("deleted", 1), ("rotated", 1), ("narrowed", 1), ("local", 0)] {
+        let reader = secure.user(name, &["read:topic:orders", &format!("read:group:{name}")]).await?;
+        let mut stream = clients[broker].consume(with_token(&reader, consume(name))?).await?.into_inner();
+        let commit = v1::CommitRequest { token: stream.message().await?.context("no records")?.token };
+        let client = &mut clients[1 - broker];
+        assert_denied(client.commit(with_token(&other, commit.clone())?).await, "issued to another user");
+        assert_eq!(client.commit(with_token(&reader, commit)?).await?.into_inner().refused, []);
+        match name {
+            "rotated" => drop(secure.user(name, &["read:topic:orders", "read:group:rotated"]).await?),
+            "narrowed" => {
+                let user = v1::User {
+                    name: name.into(),
+                    grants: vec!["read:group:narrowed".into()],
+                    ..Default::default()
+                };
+                users
+                    .apply_user(with_token(
+                        &secure.admin,
+                        v1::ApplyUserRequest { user: Some(user), ..Default::default() },
+                    )?)
+                    .await?;
+            }
+            _ => drop(users.delete_user(delete(name)?).await?),
+        }
+        let end = async {
+            while stream.message().await?.is_some() {}
+            Ok::<(), Status>(())
+        };
+        let status = tokio::time::timeout(LIMIT, end).await?.unwrap_err();
+        assert!(
+            status.message().contains("authenticate again")
+                || status.message().contains("no longer exists")
+                || status.code() == Code::PermissionDenied,
+            "{name}: {status}"
+        );
+    }
+
+    // Both brokers have seen the first writer's deletion. The lanes that it opened still serve others.
+    for client in &mut clients {
+        for atomic in [false, true] {
+            let request = v1::PublishRequest { atomic, ..publish() };
+            assert_eq!(client.publish(with_token(&writer, request)?).await?.into_inner().failed, 0);
+        }
+    }
+    secure.cli(&writer, &["produce", "orders"], b"from the CLI\n")?.ok()?;
+    let read =
+        secure.cli(&other, &["consume", "orders", "--group=cli", "--from=earliest", "--max=7"], b"")?.ok()?;
+    assert!(read.stdout.contains("from the CLI"), "{}", read.stdout);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_reaches_only_granted_topics() -> Result<()> {
+    let (secure, brokers) = start().await?;
+    let mut clients = brokers.map(QueuesClient::new);
+    let manager = secure.user("manager", &["manage:queue:jobs*"]).await?;
+    let sender = secure.user("sender", &["write:queue:jobs"]).await?;
+    let worker = secure.user("worker", &["read:queue:jobs"]).await?;
+    let other = secure.user("other", &["read:queue:jobs*"]).await?;
+    let create = |key: &str, topic: &str| {
+        let settings = [(key.to_owned(), topic.to_owned())].into();
+        with_token(&manager, v1::CreateQueueRequest { name: "jobs".into(), settings, ..Default::default() })
+    };
+    assert_denied(clients[0].create_queue(create("queue.topics", "secrets")?).await, "read:topic:secrets");
+    assert_denied(
+        clients[0].create_queue(create("queue.dead.letter.topic", "secrets")?).await,
+        "write:topic:secrets",
+    );
+    clients[0].create_queue(create("queue.dead.letter.topic", "jobs-dead")?).await?;
+
+    let receive =
+        |queue: &str| v1::ReceiveRequest { queue: queue.into(), wait_ms: 20_000, ..Default::default() };
+    for (near, far) in [(0, 1), (1, 0)] {
+        let messages = vec![v1::OutgoingMessage { body: "job".into(), ..Default::default() }];
+        clients[near].send(with_token(&sender, v1::SendRequest { queue: "jobs".into(), messages })?).await?;
+        let received = clients[near].receive(with_token(&worker, receive("jobs"))?).await?.into_inner();
+        let receipts = vec![received.messages[0].receipt.clone()];
+        let reject = v1::RejectRequest { queue: "jobs".into(), receipts, error: String::new() };
+        let refused = clients[far].reject(with_token(&other, reject.clone())?).await?.into_inner().refused;
+        assert!(
+            refused[0].error.as_ref().is_some_and(|e| e.message.contains("that this user has received")),
+            "{refused:?}"
+        );
+        assert_eq!(clients[far].reject(with_token(&worker, reject)?).await?.into_inner().refused, []);
+        let dead = clients[near].receive(with_token(&other, receive("jobs-dead"))?).await?.into_inner();
+        assert_eq!(dead.messages[0].body, "job");
+        let receipts = vec![dead.messages[0].receipt.clone()];
+        let release = v1::ReleaseRequest {
+            queue: "jobs-dead".into(),
+            receipts,
+            delay_ms: Some(0),
+            ..Default::default()
+        };
+        clients[near].release(with_token(&other, release)?).await?;
+    }
+
+    let janitor = secure.user("janitor", &["manage:queue:jobs-dead"]).await?;
+    let redrive = v1::RedriveQueueRequest { name: "jobs-dead".into(), ..Default::default() };
+    assert_denied(clients[0].redrive_queue(with_token(&janitor, redrive.clone())?).await, "write:topic:jobs");
+    assert!(clients[1].redrive_queue(with_token(&manager, redrive)?).await?.into_inner().moved > 0);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_and_lists_keep_users_apart() -> Result<()> {
+    let (secure, brokers) = start().await?;
+    let alice =
+        secure.user("alice", &["read,write:topic:orders", "write:transaction:a", "read:group:g"]).await?;
+    let bob = secure.user("bob", &["write:topic:orders", "write:transaction:b"]).await?;
+    let mut transactions = TransactionsClient::new(brokers[1].clone());
+    let init = v1::InitTransactionsRequest { transactional_id: "a".into(), timeout_ms: 0 };
+    let mut transaction =
+        transactions.init_transactions(with_token(&alice, init)?).await?.into_inner().transaction;
+    for broker in &brokers {
+        let mut messages = MessagesClient::new(broker.clone());
+        let request = v1::PublishRequest { transaction, ..publish() };
+        transaction = messages.publish(with_token(&alice, request)?).await?.into_inner().transaction;
+        let borrowed = transaction.clone().map(|t| v1::Transaction { transactional_id: "b".into(), ..t });
+        let request = v1::PublishRequest { transaction: borrowed, ..publish() };
+        assert_denied(messages.publish(with_token(&bob, request)?).await, "the transactional id of producer");
+    }
+    let commit = v1::CommitTransactionRequest { transaction, ..Default::default() };
+    transactions.commit_transaction(with_token(&alice, commit)?).await?;
+
+    // A page can be empty, and the next one still follows.
+    let (mut control, mut after, mut names) = (ControlClient::new(brokers[1].clone()), 0, Vec::new());
+    loop {
+        let request = v1::ListTopicsRequest { after, limit: 1, ..Default::default() };
+        let page = control.list_topics(with_token(&bob, request)?).await?.into_inner();
+        names.extend(page.topics.into_iter().map(|topic| topic.name));
+        after = page.next_after;
+        if after == 0 {
+            break;
+        }
+    }
+    assert_eq!(names, ["orders"]);
+
+    let find = v1::FindCoordinatorRequest { group: "g".into() };
+    let found = GroupsClient::new(brokers[0].clone()).find_coordinator(with_token(&alice, find)?).await?;
+    let mut groups = GroupsClient::new(brokers[usize::from(found.into_inner().name == "broker-1")].clone());
+    let subscription = Some(v1::Subscription { topics: Vec::new(), pattern: ".*".into() });
+    let join =
+        v1::JoinGroupRequest { group: "g".into(), subscription: subscription.clone(), ..Default::default() };
+    groups.join_group(with_token(&alice, join)?).await?;
+    let describe = with_token(&secure.admin, v1::DescribeGroupRequest { group: "g".into() })?;
+    let member = groups.describe_group(describe).await?.into_inner().members.remove(0);
+    assert_eq!(member.subscription, subscription);
+    assert_eq!(member.target.iter().map(|p| &p.topic).collect::<Vec<_>>(), ["orders"]);
+    Ok(())
+}
