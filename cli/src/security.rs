@@ -1,6 +1,9 @@
 //! How the CLI verifies brokers and authenticates: flags, variables and the settings of a context.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
@@ -19,6 +22,8 @@ pub(crate) const VARIABLES: [&str; 6] = [
     "TIDEMILL_KEY_FILE",
     "TIDEMILL_TLS_SERVER_NAME",
 ];
+
+static HAS_CREDENTIALS: AtomicBool = AtomicBool::new(false);
 
 /// The TLS settings and credentials from one source.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
@@ -138,6 +143,7 @@ pub(crate) fn of(global: &Global) -> Result<Security, CliError> {
         let security = Security::default();
         return Ok(if is_https && !role.is_encrypted() { security } else { security.dialer(role) });
     }
+    HAS_CREDENTIALS.store(all.credentials() != "none", Ordering::Relaxed);
     let security = Security::default().tls(ClientTls {
         ca: all.ca_file.map(Pem::File),
         certificate: all.cert_file.map(Pem::File).zip(all.key_file.map(Pem::File)),
@@ -148,6 +154,11 @@ pub(crate) fn of(global: &Global) -> Result<Security, CliError> {
         (None, Some(path)) => security.token_file(path),
         (None, None) => security,
     })
+}
+
+/// Whether this process has connected as a user, who sees only what its grants allow.
+pub(crate) fn has_credentials() -> bool {
+    HAS_CREDENTIALS.load(Ordering::Relaxed)
 }
 
 #[cfg(test)]

@@ -179,12 +179,19 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
     if let Some(help) = security_help(why).or_else(|| help(retried.unwrap_or(code))) {
         error = error.help(help);
     }
+    if code == ErrorCode::UnknownTopic && crate::security::has_credentials() {
+        error = error.help(
+            "it may exist without a grant that lets you see it; `tidemill topic list` shows your topics, \
+             `tidemill auth whoami` your grants",
+        );
+    }
     error
 }
 
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
-    const HELP: [(&str, &str); 7] = [
+    const HELP: [(&str, &str); 8] = [
+        ("is built in", "choose another user name"),
         ("not signed by a trusted CA", "give the cluster's CA with --ca-file or TIDEMILL_CA_FILE"),
         (
             "not valid for name",

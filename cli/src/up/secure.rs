@@ -96,7 +96,11 @@ impl Files {
 
     /// Prints how to connect to a secure cluster.
     pub(super) fn announce(&self, args: &UpArgs) {
-        let quote = |path: &Path| format!("'{}'", path.display().to_string().replace('\'', r"'\''"));
+        // The line is pasted into another terminal, which may be in another directory.
+        let quote = |path: &Path| {
+            let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+            format!("'{}'", path.display().to_string().replace('\'', r"'\''"))
+        };
         let (ca, token) = (quote(&self.ca), quote(&self.token));
         if args.secure {
             output::note(&format!(
