@@ -809,6 +809,19 @@ spec:
                       type: object
                     maxItems: 256
                     type: array
+                    x-kubernetes-list-map-keys:
+                    - namespace
+                    x-kubernetes-list-type: map
+                  egressCidrs:
+                    description: >-
+                      Address ranges of the Kubernetes API server and the OIDC issuers. Only used
+                      with `offload.egress`. Defaults to all addresses.
+                    items:
+                      maxLength: 43
+                      minLength: 1
+                      type: string
+                    maxItems: 64
+                    type: array
                   oidc:
                     description: OpenID Connect providers whose tokens are accepted.
                     properties:
@@ -908,6 +921,13 @@ spec:
                     required:
                     - name
                     type: object
+                  rotationDelay:
+                    description: >-
+                      How long clients get to load the new CA after the annotation
+                      `tidemill.dev/rotate-ca` changes, at most 30d. Defaults to 5m.
+                    maxLength: 32
+                    pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
+                    type: string
                   secretName:
                     description: >-
                       Secret with the `tls.crt` and `tls.key` that clients see. By default, they see

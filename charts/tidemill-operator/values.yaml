@@ -45,6 +45,8 @@ serviceAccount:
 
 rbac:
   create: true
+  # Create a ValidatingAdmissionPolicy that lets the operator write only Secrets of its own types.
+  secretPolicy: true
 
 # Allow incoming traffic only to the operator's HTTP port (probes and metrics).
 networkPolicy:

@@ -44,6 +44,8 @@ spec:
         memory: 2Gi
       limits:
         memory: 2Gi
+  # Clients need TLS and a User. examples/users shows how to declare one.
+  security: {}
   updates:
     strategy: Auto
     maxConcurrent: 1

@@ -32,7 +32,7 @@ pub struct Args {
     /// Listen address for /metrics, /livez and /readyz.
     #[arg(long, env = "HTTP_LISTEN", default_value = "0.0.0.0:7451")]
     pub http: SocketAddr,
-    /// Namespace of the Lease for leader election.
+    /// Namespace of the Lease for leader election and of the Clusters' CA keys.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub lease_namespace: String,
     /// Name of the Lease.

@@ -8,9 +8,10 @@ use kube::{
 };
 use parking_lot::Mutex;
 use tidemill_crd::Cluster;
-use tidemill_runtime::Supervisor;
+use tidemill_runtime::{Supervisor, net::tls::RoleTls};
 
 use crate::{
+    certificates::State,
     controller::{group::GroupCalls, topic::Batches},
     link::Link,
     metrics::OperatorMetrics,
@@ -31,6 +32,8 @@ pub struct Settings {
     pub domain: String,
     /// The namespace that is watched; `None` = all.
     pub namespace: Option<String>,
+    /// The operator's own namespace, which holds the CA keys.
+    pub own_namespace: String,
 }
 
 impl Settings {
@@ -54,6 +57,8 @@ pub struct Context {
     supervisor: Supervisor,
     identity: String,
     links: Mutex<HashMap<String, (MetasAndPort, Connection)>>,
+    /// How each Cluster with TLS is dialled, and the state of its CA from which that was made. Locked after `links`.
+    dialers: Mutex<HashMap<String, (State, RoleTls)>>,
 }
 
 /// The connection to one Cluster.
@@ -93,6 +98,7 @@ impl Context {
             supervisor: supervisor.clone(),
             identity: identity.to_owned(),
             links: Mutex::default(),
+            dialers: Mutex::default(),
         }
     }
 
@@ -113,7 +119,9 @@ impl Context {
             Some((of, connection)) if *of == (metas, port) => connection.clone(),
             _ => {
                 let names = self.names(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
-                let link = Arc::new(Link::new(&names, metas, port, &self.identity, &self.supervisor));
+                let tls = self.dialers.lock().get(&uid).map(|(_, tls)| tls.clone());
+                let link = Link::new(&names, metas, port, &self.identity, tls.as_ref(), &self.supervisor);
+                let link = Arc::new(link);
                 let batches = Batches::start(link.clone(), &self.supervisor);
                 let groups = GroupCalls::new(link.clone());
                 let connection = Connection { link, batches, groups };
@@ -123,8 +131,24 @@ impl Context {
         }
     }
 
+    /// Sets the CA with which a Cluster is dialled, or plain text. A change replaces its connection.
+    pub(crate) fn dial_with(&self, uid: &str, state: Option<&State>, now: u64) -> Result<(), String> {
+        let mut links = self.links.lock();
+        let mut dialers = self.dialers.lock();
+        if dialers.get(uid).map(|(known, _)| known) == state {
+            return Ok(());
+        }
+        match state {
+            Some(state) => dialers.insert(uid.to_owned(), (state.clone(), state.dialers(now)?)),
+            None => dialers.remove(uid),
+        };
+        links.remove(uid);
+        Ok(())
+    }
+
     /// Forgets the connection to a Cluster that is gone.
     pub fn forget(&self, uid: &str) {
         self.links.lock().remove(uid);
+        self.dialers.lock().remove(uid);
     }
 }

@@ -6,12 +6,14 @@
 //!   plan       decides: actions, conditions, status                 pure
 //!   render     the children as objects                              pure
 //!   apply      carries the actions out                              I/O
+//! certificates a CA for each Cluster, and its rotation
 //! election     one operator leads
 //! ```
 
 mod api_client;
 pub mod apply;
 pub mod args;
+mod certificates;
 pub mod context;
 pub mod controller;
 mod definitions;
@@ -28,5 +30,6 @@ pub mod queue;
 pub mod render;
 mod run;
 pub mod secrets;
+pub mod stage;
 
 pub use run::run;

@@ -6,8 +6,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_client::{Admin, Client, ClientConfig, ClientError, Control, ErrorCode, Groups, v1};
-use tidemill_runtime::Supervisor;
+use tidemill_client::{Admin, Client, ClientConfig, ClientError, Control, ErrorCode, Groups, Security, v1};
+use tidemill_runtime::{
+    Supervisor,
+    net::{Dialer, tls::RoleTls},
+};
+use tidemill_types::role::Role;
 
 use crate::{
     epoch::{Epoch, EpochError},
@@ -25,6 +29,7 @@ const ATTEMPT: Duration = Duration::from_secs(3);
 pub struct Link {
     peers: Peers,
     server: String,
+    dialer: Dialer,
     client: tokio::sync::Mutex<Option<Client>>,
     clean_since: Mutex<Option<Instant>>,
     identity: String,
@@ -34,12 +39,22 @@ pub struct Link {
 impl Link {
     /// Nothing is sent yet.
     #[must_use]
-    pub fn new(names: &Names, metas: i32, client_port: i32, identity: &str, supervisor: &Supervisor) -> Self {
-        let peers = Peers::new(names.meta_addresses(metas), supervisor);
+    pub fn new(
+        names: &Names,
+        metas: i32,
+        client_port: i32,
+        identity: &str,
+        tls: Option<&RoleTls>,
+        supervisor: &Supervisor,
+    ) -> Self {
+        let dialer = |role| tls.map(|tls| tls.dialer(role)).unwrap_or_default();
+        let peers =
+            Peers::new(names.meta_addresses(metas), dialer(Role::Meta), dialer(Role::Bookie), supervisor);
         Self {
             epoch: Epoch::new(peers.meta().clone(), identity),
             peers,
             server: format!("{}:{client_port}", names.client_host()),
+            dialer: dialer(Role::Broker),
             client: tokio::sync::Mutex::new(None),
             clean_since: Mutex::new(None),
             identity: identity.to_owned(),
@@ -95,7 +110,8 @@ impl Link {
             attempt_timeout: ATTEMPT,
             ..ClientConfig::new([self.server.clone()])
         };
-        let client = Client::connect(config).await.map_err(|e| {
+        let security = Security::default().dialer(self.dialer.clone());
+        let client = Client::connect_with(config, security).await.map_err(|e| {
             tracing::debug!(server = self.server, error = %e, "no broker is responding");
             "no broker is responding".to_owned()
         })?;

@@ -27,6 +27,12 @@ pub const ANNOTATION_DRAINING: &str = "tidemill.dev/draining";
 pub const ANNOTATION_INPUTS: &str = "tidemill.dev/template-inputs";
 /// Annotation of a StatefulSet: digest of its pod template as an operator wrote it (rule 16).
 pub const ANNOTATION_FORM: &str = "tidemill.dev/template-form";
+/// Annotation of a Cluster. Each new value starts a rotation of its CA.
+pub const ANNOTATION_ROTATE_CA: &str = "tidemill.dev/rotate-ca";
+/// Variable of a pod with its stage of internal TLS.
+pub const ENV_INTERNAL_TLS: &str = "TIDEMILL_INTERNAL_TLS";
+/// The end of every trust domain.
+pub const TRUST_SUFFIX: &str = ".tidemill.internal";
 /// Finalizer of a Cluster whose volumes are to be deleted with it.
 pub const FINALIZER_VOLUMES: &str = "tidemill.dev/volumes";
 
@@ -52,6 +58,16 @@ impl Role {
             Self::Meta => "meta",
             Self::Bookie => "bookie",
             Self::Broker => "broker",
+        }
+    }
+
+    /// As a certificate names it.
+    #[must_use]
+    pub fn certified(self) -> tidemill_types::role::Role {
+        match self {
+            Self::Meta => tidemill_types::role::Role::Meta,
+            Self::Bookie => tidemill_types::role::Role::Bookie,
+            Self::Broker => tidemill_types::role::Role::Broker,
         }
     }
 
@@ -117,6 +133,30 @@ impl Names {
     #[must_use]
     pub fn client_host(&self) -> String {
         format!("{}.{}.svc.{}", self.client(), self.namespace, self.domain)
+    }
+
+    /// The domain of the role names in the Cluster's certificates.
+    #[must_use]
+    pub fn trust_domain(&self) -> String {
+        format!("{}.{}{TRUST_SUFFIX}", self.cluster, self.namespace)
+    }
+
+    /// The Secret with a role's certificate and key.
+    #[must_use]
+    pub fn role_secret(&self, role: Role) -> String {
+        format!("{}-tls", self.headless(role))
+    }
+
+    /// The Secret with the CA certificates that the roles trust.
+    #[must_use]
+    pub fn trust_secret(&self) -> String {
+        format!("{}-trust", self.cluster)
+    }
+
+    /// The cert-manager Certificate that clients see, and its Secret.
+    #[must_use]
+    pub fn public_secret(&self) -> String {
+        format!("{}-public-tls", self.cluster)
     }
 
     /// A pod.

@@ -10,6 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
     args::{Args, LogForm},
+    certificates,
     context::{Context, Settings},
     controller, definitions,
     election::Election,
@@ -99,8 +100,11 @@ async fn work(client: Client, args: &Args, metrics: OperatorMetrics, sup: &Super
         version: args.default_version.clone(),
         domain: args.cluster_domain.clone(),
         namespace: args.namespace.clone(),
+        own_namespace: args.lease_namespace.clone(),
     };
     let context = Arc::new(Context::new(client, settings, metrics, sup, identity));
+    certificates::load(&context).await;
+    sup.spawn("CA keys", certificates::sweep(context.clone(), sup.token().clone()));
     sup.spawn("clusters", controller::cluster::run(context.clone(), sup.clone()));
     sup.spawn("topics", controller::topic::run(context.clone(), sup.clone()));
     sup.spawn("consumer groups", controller::group::run(context.clone(), sup.clone()));

@@ -21,3 +21,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- define "tidemill-operator.tag" -}}
 {{ default .Chart.AppVersion .Values.image.tag }}
 {{- end }}
+
+{{/* Scrapes the pods of secure Clusters over HTTPS. Each has its own CA, which a monitor in this namespace cannot read. */}}
+{{- define "tidemill-operator.memberScheme" -}}
+tlsConfig:
+  insecureSkipVerify: true
+relabelings:
+  - action: replace
+    sourceLabels: [__meta_kubernetes_pod_annotation_tidemill_dev_http_scheme]
+    regex: (https)
+    targetLabel: __scheme__
+{{- end }}

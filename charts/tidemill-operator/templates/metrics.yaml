@@ -65,6 +65,7 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.metrics.serviceMonitor.interval }}
+      {{- include "tidemill-operator.memberScheme" . | nindent 6 }}
 {{- end }}
 {{- if (.Values.metrics.podMonitor).enabled }}
 ---
@@ -94,6 +95,7 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.metrics.podMonitor.interval | default "30s" }}
+      {{- include "tidemill-operator.memberScheme" . | nindent 6 }}
 {{- end }}
 {{- if .Values.metrics.prometheusRule.enabled }}
 {{- $docs := .Values.metrics.prometheusRule.docsUrl | default "" }}

@@ -1,7 +1,7 @@
 {{- if .Values.rbac.create }}
 {{- $name := include "tidemill-operator.name" . }}
 {{- $scoped := ne .Values.watchNamespace "" }}
-# What the operator does and nothing else: no Secrets, no escalation, no verbs on what it does not make.
+# What the operator does and nothing else: no reading of Secrets, no escalation, no verbs on what it does not make.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "Role" "ClusterRole" $scoped }}
 metadata:
@@ -37,7 +37,15 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["get", "list", "watch", "delete"]
+    # patch sets an annotation that makes the kubelet load new certificates.
+    verbs: ["get", "list", "watch", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    # Not patch, whose response would reveal the contents.
+    verbs: ["create", "update"]
+  - apiGroups: ["cert-manager.io"]
+    resources: ["certificates"]
+    verbs: ["get", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["get", "list", "watch", "patch", "delete"]
@@ -91,6 +99,35 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: {{ $name }}-lease
+subjects:
+  - kind: ServiceAccount
+    name: {{ include "tidemill-operator.account" . }}
+    namespace: {{ .Release.Namespace }}
+---
+# The keys of the Clusters' CAs, in the operator's own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-ca
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "tidemill-operator.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get", "list", "create", "update", "delete"]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-ca
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "tidemill-operator.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-ca
 subjects:
   - kind: ServiceAccount
     name: {{ include "tidemill-operator.account" . }}

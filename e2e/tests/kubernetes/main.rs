@@ -28,6 +28,8 @@ mod roles;
 mod rolling;
 mod rules;
 mod scale;
+mod security;
+mod security_rollout;
 mod steady;
 mod topics;
 mod upgrade;

@@ -78,7 +78,7 @@ pub enum ApplyError {
 }
 
 impl ApplyError {
-    fn kube(what: String, e: &kube::Error) -> Self {
+    pub(crate) fn kube(what: String, e: &kube::Error) -> Self {
         match e {
             // Answered like a missing right.
             kube::Error::Api(s) if namespace_ends(s) => Self::NamespaceEnds,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{ContainerState, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Container, ContainerState, PersistentVolumeClaim, Pod};
 use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, DynamicObject, ListParams},
@@ -11,8 +11,12 @@ use serde_json::Value;
 use tidemill_types::ErrorCode;
 
 use super::views::{ClaimView, Observed, PodView, SetView};
-use crate::names::{
-    ANNOTATION_DRAINING, ANNOTATION_UUID, LABEL_CLUSTER, LABEL_POOL, LABEL_ROLE, Role, ordinal,
+use crate::{
+    names::{
+        ANNOTATION_DRAINING, ANNOTATION_UUID, ENV_INTERNAL_TLS, LABEL_CLUSTER, LABEL_POOL, LABEL_ROLE, Role,
+        ordinal,
+    },
+    stage::{Protection, Stage},
 };
 
 /// A kind of child.
@@ -108,6 +112,14 @@ fn role_of(labels: &BTreeMap<String, String>) -> Option<Role> {
     labels.get(LABEL_ROLE).and_then(|r| Role::parse(r))
 }
 
+/// The stages that a role's container is started with.
+#[must_use]
+pub fn protection_of(container: &Container) -> Protection {
+    let variable = container.env.iter().flatten().find(|variable| variable.name == ENV_INTERNAL_TLS);
+    let auth = container.args.iter().flatten().find_map(|arg| arg.strip_prefix("--auth="));
+    Protection { internal: Stage::parse(variable.and_then(|v| v.value.as_deref())), auth: Stage::parse(auth) }
+}
+
 fn set(name: &str, v: &Value) -> SetView {
     let text = |path: &str| v.pointer(path).and_then(Value::as_str).map(str::to_owned);
     let number = |path: &str| v.pointer(path).and_then(Value::as_i64);
@@ -115,7 +127,9 @@ fn set(name: &str, v: &Value) -> SetView {
         .pointer("/metadata/labels")
         .and_then(|l| serde_json::from_value(l.clone()).ok())
         .unwrap_or_default();
+    let container = v.pointer("/spec/template/spec/containers/0").cloned().unwrap_or_default();
     SetView {
+        internal_tls: protection_of(&serde_json::from_value(container).unwrap_or_default()).internal,
         name: name.to_owned(),
         uid: text("/metadata/uid").unwrap_or_default(),
         version: text("/metadata/resourceVersion").unwrap_or_default(),
@@ -160,7 +174,10 @@ fn pod(p: &Pod) -> PodView {
     };
     let containers = status.and_then(|s| s.container_statuses.as_deref()).unwrap_or_default();
     let foreign = !ready && containers.iter().any(|c| ended(&c.state) || ended(&c.last_state));
+    // A service mesh may put its own container first.
+    let own = p.spec.iter().flat_map(|s| &s.containers).find(|c| Role::parse(&c.name).is_some());
     PodView {
+        protection: own.map(protection_of).unwrap_or_default(),
         name: p.name_any(),
         uid: p.uid().unwrap_or_default(),
         version: p.resource_version().unwrap_or_default(),

@@ -5,9 +5,9 @@ mod kubernetes;
 mod quorum;
 mod views;
 
-pub use kubernetes::{KINDS, Kind, observe_kubernetes};
+pub use kubernetes::{KINDS, Kind, observe_kubernetes, protection_of};
 pub use quorum::{Peers, observe_quorum};
 pub use views::{
-    BookieView, ChildKey, ClaimView, Known, MemberView, MetaView, Observed, OffloadView, PodView, QuorumView,
-    SetView, VoterView,
+    BookieView, CertificatesView, ChildKey, ClaimView, Known, MemberView, MetaView, Observed, OffloadView,
+    PodView, PublicCertificate, QuorumView, RotationView, SetView, VoterView,
 };

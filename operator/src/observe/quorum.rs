@@ -32,19 +32,26 @@ const PAGES: usize = 200;
 #[derive(Clone, Debug)]
 pub struct Peers {
     meta: MetaClient,
+    bookies: net::Dialer,
     channels: Arc<Mutex<HashMap<String, Channel>>>,
 }
 
 impl Peers {
     /// Connections to the members at these addresses; nothing is sent before the first question.
     #[must_use]
-    pub fn new(addresses: Vec<String>, supervisor: &Supervisor) -> Self {
+    pub fn new(
+        addresses: Vec<String>,
+        meta: net::Dialer,
+        bookies: net::Dialer,
+        supervisor: &Supervisor,
+    ) -> Self {
         let config = MetaClientConfig {
             attempt_timeout: TIMEOUT,
             give_up_after: GIVE_UP,
+            dialer: meta,
             ..MetaClientConfig::new(addresses)
         };
-        Self { meta: MetaClient::connect(config, supervisor), channels: Arc::default() }
+        Self { meta: MetaClient::connect(config, supervisor), bookies, channels: Arc::default() }
     }
 
     /// The client of the quorum.
@@ -60,7 +67,7 @@ impl Peers {
                 Some(c) => c.clone(),
                 None => {
                     let endpoint = net::endpoint(address).map_err(|e| e.to_string())?;
-                    let channel = net::lazy(&endpoint.timeout(TIMEOUT).keep_alive_while_idle(false));
+                    let channel = self.bookies.lazy(&endpoint.timeout(TIMEOUT).keep_alive_while_idle(false));
                     channels.insert(address.to_owned(), channel.clone());
                     channel
                 }

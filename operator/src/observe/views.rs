@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::names::Role;
+use crate::{
+    names::Role,
+    stage::{Protection, Stage},
+};
 
 /// Kind and name of a child.
 pub type ChildKey = (String, String);
@@ -39,6 +42,45 @@ pub struct Observed {
     pub refused_expansions: BTreeMap<String, String>,
     /// The bucket as a broker sees it; `None` if no broker responded or it has no bucket.
     pub offload: Option<OffloadView>,
+    /// The certificates; `None` without TLS, or if they could not be written.
+    pub certificates: Option<CertificatesView>,
+}
+
+/// The state of the certificates. Times are seconds since 1970.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificatesView {
+    /// When the first role certificate expires.
+    pub expire: u64,
+    /// When the issuing CA expires.
+    pub ca_expires: u64,
+    /// The rotation of the CA, if one is in progress.
+    pub rotation: Option<RotationView>,
+    /// The certificate that clients see.
+    pub public: PublicCertificate,
+}
+
+/// A rotation of the CA.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RotationView {
+    /// Whether the new CA issues the certificates already.
+    pub issuing: bool,
+    /// The earliest time at which it does.
+    pub issue_after: u64,
+    /// The pods that the current step waits for.
+    pub behind: Vec<String>,
+    /// Seconds until the rotation may be able to continue.
+    pub look_again_s: u64,
+}
+
+/// Whether brokers can mount the certificate that clients see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PublicCertificate {
+    /// They can, or it is their role certificate.
+    Available,
+    /// This Secret does not exist.
+    Missing(String),
+    /// It has to come from cert-manager, which is not installed.
+    NoCertManager,
 }
 
 /// The state of the bucket.
@@ -79,6 +121,8 @@ pub struct SetView {
     pub update_revision: Option<String>,
     /// Storage requested by its claim template.
     pub storage: Option<String>,
+    /// Internal TLS in its pod template.
+    pub internal_tls: Stage,
     /// Class named by its claim template.
     pub storage_class: Option<String>,
     /// Being deleted.
@@ -116,6 +160,8 @@ pub struct PodView {
     pub trouble: Option<String>,
     /// Not ready, and its process ended because its volume belongs to another cluster: it never gets to say so itself.
     pub foreign: bool,
+    /// The TLS and authentication with which it was started.
+    pub protection: Protection,
 }
 
 /// A volume claim.

@@ -18,7 +18,7 @@ pub(super) struct Consent {
 impl Consent {
     pub(super) fn of(input: &Input<'_>, wishes: &Wishes) -> Self {
         let spec = &input.cluster.spec;
-        let goal = json!({
+        let mut goal = json!({
             "image": wishes.image,
             "meta": spec.meta,
             "pools": spec.bookie_pools,
@@ -27,6 +27,10 @@ impl Consent {
             "placement": spec.placement,
             "config": spec.config,
         });
+        // Left out when absent, so that approvals of Clusters without them stay valid.
+        if spec.tls.is_some() || spec.security.is_some() {
+            goal["security"] = json!([spec.tls, spec.security]);
+        }
         let hash = digest::short(&goal);
         let updates = &spec.updates;
         let approved = updates.approved_plan.as_deref() == Some(hash.as_str());

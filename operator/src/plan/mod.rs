@@ -17,6 +17,7 @@ mod permission;
 mod pools;
 mod refuse;
 mod rolling;
+mod security;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -33,11 +34,14 @@ use crate::{
     names::{Names, Role},
     observe::Observed,
     render::{self, Wishes},
+    secrets::ca_config_map,
+    stage::Stage,
 };
 
 pub use action::Action;
 pub use bootstrap::Quorum;
 pub use delete::{Deletion, deletion};
+pub use security::{certificate_lifetime, needs_certificates, protection, rotation_delay};
 pub use status::{StatusFields, fill};
 
 /// What the plan stands on.
@@ -149,6 +153,7 @@ pub fn plan(input: &Input<'_>) -> Plan {
         metas: spec.meta.replicas,
         pools: Vec::new(),
         bookies_evictable: evictable(input),
+        protection: security::protection(input),
     };
     volumes::plan(input, &mut draft);
     let consent = consent::Consent::of(input, &wishes);
@@ -159,12 +164,13 @@ pub fn plan(input: &Input<'_>) -> Plan {
     };
     volumes::keep_sizes(&draft, &mut children);
     let kept = kept::forms(input, &mut children);
-    apply(input, children, &mut draft);
+    apply(input, children, wishes.protection.internal, &mut draft);
     quorum.add(input, &mut draft);
     ready(input, &wishes, &mut draft);
     draft.conditions.push(zones::condition(input));
     offload::report(input, &mut draft);
     rolling::plan(input, &consent, &quorum, &kept, &mut draft);
+    security::report(input, wishes.protection, &mut draft);
     finish(input, &wishes, &consent, &quorum, draft)
 }
 
@@ -179,9 +185,13 @@ fn evictable(input: &Input<'_>) -> bool {
 }
 
 /// Children are applied, except a set whose claim template has to change first (rule 9); what is not wished for any more goes.
-fn apply(input: &Input<'_>, children: Vec<Value>, draft: &mut Draft) {
+fn apply(input: &Input<'_>, children: Vec<Value>, tls: Stage, draft: &mut Draft) {
     let text = |v: &Value, path: &str| v.pointer(path).and_then(Value::as_str).unwrap_or_default().to_owned();
     let mut wished = Vec::new();
+    if security::needs_certificates(tls, input.observed) {
+        // It is applied together with the certificates.
+        wished.push(("ConfigMap".to_owned(), ca_config_map(&input.names.cluster)));
+    }
     let mut actions = Vec::new();
     for child in children {
         let key = (text(&child, "/kind"), text(&child, "/metadata/name"));

@@ -39,9 +39,12 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), Refusal> {
             Err(e) => return invalid(format!("spec.updates.windows[{i}].duration: {e}")),
         }
     }
-    super::offload::check(spec).and_then(|()| super::listeners::check(spec)).or_else(invalid)?;
+    super::offload::check(spec)
+        .and_then(|()| super::listeners::check(spec))
+        .and_then(|()| super::security::check(spec))
+        .or_else(invalid)?;
     if spec.listeners.iter().any(|l| l.tls.is_some()) {
-        return unsupported("spec.listeners[].tls: this version does not support TLS");
+        return unsupported("spec.listeners[].tls: all listeners share one certificate, so use spec.tls");
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use tidemill_crd::{
     ClusterStatus, Quantity,
-    cluster::{Endpoint, MemberStatus, PlanStatus, PoolStatus},
+    cluster::{Endpoint, MemberStatus, PlanStatus, PoolStatus, SecurityStatus},
 };
 
 use super::{Input, Quorum};
@@ -28,6 +28,8 @@ pub struct StatusFields {
     pub meta_volume_size: Option<Quantity>,
     /// The bucket, if a broker reaches it now.
     pub offload_url: Option<String>,
+    /// TLS and authentication.
+    pub security: Option<SecurityStatus>,
     /// Addresses.
     pub endpoints: Vec<Endpoint>,
     /// What is about to happen.
@@ -73,6 +75,7 @@ pub(super) fn fields(input: &Input<'_>, wishes: &Wishes, quorum: &Quorum) -> Sta
             .collect(),
         meta_volume_size: volume_size(input, Role::Meta, None),
         offload_url: super::offload::url_in_use(input),
+        security: super::security::status(input, wishes.protection),
         endpoints: endpoints(input),
         plan: None,
         replicas: count(pods(Role::Broker).filter(|p| !p.deleting).count()),
@@ -164,6 +167,7 @@ pub fn fill(status: &mut ClusterStatus, fields: StatusFields) {
     if fields.offload_url.is_some() {
         status.offload_url = fields.offload_url;
     }
+    status.security = fields.security;
     status.endpoints = fields.endpoints;
     status.plan = fields.plan;
     status.replicas = Some(fields.replicas);

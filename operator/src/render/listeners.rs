@@ -55,6 +55,14 @@ fn external_kafka(spec: &ClusterSpec) -> Option<(&Listener, &External)> {
         .find_map(|l| Some((l, l.external.as_ref()?)))
 }
 
+/// The host names that the brokers give to external Kafka clients.
+pub(super) fn advertised_hosts(spec: &ClusterSpec) -> Vec<String> {
+    let Some(host) = external_kafka(spec).and_then(|(_, external)| external.advertised_host.as_ref()) else {
+        return Vec::new();
+    };
+    (0..spec.brokers.replicas.max(1)).map(|id| host.replace(ID, &id.to_string())).collect()
+}
+
 /// The brokers' container ports besides gRPC and HTTP.
 pub(super) fn ports(spec: &ClusterSpec) -> Vec<Port> {
     let sqs = first(spec, Protocol::Sqs).map(|_| SQS);

@@ -10,6 +10,7 @@ mod offload;
 mod origin;
 mod pod;
 mod policy;
+mod security;
 mod service;
 mod set;
 
@@ -19,10 +20,14 @@ use tidemill_crd::{
     cluster::{BookiePool, Protocol},
 };
 
-use crate::names::{Names, Role};
+use crate::{
+    names::{Names, Role},
+    stage::{Protection, Stage},
+};
 
 pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
 pub use listeners::listeners;
+pub use security::{ca_config, certificate_hosts, public_certificate, public_secret};
 
 /// What decides the children besides the spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +40,8 @@ pub struct Wishes {
     pub pools: Vec<(BookiePool, i32)>,
     /// Whether a bookie may be evicted now (rule 12).
     pub bookies_evictable: bool,
+    /// TLS and authentication of all pods.
+    pub protection: Protection,
 }
 
 /// Why a Cluster cannot be rendered: the field and what is allowed. Checked by the CRD too (rule 13).
@@ -61,7 +68,7 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
     }
     out.push(service::client(spec, names));
     out.extend(listeners::external_services(spec, names));
-    out.push(client_config(spec, names));
+    out.push(client_config(spec, names, wishes.protection));
     out.push(set::meta(spec, names, wishes)?);
     for (pool, replicas) in &wishes.pools {
         out.push(set::bookies(spec, pool, *replicas, names, wishes)?);
@@ -90,7 +97,7 @@ fn owner(cluster: &Cluster) -> Value {
     })
 }
 
-/// Pods talk to nobody's API: an account of their own, without a token.
+/// An account for each role. Only brokers that authenticate clients get its token.
 fn account(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
     let mut account = json!({
         "apiVersion": "v1",
@@ -111,11 +118,12 @@ pub fn client_port(spec: &ClusterSpec) -> i32 {
 }
 
 /// What a client needs, for `envFrom`.
-fn client_config(spec: &ClusterSpec, names: &Names) -> Value {
+fn client_config(spec: &ClusterSpec, names: &Names, protection: Protection) -> Value {
     let host = names.client_host();
-    let mut data = json!({"TIDEMILL_SERVER": format!("http://{host}:{}", client_port(spec))});
+    let scheme = if protection.auth == Stage::Required { "https" } else { "http" };
+    let mut data = json!({"TIDEMILL_SERVER": format!("{scheme}://{host}:{}", client_port(spec))});
     if let Some(sqs) = listeners::first(spec, Protocol::Sqs) {
-        data["AWS_ENDPOINT_URL_SQS"] = json!(format!("http://{host}:{}", sqs.port));
+        data["AWS_ENDPOINT_URL_SQS"] = json!(format!("{scheme}://{host}:{}", sqs.port));
     }
     if let Some(kafka) = listeners::first(spec, Protocol::Kafka) {
         data["KAFKA_BOOTSTRAP_SERVERS"] = json!(format!("{host}:{}", kafka.port));

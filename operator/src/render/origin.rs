@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
-use super::{Wishes, listeners, offload, pod::Part};
+use super::{Wishes, listeners, offload, pod::Part, security::Additions};
 use crate::{
     digest,
     names::{ANNOTATION_FORM, ANNOTATION_INPUTS, Names, Role},
@@ -45,6 +45,7 @@ fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -
     });
     slim(json!({
         "broker": broker,
+        "security": Additions::of(spec, names, wishes.protection, part.role),
         "image": wishes.image,
         "pullPolicy": spec.image_pull_policy,
         "pullSecrets": spec.image_pull_secrets,

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use tidemill_crd::{ClusterSpec, PodTemplate, Quantity, Resources};
 
-use super::{CLAIM, RenderError, Wishes, listeners, offload};
+use super::{CLAIM, RenderError, Wishes, listeners, offload, security::Additions};
 use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 18] = [
+const RESERVED: [&str; 30] = [
     "listen",
     "advertise",
     "name",
@@ -30,6 +30,18 @@ const RESERVED: [&str; 18] = [
     "kafka-advertise",
     "kafka-external-listen",
     "kafka-external-advertise",
+    "tls-dir",
+    "tls-domain",
+    "internal-tls",
+    "tls-public-dir",
+    "tls-client-ca-file",
+    "http-tls",
+    "auth",
+    "auth-audience",
+    "auth-kubernetes-url",
+    "auth-kubernetes-dir",
+    "auth-oidc-issuers",
+    "auth-oidc-ca-file",
 ];
 
 /// What differs between roles and pools.
@@ -85,10 +97,12 @@ pub(super) fn template(
         // The platform injects an identity only into new pods, so a change of it has to replace them.
         annotations.insert("tidemill.dev/identity".to_owned(), crate::digest::short(&json!(identity)));
     }
-    Ok(json!({
+    let mut template = json!({
         "metadata": {"labels": labels, "annotations": annotations},
         "spec": pod,
-    }))
+    });
+    Additions::of(spec, names, wishes.protection, part.role).add_to(&mut template);
+    Ok(template)
 }
 
 fn additions(pod: &mut Map<String, Value>, spec: &ClusterSpec, part: &Part<'_>, more: &PodTemplate) {
@@ -296,6 +310,6 @@ fn args(
 }
 
 /// A flag with a user's value, in which `$(` would be taken for a variable.
-fn flag(name: &str, value: &str) -> String {
+pub(super) fn flag(name: &str, value: &str) -> String {
     format!("--{name}={}", value.replace("$(", "$$("))
 }

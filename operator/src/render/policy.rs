@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
-use super::{listeners, offload};
+use super::{listeners, offload, security};
 use crate::names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// Istio's ambient mode tunnels all traffic to a pod through this port, so it is open to exactly those who may use gRPC.
@@ -43,6 +43,9 @@ pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
     if let Some(egress) = offload::egress(spec, names).filter(|_| role == Role::Broker) {
         policy["spec"]["policyTypes"] = json!(["Ingress", "Egress"]);
         policy["spec"]["egress"] = egress;
+        if let Some(rules) = policy["spec"]["egress"].as_array_mut() {
+            rules.extend(security::egress(spec));
+        }
     }
     policy
 }

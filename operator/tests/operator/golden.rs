@@ -10,6 +10,7 @@ use tidemill_crd::Cluster;
 use tidemill_operator::{
     names::Names,
     render::{self, Wishes},
+    stage::Protection,
 };
 
 fn children() -> Vec<Value> {
@@ -28,6 +29,8 @@ fn children_with(config: &[(&str, &str)]) -> Vec<Value> {
         metas: cluster.spec.meta.replicas,
         pools: cluster.spec.bookie_pools.iter().map(|p| (p.clone(), p.replicas)).collect(),
         bookies_evictable: true,
+        // As before there was TLS: any difference would restart the pods of existing Clusters.
+        protection: Protection::default(),
     };
     render::children(&cluster, &Names::new("default", "demo", "cluster.local"), &wishes).unwrap()
 }

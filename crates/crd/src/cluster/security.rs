@@ -22,6 +22,10 @@ pub struct Security {
     /// CA certificates that sign client certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_ca: Option<CaRef>,
+    /// Address ranges of the Kubernetes API server and the OIDC issuers. Only used with `offload.egress`. Defaults to all addresses.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 43)))]
+    pub egress_cidrs: Vec<String>,
     /// Other namespaces that may declare Users of this Cluster, and the most that those Users may have.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]

@@ -20,6 +20,9 @@ pub struct Tls {
     /// Lifetime of the certificates that the operator issues, from 10m to 365d. They are renewed after two thirds of it. Defaults to 90d.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_lifetime: Option<Duration>,
+    /// How long clients get to load the new CA after the annotation `tidemill.dev/rotate-ca` changes, at most 30d. Defaults to 5m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotation_delay: Option<Duration>,
     /// Secret with the `tls.crt` and `tls.key` that clients see. By default, they see a certificate of the operator's CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -29,7 +32,10 @@ pub struct Tls {
     pub issuer_ref: Option<IssuerRef>,
     /// Additional DNS names and IP addresses in the brokers' certificate, such as those of a load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253)))]
+    #[schemars(
+        length(max = 64),
+        inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253))
+    )]
     pub hosts: Vec<String>,
 }
 

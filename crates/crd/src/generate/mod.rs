@@ -49,6 +49,7 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
         list_maps: &[
             ("spec.bookiePools", "name"),
             ("spec.listeners", "name"),
+            ("spec.security.delegations", "namespace"),
             ("status.members", "uuid"),
             ("status.pools", "name"),
             ("status.endpoints", "name"),

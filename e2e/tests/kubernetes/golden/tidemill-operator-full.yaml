@@ -385,7 +385,7 @@ subjects:
     namespace: tidemill-system
 ---
 # Source: tidemill-operator/templates/rbac.yaml
-# What the operator does and nothing else: no Secrets, no escalation, no verbs on what it does not make.
+# What the operator does and nothing else: no reading of Secrets, no escalation, no verbs on what it does not make.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -423,7 +423,15 @@ rules:
     verbs: ["get", "list", "watch", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["get", "list", "watch", "delete"]
+    # patch sets an annotation that makes the kubelet load new certificates.
+    verbs: ["get", "list", "watch", "patch", "delete"]
+  - apiGroups: [""]
+    resources: ["secrets"]
+    # Not patch, whose response would reveal the contents.
+    verbs: ["create", "update"]
+  - apiGroups: ["cert-manager.io"]
+    resources: ["certificates"]
+    verbs: ["get", "create", "patch", "delete"]
   - apiGroups: [""]
     resources: ["persistentvolumeclaims"]
     verbs: ["get", "list", "watch", "patch", "delete"]
@@ -452,6 +460,24 @@ rules:
     resources: ["leases"]
     resourceNames: ["tidemill-operator"]
     verbs: ["get", "update"]
+---
+# Source: tidemill-operator/templates/rbac.yaml
+# The keys of the Clusters' CAs, in the operator's own namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: tidemill-operator-ca
+  namespace: tidemill-system
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.1.0
+rules:
+  - apiGroups: [""]
+    resources: ["secrets"]
+    verbs: ["get", "list", "create", "update", "delete"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -490,6 +516,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: tidemill-operator-lease
+subjects:
+  - kind: ServiceAccount
+    name: tidemill-operator
+    namespace: tidemill-system
+---
+# Source: tidemill-operator/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: tidemill-operator-ca
+  namespace: tidemill-system
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.1.0
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: tidemill-operator-ca
 subjects:
   - kind: ServiceAccount
     name: tidemill-operator
@@ -877,3 +924,54 @@ spec:
     - port: http
       path: /metrics
       interval: 30s
+      tlsConfig:
+        insecureSkipVerify: true
+      relabelings:
+        - action: replace
+          sourceLabels: [__meta_kubernetes_pod_annotation_tidemill_dev_http_scheme]
+          regex: (https)
+          targetLabel: __scheme__
+---
+# Source: tidemill-operator/templates/secret-policy.yaml
+# RBAC cannot limit writes by type. Without this policy, the operator could create a ServiceAccount's token Secret.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: tidemill-operator-secrets
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.1.0
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        operations: ["CREATE", "UPDATE", "DELETE"]
+        resources: ["secrets"]
+  matchConditions:
+    - name: operator
+      expression: request.userInfo.username == 'system:serviceaccount:tidemill-system:tidemill-operator'
+  validations:
+    - expression: object == null || object.type.startsWith('tidemill.dev/')
+      message: the Tidemill operator may write only Secrets whose type starts with tidemill.dev/
+    - expression: oldObject == null || oldObject.type.startsWith('tidemill.dev/')
+      message: the Tidemill operator may change only Secrets whose type starts with tidemill.dev/
+---
+# Source: tidemill-operator/templates/secret-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: tidemill-operator-secrets
+  labels:
+    app.kubernetes.io/name: tidemill-operator
+    app.kubernetes.io/instance: tidemill-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: tidemill-operator-0.1.0
+spec:
+  policyName: tidemill-operator-secrets
+  validationActions: ["Deny"]

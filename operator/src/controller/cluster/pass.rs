@@ -11,11 +11,12 @@ use tidemill_crd::{Cluster, Outcome, Verdict};
 use super::{finalize, say};
 use crate::{
     apply::{ApplyError, Site, refused_expansions},
+    certificates::Upkeep,
     context::Context,
     controller::{DENIED, PassError, jittered},
     metrics::KindLabel,
     names::{Names, Role},
-    observe::{observe_kubernetes, observe_quorum},
+    observe::{Observed, observe_kubernetes, observe_quorum},
     plan::{self, Input, Plan},
 };
 
@@ -54,10 +55,19 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
         // The change comes back as an event, with the new resourceVersion.
         return Ok(Action::requeue(SOON));
     }
-    let (mut plan, link, observed) = decide(cluster, context, &names).await?;
+    let mut observed = observe_kubernetes(&context.client, &names.namespace, &names.cluster)
+        .await
+        .map_err(PassError::kube("reading the Cluster's child objects"))?;
+    let certified = certify(cluster, context, &names, &mut observed).await;
+    let link = context.connection(cluster).link;
+    let mut plan = decide(cluster, context, &names, &link, &mut observed).await;
     let actions = std::mem::take(&mut plan.actions);
     let site = Site { client: &context.client, names: &names, link: &link, observed: &observed };
-    let outcome = site.run(actions).await;
+    let outcome = match certified {
+        Ok(()) => site.run(actions).await,
+        // A new pod could not start without its certificate.
+        Err(error) => crate::apply::Outcome { errors: vec![error], ..crate::apply::Outcome::default() },
+    };
     for (action, what) in &outcome.done {
         context.metrics.writes.get_or_create(&crate::metrics::ActionLabel { action }).inc();
         say::event(context, cluster, action, what).await;
@@ -73,7 +83,9 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
         status.cluster_id = Some(id);
     }
     let changed = !outcome.done.is_empty();
-    let look_again = plan.look_again_s.map(Duration::from_secs);
+    let rotation = observed.certificates.as_ref().and_then(|view| view.rotation.as_ref());
+    let rotation = rotation.map(|r| r.look_again_s.clamp(1, RESYNC.as_secs()));
+    let look_again = plan.look_again_s.into_iter().chain(rotation).min().map(Duration::from_secs);
     say::status(context, cluster, &names, plan).await?;
     if outcome.errors.iter().any(|e| matches!(e, ApplyError::NamespaceEnds)) {
         // The Cluster goes too, and that comes as an event.
@@ -91,45 +103,63 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
     Ok(Action::requeue(soon.unwrap_or_else(|| jittered(RESYNC))))
 }
 
-/// Observes and plans.
+/// Issues the certificates that the next pod templates need, and the operator's own.
+async fn certify(
+    cluster: &Cluster,
+    context: &Context,
+    names: &Names,
+    observed: &mut Observed,
+) -> Result<(), ApplyError> {
+    if cluster.spec.paused {
+        return Ok(());
+    }
+    let stage = with_input(cluster, context, names, observed, plan::protection).internal;
+    Upkeep { context, cluster, names }.run(stage, observed).await
+}
+
+fn with_input<T>(
+    cluster: &Cluster,
+    context: &Context,
+    names: &Names,
+    observed: &Observed,
+    decide: fn(&Input<'_>) -> T,
+) -> T {
+    decide(&Input {
+        cluster,
+        names,
+        default_image: &context.settings.default_image(),
+        repository: &context.settings.repository,
+        observed,
+        fresh_id: &uuid::Uuid::new_v4().to_string(),
+        minute: minute_of_week(),
+    })
+}
+
+/// Asks the members and plans.
 async fn decide(
     cluster: &Cluster,
-    context: &Arc<Context>,
+    context: &Context,
     names: &Names,
-) -> Result<(Plan, Arc<crate::link::Link>, crate::observe::Observed), PassError> {
-    let mut observed = observe_kubernetes(&context.client, &names.namespace, &names.cluster)
-        .await
-        .map_err(PassError::kube("reading the Cluster's child objects"))?;
-    let link = context.connection(cluster).link;
-    observe_quorum(link.peers(), names, &mut observed).await;
-    link.complete(&mut observed).await;
+    link: &Arc<crate::link::Link>,
+    observed: &mut Observed,
+) -> Plan {
+    observe_quorum(link.peers(), names, observed).await;
+    link.complete(observed).await;
     let serving = observed.pods.values().any(|pod| pod.ready && pod.role == Some(Role::Broker));
     if cluster.spec.offload.is_some() && serving {
         observed.offload = link.offload().await;
     }
-    let fresh_id = uuid::Uuid::new_v4().to_string();
-    let (image, minute) = (context.settings.default_image(), minute_of_week());
-    let planned = |observed: &crate::observe::Observed| {
-        plan::plan(&Input {
-            cluster,
-            names,
-            default_image: &image,
-            repository: &context.settings.repository,
-            observed,
-            fresh_id: &fresh_id,
-            minute,
-        })
-    };
-    let mut plan = planned(&observed);
+    let planned = |observed: &Observed| with_input(cluster, context, names, observed, plan::plan);
+    let mut plan = planned(observed);
     observed.refused_expansions = refused_expansions(&context.client, &names.namespace, &plan.actions).await;
     if !observed.refused_expansions.is_empty() {
-        plan = planned(&observed);
+        plan = planned(observed);
     }
     if !plan.asks.is_empty() {
-        link.consents(std::mem::take(&mut plan.asks), &mut observed).await;
-        plan = planned(&observed);
+        link.consents(std::mem::take(&mut plan.asks), observed).await;
+        plan = planned(observed);
     }
-    Ok((plan, link, observed))
+    plan
 }
 
 /// How failed actions show: a denied verb or a refused object needs a person, the rest is tried again.

@@ -9,5 +9,6 @@ mod offload;
 mod pools;
 mod property;
 mod rolling;
+mod security;
 mod volumes;
 mod world;

@@ -49,6 +49,8 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         restore_from: None,
         placement: Default::default(),
         listeners: vec![],
+        tls: None,
+        security: None,
         updates: Default::default(),
         storage_policy: Default::default(),
         access: None,
@@ -137,6 +139,7 @@ impl World {
             update_revision: Some("r1".to_owned()),
             storage: (role != Role::Broker).then(|| "10Gi".to_owned()),
             storage_class: None,
+            internal_tls: Default::default(),
             deleting: false,
         };
         self.observed.sets.insert(name.clone(), view);
@@ -159,6 +162,7 @@ impl World {
                     scheduled: true,
                     trouble: None,
                     foreign: false,
+                    protection: Default::default(),
                 },
             );
             if role != Role::Broker {

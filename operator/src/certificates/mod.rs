@@ -1,0 +1,214 @@
+//! The operator's CA for each Cluster, and the certificates of its roles.
+//!
+//! ```text
+//! authority     the CA and the steps of its rotation        pure
+//! issued        which certificates are due                  pure
+//! store         the CA keys, in the operator's namespace    I/O
+//! pods          what the pods have loaded                   I/O
+//! cert_manager  the certificate that clients see            I/O
+//! ```
+//!
+//! The roles' bundle has a Secret of its own. The operator can therefore change what the pods trust without replacing their
+//! certificates, which it could neither read nor, after losing a CA key, issue again.
+
+mod authority;
+mod cert_manager;
+mod issued;
+mod pods;
+mod store;
+
+use std::{collections::BTreeMap, fmt::Display, time::SystemTime};
+
+use kube::{Resource, ResourceExt};
+use serde_json::json;
+use tidemill_crd::Cluster;
+
+pub(crate) use self::{
+    authority::State,
+    store::{load, sweep},
+};
+use self::{
+    authority::{Facts, Step},
+    issued::Issued,
+    store::Stored,
+};
+use crate::{
+    apply::{ApplyError, Site},
+    context::Context,
+    digest,
+    names::{ANNOTATION_ROTATE_CA, Names, Role},
+    observe::{CertificatesView, Observed, PublicCertificate, RotationView},
+    plan::{self, Action},
+    render,
+    secrets::{CA_KEY, OwnedSecret, ca_config_map},
+    stage::Stage,
+};
+
+/// Key of [`Issued`] in the ConfigMap.
+const ISSUED_KEY: &str = "issued.json";
+
+fn now() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+fn failed(why: impl Display) -> ApplyError {
+    ApplyError::Transient { what: "issuing certificates".to_owned(), why: why.to_string() }
+}
+
+/// One pass over a Cluster's certificates.
+pub(crate) struct Upkeep<'a> {
+    pub(crate) context: &'a Context,
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) names: &'a Names,
+}
+
+impl Upkeep<'_> {
+    /// Brings the CA, the Secrets and the operator's own certificate up to date for pod templates at `stage`, and adds the result to
+    /// `observed`. A Cluster without TLS needs no access to Secrets.
+    pub(crate) async fn run(&self, stage: Stage, observed: &mut Observed) -> Result<(), ApplyError> {
+        let (context, names, now) = (self.context, self.names, now());
+        let uid = self.cluster.uid().unwrap_or_default();
+        if !plan::needs_certificates(stage, observed) {
+            return context.dial_with(&uid, None, now).map_err(failed);
+        }
+        let mut facts = Facts {
+            now,
+            request: self.cluster.annotations().get(ANNOTATION_ROTATE_CA).map(String::as_str),
+            delay: plan::rotation_delay(&self.cluster.spec),
+            proven: false,
+        };
+        let storing = |e| ApplyError::kube("the Secret with the Cluster's CA".to_owned(), &e);
+        let mut stored = Stored::read(context, names, &uid).await.map_err(storing)?;
+        let mut state = match &stored.state {
+            Some(state) => state.clone(),
+            None => {
+                State::new(names.trust_domain(), self.published(observed, CA_KEY), &facts).map_err(failed)?
+            }
+        };
+        state.stage = stage;
+        stored.write(context, &state).await.map_err(storing)?;
+        context.dial_with(&uid, Some(&state), now).map_err(failed)?;
+
+        let before: Issued = self
+            .published(observed, ISSUED_KEY)
+            .and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_default();
+        let mut issued = before.clone();
+        self.write_secrets(&state, &mut issued, now).await?;
+        let mut stale: Vec<String> = Vec::new();
+        if issued != before {
+            stale.extend(pods::mounted(observed).map(|pod| pod.name.clone()));
+        }
+        let public = self.public(&mut issued).await;
+        self.publish(&state, &issued, observed).await?;
+
+        let mut behind = Vec::new();
+        if let Some(rotation) = state.rotation.as_ref() {
+            behind = pods::behind(&state, rotation.step, names, observed).await.map_err(failed)?;
+            facts.proven = behind.is_empty();
+        }
+        stale.extend(behind.iter().cloned());
+        let refreshing = |e| ApplyError::kube("annotating the pods".to_owned(), &e);
+        pods::refresh(&context.client, names, &stale, observed, now).await.map_err(refreshing)?;
+
+        // The next pass writes the files of the next step.
+        let next = state.next(&facts).map_err(failed)?;
+        stored.write(context, &next).await.map_err(storing)?;
+        let rotation = state.rotation.as_ref().or(next.rotation.as_ref());
+        observed.certificates = Some(CertificatesView {
+            expire: issued.roles.values().map(|leaf| leaf.expires).min().unwrap_or_default(),
+            ca_expires: state.issuer(now).unwrap_or(&state.ca).expires,
+            rotation: rotation.map(|r| RotationView {
+                issuing: r.step == Step::Issue,
+                issue_after: r.issue_after,
+                look_again_s: if next == state && behind.is_empty() {
+                    r.issue_after.saturating_sub(now)
+                } else {
+                    0
+                },
+                behind,
+            }),
+            public: public?,
+        });
+        Ok(())
+    }
+
+    fn published<'a>(&self, observed: &'a Observed, key: &str) -> Option<&'a str> {
+        let map = observed.children.get(&("ConfigMap".to_owned(), ca_config_map(&self.names.cluster)))?;
+        map["data"][key].as_str()
+    }
+
+    fn secret(&self, name: String) -> OwnedSecret {
+        OwnedSecret {
+            namespace: self.names.namespace.clone(),
+            name,
+            kind: "role-tls",
+            owner: self.cluster.owner_ref(&()).unwrap_or_default(),
+            labels: self.names.labels(None, None),
+        }
+    }
+
+    async fn exists(&self, secret: &OwnedSecret) -> Result<bool, ApplyError> {
+        secret.exists(&self.context.client).await.map_err(|e| ApplyError::kube(format!("{secret:?}"), &e))
+    }
+
+    async fn put(&self, secret: &OwnedSecret, data: BTreeMap<String, String>) -> Result<(), ApplyError> {
+        secret
+            .put(&self.context.client, data)
+            .await
+            .map_err(|e| ApplyError::kube(format!("{secret:?}"), &e))?;
+        tracing::info!("wrote {secret:?}");
+        Ok(())
+    }
+
+    /// Writes the Secrets that are missing or due, and notes them in `issued`.
+    async fn write_secrets(&self, state: &State, issued: &mut Issued, now: u64) -> Result<(), ApplyError> {
+        let spec = &self.cluster.spec;
+        let (secret, bundle) = (self.secret(self.names.trust_secret()), state.bundle());
+        let trust = digest::short(&json!(bundle));
+        if issued.trust != trust || !self.exists(&secret).await? {
+            self.put(&secret, BTreeMap::from([(CA_KEY.to_owned(), bundle)])).await?;
+            issued.trust = trust;
+        }
+        for role in Role::ALL {
+            let secret = self.secret(self.names.role_secret(role));
+            let hosts = render::certificate_hosts(spec, self.names, role);
+            let exists = self.exists(&secret).await?;
+            let current = issued.roles.get(role.name()).filter(|_| exists);
+            let Some((leaf, ca)) = issued::due(state, current, &hosts, plan::certificate_lifetime(spec), now)
+            else {
+                continue;
+            };
+            let new = ca.issue(role.certified(), &state.domain, &hosts, leaf.expires).map_err(failed)?;
+            let data = [("tls.crt".to_owned(), new.certificate), ("tls.key".to_owned(), new.key.0)];
+            self.put(&secret, data.into()).await?;
+            issued.roles.insert(role.name().to_owned(), leaf);
+        }
+        Ok(())
+    }
+
+    /// Whether the brokers can mount the certificate that clients are to see.
+    async fn public(&self, issued: &mut Issued) -> Result<PublicCertificate, ApplyError> {
+        let wish = render::public_certificate(self.cluster, self.names);
+        if wish.is_some() || issued.public {
+            issued.public = cert_manager::align(&self.context.client, self.names, wish.as_ref()).await?;
+        }
+        if wish.is_some() && !issued.public {
+            return Ok(PublicCertificate::NoCertManager);
+        }
+        Ok(match render::public_secret(&self.cluster.spec, self.names) {
+            Some(name) if !self.exists(&self.secret(name.clone())).await? => PublicCertificate::Missing(name),
+            _ => PublicCertificate::Available,
+        })
+    }
+
+    /// Applies the ConfigMap that clients mount.
+    async fn publish(&self, state: &State, issued: &Issued, observed: &Observed) -> Result<(), ApplyError> {
+        let data =
+            json!({CA_KEY: state.bundle(), ISSUED_KEY: serde_json::to_string(issued).map_err(failed)?});
+        let map = render::ca_config(self.cluster, self.names, &data);
+        let link = self.context.connection(self.cluster).link;
+        let site = Site { client: &self.context.client, names: self.names, link: &link, observed };
+        site.run(vec![Action::Apply(Box::new(map))]).await.errors.pop().map_or(Ok(()), Err)
+    }
+}

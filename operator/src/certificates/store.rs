@@ -1,0 +1,136 @@
+//! The CA keys: one Secret per Cluster in the operator's own namespace, where the Cluster's users cannot read it.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+use kube::{
+    Api, ResourceExt,
+    api::{DeleteParams, ListParams, PostParams},
+};
+use tidemill_crd::Cluster;
+use tokio_util::sync::CancellationToken;
+
+use super::State;
+use crate::{
+    context::Context,
+    names::{LABEL_CLUSTER, Names},
+    secrets::secret_type,
+};
+
+const KIND: &str = "ca";
+const KEY: &str = "state.json";
+/// The Secret's name is this and the Cluster's uid.
+const PREFIX: &str = "tidemill-ca-";
+/// Label with the Cluster's namespace.
+const LABEL_NAMESPACE: &str = "tidemill.dev/cluster-namespace";
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
+fn api(context: &Context) -> Api<Secret> {
+    Api::namespaced(context.client.clone(), &context.settings.own_namespace)
+}
+
+fn parse(secret: &Secret) -> Option<State> {
+    // The parser's error could quote a key.
+    let state = secret.data.as_ref()?.get(KEY).and_then(|text| serde_json::from_slice(&text.0).ok());
+    if state.is_none() {
+        tracing::warn!(secret = secret.name_any(), "the CA cannot be read and counts as lost");
+    }
+    state
+}
+
+/// One Cluster's Secret as it was last read or written.
+pub(super) struct Stored {
+    metadata: ObjectMeta,
+    pub(super) state: Option<State>,
+}
+
+impl Stored {
+    pub(super) async fn read(context: &Context, names: &Names, uid: &str) -> Result<Self, kube::Error> {
+        let name = format!("{PREFIX}{uid}");
+        if let Some(secret) = api(context).get_opt(&name).await? {
+            return Ok(Self { state: parse(&secret), metadata: secret.metadata });
+        }
+        let labels = BTreeMap::from([
+            (LABEL_CLUSTER.to_owned(), names.cluster.clone()),
+            (LABEL_NAMESPACE.to_owned(), names.namespace.clone()),
+        ]);
+        let metadata = ObjectMeta { name: Some(name), labels: Some(labels), ..ObjectMeta::default() };
+        Ok(Self { metadata, state: None })
+    }
+
+    /// Writes `state` if it differs. It fails if another operator has written since the read.
+    pub(super) async fn write(&mut self, context: &Context, state: &State) -> Result<(), kube::Error> {
+        if self.state.as_ref() == Some(state) {
+            return Ok(());
+        }
+        let text = serde_json::to_vec(state).map_err(kube::Error::SerdeError)?;
+        let secret = Secret {
+            metadata: self.metadata.clone(),
+            type_: Some(secret_type(KIND)),
+            data: Some(BTreeMap::from([(KEY.to_owned(), ByteString(text))])),
+            ..Secret::default()
+        };
+        let (api, params) = (api(context), PostParams::default());
+        let written = match &self.metadata.resource_version {
+            Some(_) => api.replace(&secret.name_any(), &params, &secret).await?,
+            None => api.create(&params, &secret).await?,
+        };
+        *self = Self { metadata: written.metadata, state: Some(state.clone()) };
+        Ok(())
+    }
+}
+
+/// The Secrets of the Clusters that this operator watches, with their Cluster's uid.
+async fn list(context: &Context) -> Result<Vec<(String, Secret)>, kube::Error> {
+    let mut params = ListParams::default().fields(&format!("type={}", secret_type(KIND)));
+    if let Some(namespace) = &context.settings.namespace {
+        params = params.labels(&format!("{LABEL_NAMESPACE}={namespace}"));
+    }
+    let secrets = api(context).list(&params).await?.into_iter();
+    Ok(secrets.filter_map(|s| Some((s.name_any().strip_prefix(PREFIX)?.to_owned(), s))).collect())
+}
+
+/// Lets a new process dial every Cluster before it has reconciled it. After a failure, the Cluster's next pass does that.
+pub(crate) async fn load(context: &Context) {
+    let secrets = list(context).await;
+    let secrets = secrets.inspect_err(|error| tracing::warn!(%error, "cannot load the Clusters' CAs"));
+    for (uid, secret) in secrets.unwrap_or_default() {
+        if let Err(error) = context.dial_with(&uid, parse(&secret).as_ref(), super::now()) {
+            tracing::warn!(secret = secret.name_any(), error, "cannot use the CA");
+        }
+    }
+}
+
+/// Deletes the keys of deleted Clusters until `stop`. An owner reference cannot cross namespaces, and with a finalizer no Cluster
+/// could be deleted without the operator.
+pub(crate) async fn sweep(context: Arc<Context>, stop: CancellationToken) {
+    while stop.run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL)).await.is_some() {
+        if let Err(error) = sweep_once(&context).await {
+            tracing::warn!(%error, "cannot delete the CAs of deleted Clusters");
+        }
+    }
+}
+
+async fn sweep_once(context: &Context) -> Result<(), kube::Error> {
+    // In this order, the Cluster of every listed Secret is listed too, unless it was deleted.
+    let secrets = list(context).await?;
+    if secrets.is_empty() {
+        return Ok(());
+    }
+    let clusters: Api<Cluster> = match &context.settings.namespace {
+        Some(namespace) => Api::namespaced(context.client.clone(), namespace),
+        None => Api::all(context.client.clone()),
+    };
+    let clusters = clusters.list_metadata(&ListParams::default()).await?;
+    let live: HashSet<String> = clusters.into_iter().filter_map(|c| c.metadata.uid).collect();
+    for (uid, secret) in secrets.iter().filter(|(uid, _)| !live.contains(uid)) {
+        api(context).delete(&secret.name_any(), &DeleteParams::default()).await?;
+        context.forget(uid);
+        tracing::info!(secret = secret.name_any(), "deleted the CA of a deleted Cluster");
+    }
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! Which stage of TLS and authentication the pod templates get, and what the status says about it.
+//!
+//! The stage follows from what the pods and StatefulSets have, so an operator that restarts continues where the last one stopped.
+
+use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use tidemill_crd::{
+    ClusterSpec, ConditionChange, Duration,
+    cluster::{SecurityStatus, Tls},
+};
+use tidemill_types::user::Grant;
+
+use super::{Draft, Input, kept};
+use crate::{
+    names::{Role, TRUST_SUFFIX},
+    observe::{Observed, PublicCertificate, RotationView},
+    stage::{Protection, Stage},
+};
+
+const DAY: u64 = 86_400;
+/// The allowed seconds of a duration in `spec.tls`.
+type Range = std::ops::RangeInclusive<u64>;
+const LIFETIMES: Range = 600..=365 * DAY;
+const DELAYS: Range = 0..=30 * DAY;
+
+fn seconds(duration: &Duration, allowed: &Range) -> Option<u64> {
+    Some(duration.millis().ok()? / 1_000).filter(|seconds| allowed.contains(seconds))
+}
+
+/// Lifetime of role certificates in seconds. An invalid spec gets the default, so that renewal continues.
+#[must_use]
+pub fn certificate_lifetime(spec: &ClusterSpec) -> u64 {
+    spec.tls
+        .as_ref()
+        .and_then(|tls| seconds(tls.certificate_lifetime.as_ref()?, &LIFETIMES))
+        .unwrap_or(90 * DAY)
+}
+
+/// Seconds that clients get to load a new CA. The default covers a kubelet's refresh of a mounted ConfigMap.
+#[must_use]
+pub fn rotation_delay(spec: &ClusterSpec) -> u64 {
+    spec.tls.as_ref().and_then(|tls| seconds(tls.rotation_delay.as_ref()?, &DELAYS)).unwrap_or(300)
+}
+
+/// Whether the spec has a setting that works only with internal TLS.
+fn implies_tls(spec: &ClusterSpec) -> bool {
+    let public = |tls: &Tls| tls.secret_name.is_some() || tls.issuer_ref.is_some();
+    spec.security.is_some() || spec.tls.as_ref().is_some_and(public)
+}
+
+/// Returns the first problem, which starts with its field.
+pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
+    for delegation in spec.security.iter().flat_map(|security| &security.delegations) {
+        for grant in &delegation.grants {
+            Grant::parse(grant)
+                .map_err(|e| format!("spec.security.delegations[{}].grants: {e}", delegation.namespace))?;
+        }
+    }
+    let Some(tls) = &spec.tls else { return Ok(()) };
+    let outside = |d: &Option<Duration>, allowed| d.as_ref().is_some_and(|d| seconds(d, &allowed).is_none());
+    let problems = [
+        (
+            tls.internal == Some(false) && implies_tls(spec),
+            "internal: cannot be false with spec.security, secretName or issuerRef",
+        ),
+        (tls.secret_name.is_some() && tls.issuer_ref.is_some(), "secretName: cannot be set with issuerRef"),
+        (outside(&tls.certificate_lifetime, LIFETIMES), "certificateLifetime: must be from 10m to 365d"),
+        (outside(&tls.rotation_delay, DELAYS), "rotationDelay: must be at most 30d"),
+        (
+            tls.hosts.iter().any(|host| host.to_ascii_lowercase().ends_with(TRUST_SUFFIX)),
+            "hosts: names that end in .tidemill.internal are reserved for roles",
+        ),
+    ];
+    problems.into_iter().find(|(wrong, _)| *wrong).map_or(Ok(()), |(_, why)| Err(format!("spec.tls.{why}")))
+}
+
+/// The stages of internal TLS in all pods and pod templates.
+fn present(observed: &Observed) -> Vec<Stage> {
+    let pods = observed.pods.values().map(|pod| pod.protection.internal);
+    pods.chain(observed.sets.values().map(|set| set.internal_tls)).collect()
+}
+
+/// Whether a pod has certificates, or will get them with templates at `stage`.
+#[must_use]
+pub fn needs_certificates(stage: Stage, observed: &Observed) -> bool {
+    stage != Stage::Off || present(observed).iter().any(|stage| *stage != Stage::Off)
+}
+
+/// Where the Cluster ends up.
+fn goal(input: &Input<'_>) -> Protection {
+    let spec = &input.cluster.spec;
+    let status = input.cluster.status.as_ref();
+    let by_default = || match present(input.observed).into_iter().max() {
+        Some(highest) => highest == Stage::Required,
+        // An existing Cluster has lost all its StatefulSets and pods.
+        None if status.is_some_and(|s| s.image.is_some()) => {
+            status.and_then(|s| s.security.as_ref()).is_some_and(|s| s.internal_tls == Stage::Required.name())
+        }
+        // The name of another image does not tell whether it supports TLS. The default image is the operator's own.
+        None => kept::image(input) == input.default_image,
+    };
+    let on = implies_tls(spec) || spec.tls.as_ref().and_then(|tls| tls.internal).unwrap_or_else(by_default);
+    let auth = match &spec.security {
+        None => Stage::Off,
+        Some(security) if security.open_listeners => Stage::Optional,
+        Some(_) => Stage::Required,
+    };
+    Protection { internal: if on { Stage::Required } else { Stage::Off }, auth }
+}
+
+/// The stages of the pod templates: as close to the goal as is safe beside the pods that exist.
+#[must_use]
+pub fn protection(input: &Input<'_>) -> Protection {
+    let (goal, present) = (goal(input), present(input.observed));
+    let opposite = if goal.internal == Stage::Off { Stage::Required } else { Stage::Off };
+    // The second rolling update begins when the first one has ended.
+    let begun = present.contains(&goal.internal) || input.observed.pods.values().all(|pod| pod.ready);
+    let internal = if begun && !present.contains(&opposite) { goal.internal } else { Stage::Optional };
+    // A bookie or quorum member that accepts plain text would be a way around the brokers.
+    let closed = present.iter().all(|stage| *stage == Stage::Required);
+    Protection { internal, auth: if closed { goal.auth } else { Stage::Off } }
+}
+
+/// The Secret that new brokers could not mount.
+pub(super) fn missing_secret(input: &Input<'_>) -> Option<String> {
+    match &input.observed.certificates.as_ref()?.public {
+        PublicCertificate::Available => None,
+        PublicCertificate::Missing(secret) => Some(secret.clone()),
+        PublicCertificate::NoCertManager => Some(input.names.public_secret()),
+    }
+}
+
+/// Adds the conditions, and keeps the Cluster from being Ready between two rolling updates.
+pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
+    if now != goal(input) {
+        let message = format!("internal TLS is {}; another rolling update follows", now.internal.name());
+        draft.open("RollingUpdate", message);
+    }
+    let mut brokers = input.observed.pods.values().filter(|pod| pod.role == Some(Role::Broker));
+    let closed = now.auth == Stage::Required && brokers.all(|pod| pod.protection.auth == Stage::Required);
+    draft.conditions.push(if closed {
+        ConditionChange::new(
+            "ClientsAuthenticated",
+            true,
+            "CredentialsRequired",
+            "clients need TLS and credentials",
+        )
+    } else {
+        let why = match goal(input).auth {
+            Stage::Off => "set spec.security to require credentials",
+            Stage::Optional => "spec.security.openListeners is true",
+            Stage::Required => "the rolling update for spec.security has not ended",
+        };
+        let message = format!("everybody who can reach a listener has full access: {why}");
+        ConditionChange::new("ClientsAuthenticated", false, "ListenersOpen", message)
+    });
+
+    let Some(view) = &input.observed.certificates else {
+        if !needs_certificates(now.internal, input.observed) {
+            draft.conditions.push(ConditionChange::absent("CertificatesReady"));
+        }
+        return;
+    };
+    let (ready, reason, message) = match (&view.public, &view.rotation) {
+        (PublicCertificate::NoCertManager, _) => {
+            let message =
+                "spec.tls.issuerRef needs cert-manager, but the API cert-manager.io/v1 is not installed";
+            (false, "CertManagerMissing", message.to_owned())
+        }
+        (PublicCertificate::Missing(secret), _) => {
+            (false, "WaitingForCertificate", format!("the Secret {secret} does not exist"))
+        }
+        (_, Some(rotation)) => (true, "RotatingCA", rotation_message(rotation)),
+        (_, None) => (true, "Issued", "all roles have certificates".to_owned()),
+    };
+    if !ready {
+        // It comes first, because it is why pods are not ready or not updated.
+        draft.open.insert(0, (reason.to_owned(), message.clone()));
+    }
+    draft.conditions.push(ConditionChange::new("CertificatesReady", ready, reason, message));
+}
+
+fn rotation_message(rotation: &RotationView) -> String {
+    match (rotation.behind.first(), rotation.issuing) {
+        (Some(pod), false) => format!("waiting for {pod} to trust the new CA"),
+        (Some(pod), true) => format!("waiting for {pod} to present a certificate of the new CA"),
+        (None, true) => "removing the old CA".to_owned(),
+        (None, false) => {
+            let until = time(rotation.issue_after).map(|time| time.0.to_string()).unwrap_or_default();
+            format!("clients have until {until} to load the new CA")
+        }
+    }
+}
+
+fn time(seconds: u64) -> Option<Time> {
+    Timestamp::from_second(i64::try_from(seconds).ok()?).ok().map(Time)
+}
+
+/// `None` for a Cluster without TLS.
+pub(super) fn status(input: &Input<'_>, now: Protection) -> Option<SecurityStatus> {
+    let (names, view) = (input.names, input.observed.certificates.as_ref());
+    let security = input.cluster.spec.security.as_ref();
+    needs_certificates(now.internal, input.observed).then(|| SecurityStatus {
+        internal_tls: now.internal.name().to_owned(),
+        authentication: now.auth.name().to_owned(),
+        audience: security.map(|security| security.audience_of(&names.cluster, &names.namespace)),
+        certificates_expire: view.and_then(|view| time(view.expire)),
+        ca_expires: view.and_then(|view| time(view.ca_expires)),
+    })
+}

@@ -1,0 +1,119 @@
+//! Internal TLS and authentication, stage by stage.
+
+use serde_json::{Value, json};
+use tidemill_crd::Outcome;
+
+use super::world::World;
+use crate::{
+    names::Role,
+    observe::{CertificatesView, PublicCertificate},
+    render,
+    stage::{
+        Protection,
+        Stage::{self, Off, Optional, Required},
+    },
+};
+
+/// The stages that the plan writes into the brokers' template.
+fn stages(world: &World) -> (Stage, Stage) {
+    let container = serde_json::from_value(world.broker_container()).unwrap();
+    let Protection { internal, auth } = crate::observe::protection_of(&container);
+    (internal, auth)
+}
+
+fn roll(world: &mut World, internal: Stage) {
+    world.observed.sets.values_mut().for_each(|set| set.internal_tls = internal);
+    world.observed.pods.values_mut().for_each(|pod| pod.protection.internal = internal);
+}
+
+fn reason(world: &World, type_: &str) -> String {
+    world.plan().conditions.into_iter().find(|c| c.type_ == type_).unwrap().reason
+}
+
+#[test]
+fn only_a_new_cluster_with_the_default_image_gets_tls_unasked() {
+    let new = |fields: Value| {
+        let mut world = World::new(1, 3, 1);
+        world.change(&fields);
+        stages(&world)
+    };
+    assert_eq!(new(json!({})), (Required, Off));
+    assert_eq!(new(json!({"version": "0.0.9"})), (Off, Off));
+    assert_eq!(new(json!({"tls": {"internal": false}})), (Off, Off));
+    assert_eq!(new(json!({"image": "own:1", "security": {}})), (Required, Required));
+    assert_eq!(new(json!({"security": {"openListeners": true}})), (Required, Optional));
+
+    let mut existing = World::settled(1, 3, 1);
+    assert!(!existing.child("StatefulSet", "c-broker").to_string().contains("tls"));
+    assert_eq!(existing.plan().verdict.outcome, Outcome::Done);
+    assert_eq!(reason(&existing, "ClientsAuthenticated"), "ListenersOpen");
+    roll(&mut existing, Required);
+    assert_eq!(stages(&existing), (Required, Off));
+}
+
+#[test]
+fn security_comes_stage_by_stage_and_goes_the_same_way() {
+    let mut world = World::settled(1, 3, 1);
+    world.change(&json!({"security": {}}));
+    assert_eq!(stages(&world), (Optional, Off));
+    assert_eq!(world.plan().verdict.outcome, Outcome::Working);
+    roll(&mut world, Optional);
+    world.pod("c-broker-0").protection.internal = Off;
+    assert_eq!(stages(&world), (Optional, Off));
+    roll(&mut world, Optional);
+    world.pod("c-broker-0").ready = false;
+    assert_eq!(stages(&world), (Optional, Off));
+    world.pod("c-broker-0").ready = true;
+    assert_eq!(stages(&world), (Required, Off));
+    roll(&mut world, Required);
+    world.pod("c-bookie-hot-1").protection.internal = Optional;
+    assert_eq!(stages(&world), (Required, Off));
+    roll(&mut world, Required);
+    assert_eq!(stages(&world), (Required, Required));
+    assert_eq!(reason(&world, "ClientsAuthenticated"), "ListenersOpen");
+    world.pod("c-broker-0").protection.auth = Required;
+    assert_eq!(reason(&world, "ClientsAuthenticated"), "CredentialsRequired");
+    assert_eq!(world.broker_flags("--auth-audience"), ["--auth-audience=c.ns.tidemill"]);
+    assert_eq!(world.broker_container()["readinessProbe"]["httpGet"]["scheme"], "HTTPS");
+
+    world.change(&json!({"security": null, "tls": {"internal": false}}));
+    assert_eq!(stages(&world), (Optional, Off));
+    roll(&mut world, Optional);
+    assert_eq!(stages(&world), (Off, Off));
+}
+
+#[test]
+fn invalid_settings_name_their_field() {
+    let delegation = json!({"namespace": "shop", "grants": ["eat:topic:x"]});
+    for (fields, field) in [
+        (json!({"security": {}, "tls": {"internal": false}}), "spec.tls.internal"),
+        (json!({"tls": {"certificateLifetime": "9m"}}), "spec.tls.certificateLifetime"),
+        (json!({"tls": {"hosts": ["meta.c.ns.tidemill.internal"]}}), "spec.tls.hosts"),
+        (json!({"security": {"delegations": [delegation]}}), "spec.security.delegations[shop].grants"),
+        (json!({"config": {"broker.auth": "off"}}), "spec.config[broker.auth]"),
+    ] {
+        let mut world = World::settled(1, 3, 1);
+        world.change(&fields);
+        assert!(world.stalled().1.starts_with(field), "{:?}", world.stalled());
+    }
+}
+
+#[test]
+fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
+    let mut world = World::settled(1, 3, 1);
+    roll(&mut world, Required);
+    world.change(&json!({"tls": {"issuerRef": {"name": "acme"}, "hosts": ["mq.example.com", "10.0.0.1"]}}));
+    world.pod("c-broker-0").revision = Some("r0".to_owned());
+    assert_eq!(world.replaced(), ["c-broker-0"]);
+    let public = PublicCertificate::NoCertManager;
+    world.observed.certificates = Some(CertificatesView { expire: 1, ca_expires: 1, rotation: None, public });
+    assert!(world.replaced().is_empty());
+    assert_eq!(world.plan().verdict.reason, "CertManagerMissing");
+
+    let spec = &render::public_certificate(&world.cluster, &world.names).unwrap()["spec"];
+    assert_eq!((&spec["dnsNames"], &spec["ipAddresses"]), (&json!(["mq.example.com"]), &json!(["10.0.0.1"])));
+    let hosts = render::certificate_hosts(&world.cluster.spec, &world.names, Role::Broker);
+    for host in ["c.ns.svc", "*.c-broker.ns.svc.cluster.local", "localhost", "mq.example.com"] {
+        assert!(hosts.iter().any(|h| h == host), "{host}: {hosts:?}");
+    }
+}

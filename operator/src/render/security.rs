@@ -1,0 +1,213 @@
+//! What pods need for TLS and authentication: variables, flags, volumes and the names in their certificates.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use serde_json::{Value, json};
+use tidemill_crd::{Cluster, ClusterSpec, cluster::CaRef};
+
+use super::listeners;
+use crate::{
+    names::{ENV_INTERNAL_TLS, Names, Role, TRUST_SUFFIX},
+    secrets::{CA_KEY, ca_config_map},
+    stage::{Protection, Stage},
+};
+
+/// Each volume is mounted in a folder of its name below this one.
+const FOLDER: &str = "/etc/tidemill";
+/// Annotation of a pod whose HTTP port accepts only TLS. The chart's monitors read it.
+const ANNOTATION_SCHEME: &str = "tidemill.dev/http-scheme";
+
+/// What is added to a role's pod.
+#[derive(Debug, Default, serde::Serialize)]
+pub(super) struct Additions {
+    env: Vec<(&'static str, String)>,
+    flags: Vec<(&'static str, String)>,
+    volumes: Vec<(&'static str, Value)>,
+}
+
+impl Additions {
+    /// Nothing is added while internal TLS is off.
+    pub(super) fn of(spec: &ClusterSpec, names: &Names, protection: Protection, role: Role) -> Self {
+        let mut all = Self::default();
+        if protection.internal == Stage::Off {
+            return all;
+        }
+        let sources =
+            [names.role_secret(role), names.trust_secret()].map(|name| json!({"secret": {"name": name}}));
+        // Variables instead of flags, so that commands in `kubectl exec` have them too.
+        let dir = all.mount("tls", json!({"projected": {"sources": sources}}));
+        all.env = vec![
+            ("TIDEMILL_TLS_DIR", dir),
+            ("TIDEMILL_TLS_DOMAIN", names.trust_domain()),
+            (ENV_INTERNAL_TLS, protection.internal.name().to_owned()),
+        ];
+        if protection.internal == Stage::Required && spec.security.as_ref().is_some_and(|s| !s.open_listeners)
+        {
+            all.flags.push(("http-tls", "required".to_owned()));
+        }
+        if role == Role::Broker {
+            if let Some(secret) = public_secret(spec, names) {
+                let dir = all.mount("public-tls", json!({"secret": {"secretName": secret}}));
+                all.flags.push(("tls-public-dir", dir));
+            }
+            all.authenticate(spec, names, protection.auth);
+        }
+        all
+    }
+
+    fn authenticate(&mut self, spec: &ClusterSpec, names: &Names, auth: Stage) {
+        let Some(security) = spec.security.as_ref().filter(|_| auth != Stage::Off) else { return };
+        let sources = json!([
+            {"serviceAccountToken": {"path": "token", "expirationSeconds": 3_600}},
+            {"configMap": {"name": "kube-root-ca.crt"}},
+        ]);
+        let api = self.mount("kubernetes", json!({"projected": {"sources": sources}}));
+        self.flags.extend([
+            ("auth", auth.name().to_owned()),
+            ("auth-audience", security.audience_of(&names.cluster, &names.namespace)),
+            ("auth-kubernetes-url", "https://kubernetes.default.svc".to_owned()),
+            ("auth-kubernetes-dir", api),
+        ]);
+        if let Some(oidc) = &security.oidc {
+            self.flags.push(("auth-oidc-issuers", oidc.issuers.join(",")));
+            self.mount_ca("oidc-ca", "auth-oidc-ca-file", oidc.ca.as_ref());
+        }
+        self.mount_ca("client-ca", "tls-client-ca-file", security.client_ca.as_ref());
+    }
+
+    /// Returns the folder.
+    fn mount(&mut self, name: &'static str, source: Value) -> String {
+        self.volumes.push((name, source));
+        format!("{FOLDER}/{name}")
+    }
+
+    fn mount_ca(&mut self, name: &'static str, flag: &'static str, ca: Option<&CaRef>) {
+        let Some(ca) = ca else { return };
+        let item = json!({"key": ca.key.as_deref().unwrap_or(CA_KEY), "path": CA_KEY});
+        let dir = self.mount(name, json!({"configMap": {"name": ca.name, "items": [item]}}));
+        self.flags.push((flag, format!("{dir}/{CA_KEY}")));
+    }
+
+    /// Adds them to a pod template.
+    pub(super) fn add_to(self, template: &mut Value) {
+        if self.flags.iter().any(|(name, _)| *name == "http-tls") {
+            template["metadata"]["annotations"][ANNOTATION_SCHEME] = json!("https");
+            for probe in ["livenessProbe", "readinessProbe", "startupProbe"] {
+                template["spec"]["containers"][0][probe]["httpGet"]["scheme"] = json!("HTTPS");
+            }
+        }
+        let pod = &mut template["spec"];
+        for (name, value) in self.env {
+            push(&mut pod["containers"][0]["env"], json!({"name": name, "value": value}));
+        }
+        for (name, value) in self.flags {
+            push(&mut pod["containers"][0]["args"], json!(super::pod::flag(name, &value)));
+        }
+        for (name, mut volume) in self.volumes {
+            volume["name"] = json!(name);
+            push(&mut pod["volumes"], volume);
+            let mount = json!({"name": name, "mountPath": format!("{FOLDER}/{name}"), "readOnly": true});
+            push(&mut pod["containers"][0]["volumeMounts"], mount);
+        }
+    }
+}
+
+fn push(list: &mut Value, item: Value) {
+    match list.as_array_mut() {
+        Some(list) => list.push(item),
+        None => *list = Value::Array(vec![item]),
+    }
+}
+
+/// The Secret with the certificate that clients see, unless that is the brokers' role certificate.
+#[must_use]
+pub fn public_secret(spec: &ClusterSpec, names: &Names) -> Option<String> {
+    let tls = spec.tls.as_ref()?;
+    tls.secret_name.clone().or_else(|| tls.issuer_ref.as_ref().map(|_| names.public_secret()))
+}
+
+/// The names of a role's pods, and of the client Service for brokers.
+fn cluster_hosts(names: &Names, role: Role) -> Vec<String> {
+    let Names { cluster, namespace, .. } = names;
+    let mut hosts = vec![names.host(role, "*"), format!("*.{}.{namespace}.svc", names.headless(role))];
+    if role == Role::Broker {
+        let short = [cluster.clone(), format!("{cluster}.{namespace}"), format!("{cluster}.{namespace}.svc")];
+        hosts.extend(short.into_iter().chain([names.client_host()]));
+    }
+    hosts
+}
+
+/// The brokers' names that the spec gives. None of them can name a role.
+fn spec_hosts(spec: &ClusterSpec) -> impl Iterator<Item = String> {
+    let given = spec.tls.iter().flat_map(|tls| tls.hosts.iter().cloned());
+    given.chain(listeners::advertised_hosts(spec)).filter(|h| !h.to_ascii_lowercase().ends_with(TRUST_SUFFIX))
+}
+
+/// The DNS names and addresses in a role's certificate, besides the role's own name.
+#[must_use]
+pub fn certificate_hosts(spec: &ClusterSpec, names: &Names, role: Role) -> Vec<String> {
+    let mut hosts = BTreeSet::from(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    hosts.extend(cluster_hosts(names, role));
+    if role == Role::Broker {
+        hosts.extend(spec_hosts(spec));
+    }
+    hosts.into_iter().collect()
+}
+
+fn child(cluster: &Cluster, names: &Names, name: &str) -> Value {
+    json!({
+        "name": name,
+        "namespace": names.namespace,
+        "labels": names.labels(None, None),
+        "ownerReferences": [super::owner(cluster)],
+    })
+}
+
+/// The ConfigMap with the CA bundle.
+#[must_use]
+pub fn ca_config(cluster: &Cluster, names: &Names, data: &Value) -> Value {
+    let metadata = child(cluster, names, &ca_config_map(&names.cluster));
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})
+}
+
+/// The cert-manager Certificate of `spec.tls.issuerRef`.
+#[must_use]
+pub fn public_certificate(cluster: &Cluster, names: &Names) -> Option<Value> {
+    let tls = cluster.spec.tls.as_ref()?;
+    let issuer = tls.issuer_ref.as_ref()?;
+    let mut hosts: BTreeSet<String> = spec_hosts(&cluster.spec).collect();
+    // A public CA refuses the names of Services, so `hosts` replaces them.
+    if tls.hosts.is_empty() {
+        hosts.extend(cluster_hosts(names, Role::Broker));
+    }
+    let (addresses, dns): (Vec<_>, Vec<_>) = hosts.into_iter().partition(|h| h.parse::<IpAddr>().is_ok());
+    Some(json!({
+        "apiVersion": "cert-manager.io/v1",
+        "kind": "Certificate",
+        "metadata": child(cluster, names, &names.public_secret()),
+        "spec": {
+            "secretName": names.public_secret(),
+            "dnsNames": dns,
+            "ipAddresses": addresses,
+            "issuerRef": {
+                "name": issuer.name,
+                "kind": issuer.kind.as_deref().unwrap_or("Issuer"),
+                "group": issuer.group.as_deref().unwrap_or("cert-manager.io"),
+            },
+        },
+    }))
+}
+
+/// The egress rule with which brokers fetch the keys of the API server and of OIDC issuers. A NetworkPolicy cannot name a Service.
+pub(super) fn egress(spec: &ClusterSpec) -> Option<Value> {
+    let security = spec.security.as_ref()?;
+    let port = |url: &String| url.split('/').nth(2)?.rsplit_once(':')?.1.parse::<u16>().ok();
+    let issuers = security.oidc.iter().flat_map(|oidc| &oidc.issuers).filter_map(port);
+    let ports: BTreeSet<u16> = issuers.chain([443, 6_443]).collect();
+    let ports: Vec<Value> = ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect();
+    let mut rule = json!({"ports": ports});
+    if !security.egress_cidrs.is_empty() {
+        rule["to"] = security.egress_cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
+    }
+    Some(rule)
+}

@@ -1,0 +1,52 @@
+//! How far a pod has come with TLS or authentication.
+
+use serde::{Deserialize, Serialize};
+use tidemill_runtime::net::tls::Mode;
+
+/// Pods at neighboring stages can talk to each other, so a rolling update may move them by one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Stage {
+    /// Not used.
+    #[default]
+    Off,
+    /// Used with those who support it.
+    Optional,
+    /// Demanded of everybody.
+    Required,
+}
+
+impl Stage {
+    /// As in flags and in the status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Optional => "optional",
+            Self::Required => "required",
+        }
+    }
+
+    /// The stage with this name. Anything else is `Off`.
+    #[must_use]
+    pub fn parse(text: Option<&str>) -> Self {
+        [Self::Optional, Self::Required].into_iter().find(|s| Some(s.name()) == text).unwrap_or_default()
+    }
+
+    pub(crate) fn mode(self) -> Mode {
+        match self {
+            Self::Off => Mode::Off,
+            Self::Optional => Mode::Optional,
+            Self::Required => Mode::Required,
+        }
+    }
+}
+
+/// The stages of a pod, or of all pod templates of a Cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Protection {
+    /// Mutual TLS between the roles.
+    pub internal: Stage,
+    /// Authentication of clients. Only brokers have it.
+    pub auth: Stage,
+}
