@@ -51,7 +51,8 @@ async fn bad_input_names_its_field_and_changes_nothing() {
     }
     let request = ReceiveRequest { queue: "q".into(), max_messages: 10_001, ..ReceiveRequest::default() };
     assert_eq!(refusal(core.receive_messages(&ctx(), request).await).1, "max_messages");
-    assert_eq!(refusal(core.serve_queue_request(&ctx(), &[1, 0xff]).await).0, C::InvalidArgument);
+    let peer = tidemill_broker_core::RequestContext { forwarded: true, ..ctx() };
+    assert_eq!(refusal(core.serve_queue_request(&peer, &[1, 0xff]).await).0, C::InvalidArgument);
     let stream =
         core.configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(GroupConfig::default())).await;
     assert_eq!(refusal(stream).1, "mode");
