@@ -33,7 +33,7 @@ fn a_context_names_the_cluster_and_the_shell_completes_its_topics() -> Result<()
     ok(&format!("context add here --server {}", cluster.server()))?;
     ok("context add there --server 127.0.0.2")?;
     assert_eq!(with_contexts(&home, "context use nowhere")?.code, Some(2));
-    assert_eq!(with_contexts(&home, "context add secure --server https://127.0.0.2")?.code, Some(2));
+    assert_eq!(with_contexts(&home, "context add other --server ftp://127.0.0.2")?.code, Some(2));
     ok("--context here topic create orders -p 2 --replicas 2")?;
     assert_eq!(ok("completion bash -- --context here get topic")?, "orders\n");
     ok("context use here")?;

@@ -120,7 +120,11 @@ fn up_applies_manifests_and_keeps_its_credentials_across_a_restart() -> Result<(
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/quickstart/topic.yaml");
     let set = vec!["broker.internal-partitions=2".to_owned()];
     let options = Options { bookies: 1, brokers: 1, processes: false, set, ..Options::default() };
-    let mut cluster = Cluster::with_args(options, &["--secure", &format!("-f={}", manifest.display())], &[])?;
+    let mut cluster = Cluster::with_args(
+        options,
+        &["--secure", "--kafka=off", "--sqs=off", &format!("-f={}", manifest.display())],
+        &[],
+    )?;
     for file in ["admin.token", "tls/ca.crt"] {
         fs::copy(cluster.data().join(file), dir.path().join(file.replace("tls/", "")))?;
     }
@@ -130,15 +134,17 @@ fn up_applies_manifests_and_keeps_its_credentials_across_a_restart() -> Result<(
     );
     let began = std::time::Instant::now();
     // The manifests are applied after the cluster has become ready.
-    while !typed(dir.path(), &[], &list)?.ok()?.stdout.contains("orders") {
+    while !cluster.logs().contains("orders created") {
         assert!(began.elapsed() < LIMIT, "{}", cluster.logs());
+        std::thread::sleep(Duration::from_millis(20));
     }
     cluster.stop()?;
+    cluster.set_args(&["--secure", "--kafka=off", "--sqs=off"]);
     cluster.up()?;
-    typed(dir.path(), &[], &list)?.ok()?;
+    assert!(typed(dir.path(), &[], &list)?.ok()?.stdout.contains("orders"));
 
     cluster.stop()?;
-    cluster.set_args(&[]);
+    cluster.set_args(&["--kafka=off", "--sqs=off"]);
     cluster.up()?;
     assert_refused(&typed(dir.path(), &[], &list)?, &["does not use TLS", "unset"]);
     Ok(())
