@@ -5,6 +5,7 @@ import os
 import random
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import time
@@ -51,11 +52,14 @@ def free_addresses(count: int) -> list[str]:
     return [f"127.0.0.1:{port}" for port in ports]
 
 
-def is_ready(http_address: str) -> bool:
-    """Return whether /readyz at this address reports success."""
+def is_ready(http_address: str, ca_file: Path | None = None) -> bool:
+    """Return whether /readyz at this address reports success. With a CA file, the request uses HTTPS."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     try:
-        with opener.open(f"http://{http_address}/readyz", timeout=5):
+        if ca_file is not None:
+            https = urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=ca_file))
+            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+        with opener.open(f"{'https' if ca_file else 'http'}://{http_address}/readyz", timeout=5):
             return True
     except OSError:
         return False

@@ -83,7 +83,8 @@ class Shell:
         self._execute(f"{command} {redirect} &")
         if command.startswith("tidemill up"):
             http = self.second_http if self.second_http in command else self.http
-            self._wait_for_background("the cluster to start", lambda: is_ready(http))
+            ca_file = self.directory / "work/tidemill-data/tls/ca.crt" if "--secure" in command else None
+            self._wait_for_background("the cluster to start", lambda: is_ready(http, ca_file))
 
     def expect(self, block: Block) -> None:
         """Require the block's lines in the output of the last block that was run."""
