@@ -34,12 +34,18 @@ impl Users for UsersService {
                     return Err(RequestError::invalid("credential", r.credential, "a CredentialAction"));
                 }
             };
-            let precondition = match (r.create_only, r.update_only) {
-                (false, false) => Precondition::None,
-                (true, false) => Precondition::Absent,
-                (false, true) => Precondition::Present,
-                (true, true) => {
-                    return Err(RequestError::invalid("update_only", true, "false with create_only"));
+            let expected = r.expected.map(info).transpose()?;
+            let precondition = match (r.create_only, r.update_only, &expected) {
+                (false, false, None) => Precondition::None,
+                (true, false, None) => Precondition::Absent,
+                (false, true, None) => Precondition::Present,
+                (false, _, Some(expected)) => Precondition::Unchanged(expected),
+                (true, ..) => {
+                    return Err(RequestError::invalid(
+                        "create_only",
+                        true,
+                        "false with update_only or expected",
+                    ));
                 }
             };
             let spec = spec(r.user.ok_or_else(|| RequestError::missing("user", "a user"))?)?;
@@ -113,6 +119,10 @@ fn spec(user: v1::User) -> Result<UserSpec, RequestError> {
         quotas: user.quotas.unwrap_or_default().into(),
         claim: user.claim.map(|claim| Claim { uid: claim.uid, owner: claim.owner }),
     })
+}
+
+fn info(user: v1::User) -> Result<UserInfo, RequestError> {
+    Ok(UserInfo { credential_id: optional(user.credential_id.clone()), spec: spec(user)? })
 }
 
 fn user(UserInfo { spec, credential_id }: UserInfo) -> v1::User {

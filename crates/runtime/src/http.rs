@@ -1,20 +1,31 @@
 //! The HTTP port of a role: `/metrics`, `/livez`, `/readyz`, `/`.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, pin::pin, time::Duration};
 
-use axum::{Router, extract::State, http::StatusCode, http::header, response::IntoResponse, routing::get};
-use axum::{extract::connect_info::Connected, serve::IncomingStream};
+use axum::{
+    Router,
+    extract::{ConnectInfo, State},
+    http::{StatusCode, header},
+    response::IntoResponse,
+    routing::get,
+};
 use futures::StreamExt;
+use hyper::{server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tower::ServiceExt;
 
 use crate::{
     health::Health,
-    net::{self, ConnectionInfo, tls::Protocol},
+    net::{self, tls::Protocol},
     shutdown::Supervisor,
     telemetry::Metrics,
 };
 
 /// Delay after a failed accept, which usually means that the process is out of file descriptors.
-const ACCEPT_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The read buffer of a connection, which also limits a request's headers.
+const BUFFER_BYTES: usize = 64 << 10;
 
 #[derive(Clone)]
 struct Pages {
@@ -57,48 +68,50 @@ pub async fn serve_with(
         .route("/readyz", get(readyz))
         .route("/metrics", get(scrape))
         .with_state(Pages { health, metrics, title: title.to_owned() })
-        .merge(routes)
-        .into_make_service_with_connect_info::<ConnectionInfo>();
-    let listener = Port { incoming: listener.incoming(), addr };
-    let token = sup.token().clone();
-    sup.spawn("http", async move {
-        let done = axum::serve(listener, app).with_graceful_shutdown(async move { token.cancelled().await });
-        if let Err(e) = done.await {
-            tracing::warn!(error = %e, "the HTTP server stopped");
-        }
-    });
+        .merge(routes);
+    sup.spawn("http", accept(listener, app, sup.token().clone()));
     Ok(addr)
 }
 
-struct Port {
-    incoming: net::Incoming,
-    addr: SocketAddr,
-}
-
-impl axum::serve::Listener for Port {
-    type Io = net::Socket;
-    type Addr = SocketAddr;
-
-    async fn accept(&mut self) -> (net::Socket, SocketAddr) {
-        loop {
-            match self.incoming.next().await {
-                // Handlers get the peer's address from `ConnectionInfo`.
-                Some(Ok(socket)) => return (socket, self.addr),
-                Some(Err(error)) => tracing::warn!(%error, "cannot accept an HTTP connection"),
-                None => std::future::pending().await,
+/// Serves until `stop`, then finishes the requests in progress. `axum::serve` would not bound the time for a request's headers.
+async fn accept(listener: net::Listener, app: Router, stop: CancellationToken) {
+    let (mut incoming, open) = (listener.incoming(), TaskTracker::new());
+    while let Some(Some(accepted)) = stop.run_until_cancelled(incoming.next()).await {
+        match accepted {
+            Ok(socket) => drop(open.spawn(connection(socket, app.clone(), stop.clone()))),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept an HTTP connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
             }
-            tokio::time::sleep(ACCEPT_PAUSE).await;
         }
     }
-
-    fn local_addr(&self) -> std::io::Result<SocketAddr> {
-        Ok(self.addr)
-    }
+    drop(incoming);
+    open.close();
+    open.wait().await;
 }
 
-impl Connected<IncomingStream<'_, Port>> for ConnectionInfo {
-    fn connect_info(stream: IncomingStream<'_, Port>) -> Self {
-        stream.io().info()
+async fn connection(socket: net::Socket, app: Router, stop: CancellationToken) {
+    let info = ConnectInfo(socket.info());
+    let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(info.clone());
+        app.clone().oneshot(request)
+    });
+    let mut connection = pin!(
+        http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(net::AUTHENTICATION_TIMEOUT)
+            .max_buf_size(BUFFER_BYTES)
+            .serve_connection(TokioIo::new(socket), service)
+    );
+    let ended = match stop.run_until_cancelled(&mut connection).await {
+        Some(ended) => ended,
+        None => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "an HTTP connection ended");
     }
 }
 

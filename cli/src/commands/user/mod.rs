@@ -115,11 +115,13 @@ pub(super) fn run_auth(global: &Global, command: &AuthCommand) -> Result<(), Cli
 
 async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<(), CliError> {
     let users = client.users();
-    let apply = async |user: v1::User, credential: v1::CredentialAction, create_only: bool| {
+    let apply = async |user: v1::User, credential: v1::CredentialAction, expected: Option<v1::User>| {
         // Without its claim, the broker refuses to change a user that a Kubernetes object manages.
         let user = Some(v1::User { claim: None, ..user });
         let credential = credential.into();
-        let request = v1::ApplyUserRequest { user, credential, create_only, update_only: !create_only };
+        let create_only = expected.is_none();
+        let request =
+            v1::ApplyUserRequest { user, credential, create_only, update_only: !create_only, expected };
         users.apply(request).await.map_err(|e| failed(&e))
     };
     let describe = async |name: &str| users.describe(name).await.map_err(|e| failed(&e));
@@ -129,18 +131,20 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
             additions.add_to(&mut user);
             let generates = user.identities.is_empty() || output == SecretOutput::Token;
             let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
-            show::with_secrets(apply(user, action, true).await?, output, quiet)
+            show::with_secrets(apply(user, action, None).await?, output, quiet)
         }
         UserCommand::Update { name, additions, removals, output } => {
-            let mut user = describe(&name).await?;
+            let before = describe(&name).await?;
+            let mut user = before.clone();
             removals.remove_from(&mut user)?;
             additions.add_to(&mut user);
-            let user = apply(user, removals.credential(), false).await?.user.unwrap_or_default();
+            let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
             removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
             show::one(&user, output)
         }
         UserCommand::Rotate { name, output } => {
-            let applied = apply(describe(&name).await?, v1::CredentialAction::Generate, false).await?;
+            let user = describe(&name).await?;
+            let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)
         }
         UserCommand::List { output } => show::all(&users.list().await.map_err(|e| failed(&e))?, output),

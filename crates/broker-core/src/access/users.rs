@@ -55,13 +55,15 @@ pub enum CredentialAction {
 
 /// Whether a user must exist before a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Precondition {
+pub enum Precondition<'a> {
     /// It may or may not.
     None,
     /// It must not.
     Absent,
     /// It must.
     Present,
+    /// It must, and be in this state.
+    Unchanged(&'a UserInfo),
 }
 
 /// The result of [`Broker::apply_user`].
@@ -123,7 +125,7 @@ impl Broker {
         ctx: &RequestContext,
         spec: &UserSpec,
         action: CredentialAction,
-        precondition: Precondition,
+        precondition: Precondition<'_>,
     ) -> Result<AppliedUser, RequestError> {
         self.admit_user_change(ctx, &spec.name)?;
         let token = (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
@@ -131,7 +133,15 @@ impl Broker {
         let new_key = Secret(credential::random()?);
         let change = |current: Option<&UserRecord>| {
             match (current, precondition) {
-                (None, Precondition::Present) => return Err(unknown_user(&spec.name)),
+                (None, Precondition::Present | Precondition::Unchanged(_)) => {
+                    return Err(unknown_user(&spec.name));
+                }
+                (Some(user), Precondition::Unchanged(expected))
+                    if UserInfo::from(user.clone()) != *expected =>
+                {
+                    let why = format!("user \"{}\" has changed since it was read: try again", spec.name);
+                    return Err(RequestError::new(ErrorCode::WrongState, why));
+                }
                 (Some(_), Precondition::Absent) => {
                     let why = format!("user \"{}\" already exists", spec.name);
                     return Err(RequestError::new(ErrorCode::UserExists, why));

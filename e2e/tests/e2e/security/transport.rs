@@ -72,7 +72,13 @@ async fn clients_need_tls_and_credentials() -> Result<()> {
     assert!(unknown.message().contains("no user has the identity certificate CN=bob"), "{unknown}");
     assert!(whoami(with(&Authority::generate("other", later())?, "alice")?, None).await.is_err());
 
+    let stale = secure.apply_user(v1::User { name: "plain".to_owned(), ..Default::default() }).await?.user;
     let token = secure.user("plain", &[]).await?;
+    let edit = v1::ApplyUserRequest { user: stale.clone(), expected: stale, ..Default::default() };
+    let overtaken =
+        UsersClient::new(secure.channel().await?).apply_user(with_token(&secure.admin, edit)?).await;
+    assert_eq!(overtaken.unwrap_err().code(), Code::FailedPrecondition);
+
     let mut request = with_token(&token, v1::ListUsersRequest::default())?;
     request.metadata_mut().insert("tidemill-asked", "1".parse()?);
     request.metadata_mut().insert("tidemill-principal", "admin".parse()?);

@@ -15,7 +15,10 @@ use rustls::{
     server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
 };
 use tidemill_types::role::Role;
-use tokio::{io::BufReader, net::TcpStream};
+use tokio::{
+    io::{AsyncReadExt, BufReader},
+    net::TcpStream,
+};
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
@@ -27,6 +30,9 @@ use crate::net::Socket;
 
 /// The first byte of a TLS handshake. No HTTP or Kafka request starts with it.
 const HANDSHAKE: u8 = 0x16;
+/// How long, and for how many bytes, a refused connection is still read.
+const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
+const LINGER_BYTES: u64 = 64 << 10;
 
 static PROCESS: OnceLock<Arc<ServerTls>> = OnceLock::new();
 
@@ -170,8 +176,14 @@ impl Acceptor {
             Protocol::Http | Protocol::Monitoring => vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()],
             Protocol::Kafka { .. } => Vec::new(),
         };
-        let stream =
-            start.into_stream_with(Arc::new(config), |c| c.set_buffer_limit(Some(WRITE_BUFFER))).await?;
+        let accepting = start.into_stream_with(Arc::new(config), |c| c.set_buffer_limit(Some(WRITE_BUFFER)));
+        let stream = match accepting.into_fallible().await {
+            Ok(stream) => stream,
+            Err((error, io)) => {
+                linger(io).await;
+                return Err(error);
+            }
+        };
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let peer = if is_internal {
             let roles = certificate.map(|c| peer::roles(c, &tls.domain)).unwrap_or_default();
@@ -185,6 +197,14 @@ impl Acceptor {
             Peer::Client(certificate.map(read).transpose()?.map(Arc::new))
         };
         Ok(Socket::Tls(Box::new(stream), peer))
+    }
+}
+
+/// Lets the client read the alert of a failed handshake. Closing a socket with unread bytes would reset the connection.
+async fn linger(io: BufReader<TcpStream>) {
+    let (mut rest, mut nowhere) = (io.take(LINGER_BYTES), tokio::io::sink());
+    if let Ok(Err(error)) = tokio::time::timeout(LINGER, tokio::io::copy_buf(&mut rest, &mut nowhere)).await {
+        tracing::trace!(%error, "a refused connection ended");
     }
 }
 
