@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tidemill_e2e::{
     Finished,
     kube::{
-        CLUSTER, Namespace, Operator, Size, apply, cluster, condition, delete, get, image, kubectl,
+        CLUSTER, Namespace, Operator, Size, apply, cluster, condition, delete, exec, get, image, kubectl,
         kubectl_with, list, patch, seen, together, topic, until,
     },
 };
@@ -64,6 +64,38 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
     let load = steps().with_context(|| home.describe())?;
     ensure!(pod_lives(home.name())? == pods, "a pod was restarted:\n{}", home.describe());
     seen(format!("each pod reached only its own topic; the CA rotated without a failed request: {load}"))
+}
+
+#[test]
+#[ignore = "waits a minute for the operator's sweep: cargo xtask e2e --full"]
+fn a_user_deleted_without_its_cluster_does_not_come_back() -> Result<()> {
+    let secure = merged(&cluster(Size::SMALL), &json!({ "spec": { "security": {} } }));
+    let namespace = Namespace::with("sweep", &secure)?;
+    let ns = namespace.name();
+    let names = ["kept", "leaver"];
+    apply(ns, &together(names.map(|name| user(ns, name, ns, &json!({})))).to_string())?;
+    for name in names {
+        namespace.wait_ready("tmu", name, LIMIT)?;
+    }
+    let credential = || -> Result<Value> {
+        Ok(get(ns, "tmu", "kept")?.context("the User is gone")?["status"]["credential"].take())
+    };
+    let before = credential()?;
+
+    delete(ns, "cluster", CLUSTER, LIMIT)?;
+    delete(ns, "tmu", "leaver", LIMIT)?;
+    until("the Cluster's pods to end", LIMIT, || Ok(pod_lives(ns)?.is_empty().then_some(())))?;
+    apply(ns, &secure.to_string())?;
+    namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
+    until("only the declared user to be stored", LIMIT, || {
+        let users =
+            exec(ns, &format!("{CLUSTER}-broker-0"), &["tidemill", "user", "list"], b"")?.ok()?.stdout;
+        ensure!(users.contains("kept") && !users.contains("leaver"), "{users}");
+        Ok(Some(()))
+    })?;
+    namespace.wait_ready("tmu", "kept", LIMIT)?;
+    ensure!(credential()? == before, "the credential was replaced without a reason");
+    seen("a User was deleted while its Cluster was gone, and the recreated Cluster dropped its user")
 }
 
 /// Brokers verify tokens with the API server's published keys, and trust it through `kube-root-ca.crt`.
@@ -180,8 +212,21 @@ fn check_generated_secret(home: &Namespace, app: &App<'_>) -> Result<()> {
     let second = until("a new token", LIMIT, || Ok(Some(token()?).filter(|token| *token != first)))?;
     until("the old token to be refused", LIMIT, || refused(&read(&first)?, "UNAUTHENTICATED").map(Some))?;
     read(&second)?.ok()?;
+
+    // The change of the spec also saves the wait for a resync. Its ServiceAccount is taken, and its grants apply all the same.
+    delete(ns, "tmu", "second", LIMIT)?;
+    delete(ns, "secret", "reports", LIMIT)?;
+    let spec =
+        json!({ "secretName": "reports", "serviceAccountName": APP, "grants": ["read:topic:shop-cart"] });
+    patch(ns, "tmu", "reports", &json!({ "spec": spec }))?;
+    wait_refused(ns, "reports", "Conflict")?;
+    let status = get(ns, "tmu", "reports")?.context("the User is gone")?["status"].take();
+    ensure!(status["grants"] == spec["grants"], "{status}");
+    let third = token()?;
+    read(&third)?.ok()?;
+
     delete(ns, "tmu", "reports", LIMIT)?;
-    until("the deleted User to be refused", LIMIT, || refused(&read(&second)?, "UNAUTHENTICATED").map(Some))
+    until("the deleted User to be refused", LIMIT, || refused(&read(&third)?, "UNAUTHENTICATED").map(Some))
 }
 
 /// Rotates the CA while `app` produces over Kafka and gRPC. Returns what was produced.
@@ -312,8 +357,9 @@ impl<'a> App<'a> {
         let listed = self.cli(&["topic", "list"], "")?.ok()?.stdout;
         ensure!(listed.contains(self.topic) && !listed.contains(foreign), "{listed}");
 
-        refused(&self.cli(&["produce", foreign], "x\n")?, "PERMISSION_DENIED")?;
-        refused(&self.consume(foreign)?, "PERMISSION_DENIED")?;
+        // The CLI looks a topic up first, and cannot see one that it has no grant for.
+        refused(&self.cli(&["produce", foreign], "x\n")?, "UNKNOWN_TOPIC")?;
+        refused(&self.consume(foreign)?, "UNKNOWN_TOPIC")?;
         for command in ["kafka-produce", "kafka-fetch"] {
             refused(&self.kafka(command, TOKEN, foreign)?, TOPIC_AUTHORIZATION_FAILED)?;
         }

@@ -8,11 +8,8 @@ use crate::output;
 
 /// Names in a warning what is ignored of each Cluster, and each User, which is skipped.
 pub(super) fn warn(manifests: &[Manifest]) {
+    warn_of_users(manifests);
     for m in manifests {
-        if matches!(m.object, Object::User) {
-            let why = "skipped without Kubernetes; `tidemill user` manages the users of this cluster";
-            output::note(&format!("warning: {}: {}: {why}", m.at, m.full_name()));
-        }
         let Object::Cluster(_, raw) = &m.object else { continue };
         let ignored = ignored(raw);
         if !ignored.is_empty() {
@@ -23,6 +20,14 @@ pub(super) fn warn(manifests: &[Manifest]) {
                 ignored.join(", ")
             ));
         }
+    }
+}
+
+/// Only the operator applies and deletes Users.
+pub(super) fn warn_of_users(manifests: &[Manifest]) {
+    for m in manifests.iter().filter(|m| matches!(m.object, Object::User)) {
+        let why = "skipped without Kubernetes; `tidemill user` manages the users of this cluster";
+        output::note(&format!("warning: {}: {}: {why}", m.at, m.full_name()));
     }
 }
 

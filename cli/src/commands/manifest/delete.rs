@@ -22,6 +22,7 @@ const BATCH: usize = 1_000;
 
 /// What stands in manifests, by their own policies.
 pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) -> Result<(), CliError> {
+    super::cluster::warn_of_users(all);
     let seen = observe::named(client, topics::names(all)).await?;
     let mut deletions = Vec::new();
     let mut releases = Vec::new();
