@@ -10,7 +10,7 @@ static VERSION: LazyLock<String> = LazyLock::new(|| match env!("TIDEMILL_COMMIT"
     commit => format!("{} (commit {commit})", env!("CARGO_PKG_VERSION")),
 });
 
-/// Runs Tidemill on Kubernetes by reconciling Clusters, Topics and ConsumerGroups.
+/// Runs Tidemill on Kubernetes by reconciling Clusters, Topics, ConsumerGroups and Users.
 ///
 /// The operator connects to the API server with KUBECONFIG, or with its service account inside a pod. If several replicas
 /// run, they elect a leader. If the CRDs are not installed, it waits for them and reports that on /readyz.

@@ -276,7 +276,7 @@ pub(crate) async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Opti
         let mut again = tokio::time::interval(Duration::from_millis(10));
         loop {
             again.tick().await;
-            if let Some(t) = ask().await {
+            if let Some(t) = Box::pin(ask()).await {
                 return t;
             }
         }

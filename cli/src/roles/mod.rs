@@ -111,7 +111,9 @@ fn layers<R: Role>(flags: &RoleFlags, given: &[(&str, String)]) -> Result<Layers
         layers.file(file).map_err(config_error)?;
     }
     let vars = std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?)));
-    layers.env(vars, &[&OTHER_VARIABLES[..], &crate::tls::VARIABLES, &crate::security::VARIABLES].concat()).map_err(config_error)?;
+    layers
+        .env(vars, &[&OTHER_VARIABLES[..], &crate::tls::VARIABLES, &crate::security::VARIABLES].concat())
+        .map_err(config_error)?;
     for (key, value) in given {
         layers.flag(key, value).map_err(config_error)?;
     }

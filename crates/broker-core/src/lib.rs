@@ -52,7 +52,8 @@ pub mod topic_settings;
 mod transactions;
 
 pub use access::{
-    Access, AuthMode, ConnectionPermit, Credentials, Method, Patience, Pause, Principal, Profile, Quota, ScramExchange,
+    Access, AuthMode, ConnectionPermit, Credentials, Method, Patience, Pause, Principal, Profile, Quota,
+    ScramExchange,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
 pub use broker::{Broker, BrokerSlot};

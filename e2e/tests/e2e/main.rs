@@ -15,6 +15,7 @@ mod offload;
 mod orders;
 mod queues;
 mod repair;
+#[cfg(test)]
 mod security;
 mod transactions;
 mod upgrade;

@@ -16,10 +16,10 @@ mod pacing;
 mod principal;
 mod producers;
 mod quota;
-mod scram;
 mod read_turn;
-mod topic_ids;
+mod scram;
 mod signature;
+mod topic_ids;
 pub(crate) mod users;
 
 pub(crate) use self::authorize::{

@@ -2,8 +2,8 @@
 
 mod cli;
 mod client;
-mod quotas;
 mod grants;
+mod quotas;
 mod rules;
 mod tokens;
 mod transport;

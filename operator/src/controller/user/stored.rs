@@ -52,10 +52,7 @@ impl<'a> StoredUser<'a> {
         if current.as_ref() == Some(&wanted) {
             return Ok((wanted, None));
         }
-        let refusal = match self.put(wanted.clone(), action).await {
-            Ok(_) => return Ok((wanted, None)),
-            Err(verdict) => verdict,
-        };
+        let Err(refusal) = self.put(wanted.clone(), action).await else { return Ok((wanted, None)) };
         match current.filter(|current| self.owns(current) && refusal.outcome == Outcome::Rejected) {
             // A new identity that belongs to another user must not keep the old grants and identities in effect.
             Some(current) => {

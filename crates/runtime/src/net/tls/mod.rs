@@ -12,7 +12,8 @@ mod handshakes;
 mod peer;
 mod pem;
 mod role;
-#[cfg(all(test, feature = "server"))]
+#[cfg(test)]
+#[cfg(feature = "server")]
 mod tests;
 
 use std::sync::{Arc, LazyLock};
