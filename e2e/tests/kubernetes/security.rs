@@ -43,6 +43,9 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
         message.contains("read:topic:orders") && message.contains("read,write:topic:shop-*"),
         "{message}"
     );
+    wait_object_refused(tenant.name(), "topic", "payroll", "NotDelegated")?;
+    let message = wait_object_refused(tenant.name(), "consumergroup", "shop-loot", "NotDelegated")?;
+    ensure!(message.contains("manage:group:shop-loot"), "{message}");
     for app in [&own, &other] {
         kubectl_with(
             &["wait", "pod", APP, "-n", app.namespace, "--for=condition=Ready", "--timeout=3m"],
@@ -127,6 +130,15 @@ fn manifests(home: &str, tenant: &str) -> Value {
         { "name": "kafka", "port": 9092, "protocol": "Kafka" },
     ]);
     let settings = json!({ "spec": { "listeners": listeners, "tls": { "rotationDelay": "20s" } } });
+    let settings = merged(&settings, &json!({ "spec": { "access": { "topicNamespaces": [tenant] } } }));
+    let cluster_ref = json!({ "name": CLUSTER, "namespace": home });
+    let outside = json!({ "metadata": { "namespace": tenant }, "spec": { "clusterRef": cluster_ref } });
+    let queue = json!({
+        "apiVersion": "tidemill.dev/v1alpha1",
+        "kind": "ConsumerGroup",
+        "metadata": { "name": "shop-loot" },
+        "spec": { "mode": "Queue", "topics": ["orders"], "delivery": { "deadLetterTopic": "shop-cart" } },
+    });
     let secure =
         merged(&merged(&cluster(Size::SMALL), &settings), &delegation(tenant, "read,write:topic:shop-*"));
     let app = |grant: &str| json!({ "serviceAccountName": APP, "grants": [grant] });
@@ -134,6 +146,8 @@ fn manifests(home: &str, tenant: &str) -> Value {
         at_home(&secure),
         at_home(&topic("orders", 1)),
         at_home(&topic("shop-cart", 1)),
+        merged(&topic("payroll", 1), &outside),
+        merged(&queue, &outside),
         core("ServiceAccount", home, APP),
         core("ServiceAccount", tenant, APP),
         core("Secret", home, "foreign"),
@@ -152,9 +166,13 @@ fn manifests(home: &str, tenant: &str) -> Value {
 
 /// Waits until a User is not Ready for `reason`, and returns the message.
 fn wait_refused(namespace: &str, name: &str, reason: &str) -> Result<String> {
-    until(&format!("User {name} to report {reason}"), LIMIT, || {
-        let user = get(namespace, "tmu", name)?.context("the User is gone")?;
-        let (status, found, message) = condition(&user, "Ready").context("no condition")?;
+    wait_object_refused(namespace, "tmu", name, reason)
+}
+
+fn wait_object_refused(namespace: &str, kind: &str, name: &str, reason: &str) -> Result<String> {
+    until(&format!("{kind} {name} to report {reason}"), LIMIT, || {
+        let object = get(namespace, kind, name)?.context("the object is gone")?;
+        let (status, found, message) = condition(&object, "Ready").context("no condition")?;
         ensure!(status == "False" && found == reason, "{found}: {message}");
         Ok(Some(message))
     })

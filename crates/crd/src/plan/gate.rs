@@ -24,6 +24,13 @@ pub enum ClusterGate {
         /// The object's namespace.
         namespace: String,
     },
+    /// It does not delegate to the object's namespace a grant that the object needs.
+    NotDelegated {
+        /// The object's namespace.
+        namespace: String,
+        /// The grant.
+        grant: String,
+    },
 }
 
 impl ClusterGate {
@@ -41,6 +48,13 @@ impl ClusterGate {
                 Outcome::Working,
                 "WaitingForCluster",
                 format!("the Cluster is unavailable: {why}"),
+            )),
+            Self::NotDelegated { namespace, grant } => Some(Verdict::new(
+                Outcome::Rejected,
+                "NotDelegated",
+                format!(
+                    "the Cluster does not delegate {grant} to namespace {namespace}: add it to the Cluster's spec.security.delegations"
+                ),
             )),
             Self::Forbidden { cluster, namespace } => Some(Verdict::new(
                 Outcome::Rejected,

@@ -345,7 +345,7 @@ fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
         ClusterGate::NotReady { .. } => return done("the configuration and committed offsets are kept"),
         // What was never allowed made nothing.
         ClusterGate::Forbidden { .. } => return done("the group was never created in the Cluster"),
-        ClusterGate::Open => {}
+        ClusterGate::Open | ClusterGate::NotDelegated { .. } => {}
     }
     let own = |g: &&GroupSeen| g.claim.as_ref().is_some_and(|c| c.uid == object.uid);
     let Some(group) = seen.group.as_ref().filter(own) else {

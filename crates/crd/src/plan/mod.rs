@@ -8,12 +8,14 @@
 //! against the quorum's own state machine). What it cannot know, because somebody else may have been faster, the quorum judges:
 //! a refusal of its is turned into a verdict by [`refused`].
 
+mod delegation;
 mod difference;
 mod gate;
 mod group;
 mod refusal;
 mod topic;
 
+pub use delegation::Need;
 pub use gate::ClusterGate;
 pub use group::{
     GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, GroupWish, TopicPartition, plan_group,

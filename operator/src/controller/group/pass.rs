@@ -77,7 +77,11 @@ async fn pass(group: &ConsumerGroup, shared: &Shared) -> Result<Action, PassErro
     let owner = owner("ConsumerGroup", &namespace, &group.name_any());
     let object = GroupObject { group, uid: &uid, owner: &owner, deleted: false };
     let cluster = shared.parents.get(&group.spec.cluster_ref, &namespace);
-    let gate = parent::gate(&group.spec.cluster_ref, &namespace, cluster.as_deref());
+    let gate = parent::gate(&group.spec.cluster_ref, &namespace, cluster.as_deref()).within_delegation(
+        cluster.as_deref(),
+        &namespace,
+        &group.needs(),
+    );
     let looked = match cluster.as_deref().filter(|_| gate == ClusterGate::Open) {
         Some(cluster) => work(object, shared, cluster).await?,
         None => Looked {

@@ -109,7 +109,11 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>) -> Ju
         defaults: cluster.and_then(|c| c.spec.topic_defaults.as_ref()),
     };
     let namespace = topic.namespace().unwrap_or_default();
-    let gate = parent::gate(&topic.spec.cluster_ref, &namespace, cluster);
+    let gate = parent::gate(&topic.spec.cluster_ref, &namespace, cluster).within_delegation(
+        cluster,
+        &namespace,
+        &topic.needs(),
+    );
     // Nobody is asked for what cannot be.
     let blind = plan_topic(
         object,

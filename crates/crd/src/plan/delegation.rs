@@ -1,0 +1,120 @@
+//! On a Cluster with `spec.security`, the Topics and ConsumerGroups of another namespace stay within its delegation.
+//!
+//! The operator has full access. Without this check, a tenant could declare a queue on a foreign topic and have its records
+//! dead-lettered into a topic of its own.
+
+use tidemill_types::{
+    TopicName,
+    user::{Grant, Permission, ResourceKind},
+};
+
+use super::ClusterGate;
+use crate::{Cluster, ConsumerGroup, Topic, group::GroupMode};
+
+/// A permission on a named resource.
+pub type Need<'a> = (Permission, ResourceKind, &'a str);
+
+impl Topic {
+    /// What a user would need to apply this object.
+    #[must_use]
+    pub fn needs(&self) -> Vec<Need<'_>> {
+        vec![(Permission::Manage, ResourceKind::Topic, self.topic_name())]
+    }
+}
+
+impl ConsumerGroup {
+    /// What a user would need to apply this object.
+    #[must_use]
+    pub fn needs(&self) -> Vec<Need<'_>> {
+        let spec = &self.spec;
+        let own_topic = (spec.topics.is_empty() && spec.mode != GroupMode::Stream).then(|| self.group_name());
+        let read = spec.topics.iter().map(String::as_str).chain(own_topic);
+        let dead_letters = spec.delivery.iter().filter_map(|delivery| delivery.dead_letter_topic.as_deref());
+        [(Permission::Manage, ResourceKind::Group, self.group_name())]
+            .into_iter()
+            .chain(read.map(|topic| (Permission::Read, ResourceKind::Topic, topic)))
+            .chain(dead_letters.map(|topic| (Permission::Write, ResourceKind::Topic, topic)))
+            .collect()
+    }
+}
+
+impl ClusterGate {
+    /// Closes an open gate if an object of `namespace` needs something that `cluster` does not delegate to it.
+    #[must_use]
+    pub fn within_delegation(self, cluster: Option<&Cluster>, namespace: &str, needs: &[Need<'_>]) -> Self {
+        let foreign =
+            cluster.filter(|c| self == Self::Open && c.metadata.namespace.as_deref() != Some(namespace));
+        let Some(security) = foreign.and_then(|cluster| cluster.spec.security.as_ref()) else { return self };
+        let delegation = security.delegations.iter().find(|d| d.namespace == namespace);
+        let texts = delegation.into_iter().flat_map(|delegation| &delegation.grants);
+        let grants: Vec<Grant> = texts.filter_map(|text| Grant::parse(text).ok()).flatten().collect();
+        let is_delegated = |&(permission, kind, name): &Need<'_>| {
+            // A prefix must not match a list of names.
+            let is_one_name = kind != ResourceKind::Topic || TopicName::new(name).is_ok();
+            is_one_name && grants.iter().any(|grant| grant.allows(permission, kind, name))
+        };
+        match needs.iter().find(|need| !is_delegated(need)) {
+            None => self,
+            Some((permission, kind, name)) => Self::NotDelegated {
+                namespace: namespace.to_owned(),
+                grant: format!("{}:{}:{}", permission.as_str(), kind.as_str(), name.escape_debug()),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn missing(security: &Value, namespace: &str, needs: &[Need<'_>]) -> Option<String> {
+        let spec = json!({
+            "meta": {"replicas": 1, "storage": {"size": "1Gi"}},
+            "bookiePools": [{"name": "main", "replicas": 1, "storage": {"size": "1Gi"}}],
+            "security": security,
+        });
+        let mut cluster = Cluster::new("main", serde_json::from_value(spec).unwrap());
+        cluster.metadata.namespace = Some("data".to_owned());
+        match ClusterGate::Open.within_delegation(Some(&cluster), namespace, needs) {
+            ClusterGate::NotDelegated { grant, .. } => Some(grant),
+            _ => None,
+        }
+    }
+
+    fn shop() -> Value {
+        json!({"delegations": [{"namespace": "shop", "grants": ["all:queue:shop-*"]}]})
+    }
+
+    #[test]
+    fn a_topic_needs_a_delegation_only_from_outside_a_secure_cluster() {
+        let topic = |name| {
+            let spec = json!({"clusterRef": {"name": "main"}, "partitions": 1, "topicName": name});
+            Topic::new("shop-object", serde_json::from_value(spec).unwrap())
+        };
+        let (own, foreign) = (topic("shop-cart"), topic("payroll"));
+        assert_eq!(missing(&shop(), "shop", &own.needs()), None);
+        assert_eq!(missing(&shop(), "shop", &foreign.needs()).unwrap(), "manage:topic:payroll");
+        assert_eq!(missing(&shop(), "other", &own.needs()).unwrap(), "manage:topic:shop-cart");
+        assert_eq!(missing(&shop(), "data", &foreign.needs()), None);
+        assert_eq!(missing(&Value::Null, "shop", &foreign.needs()), None);
+    }
+
+    #[test]
+    fn a_queue_cannot_move_records_across_the_delegation() {
+        for (name, topic, dead, expected) in [
+            ("shop-jobs", "shop-cart", "shop-dead", None),
+            ("shop-jobs", "payroll", "shop-dead", Some("read:topic:payroll")),
+            ("shop-jobs", "shop-a,payroll", "shop-dead", Some("read:topic:shop-a,payroll")),
+            ("shop-jobs", "shop-cart", "payroll", Some("write:topic:payroll")),
+            ("billing", "shop-cart", "shop-dead", Some("manage:group:billing")),
+        ] {
+            let spec = json!({
+                "clusterRef": {"name": "main"}, "mode": "Queue", "topics": [topic], "delivery": {"deadLetterTopic": dead},
+            });
+            let queue = ConsumerGroup::new(name, serde_json::from_value(spec).unwrap());
+            assert_eq!(missing(&shop(), "shop", &queue.needs()).as_deref(), expected);
+        }
+    }
+}
