@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use tidemill_runtime::net::tls::{Mode, RoleTls, ServerTls, TlsError};
-use tidemill_types::role::DEFAULT_TRUST_DOMAIN;
+use tidemill_types::{role::DEFAULT_TRUST_DOMAIN, text::UTF8_BOM};
 
 use crate::error::CliError;
 
@@ -29,15 +29,9 @@ pub(crate) struct RoleCertificate {
     /// Trust domain: a certificate names its role with the DNS name ROLE.DOMAIN.
     #[arg(long, global = true, env = "TIDEMILL_TLS_DOMAIN", value_name = "DOMAIN", default_value = DEFAULT_TRUST_DOMAIN)]
     pub(crate) tls_domain: String,
-    /// Mutual TLS between the roles, with --tls-dir: off, optional (during a rolling update) or required.
-    #[arg(
-        long,
-        global = true,
-        env = "TIDEMILL_INTERNAL_TLS",
-        value_name = "MODE",
-        default_value = "required"
-    )]
-    pub(crate) internal_tls: Mode,
+    /// Mutual TLS between the roles: off, optional (during a rolling update) or required. [default: required with --tls-dir]
+    #[arg(long, global = true, env = "TIDEMILL_INTERNAL_TLS", value_name = "MODE")]
+    pub(crate) internal_tls: Option<Mode>,
 }
 
 /// What a role's listeners offer to clients.
@@ -60,12 +54,32 @@ fn unusable(error: TlsError) -> CliError {
 }
 
 impl RoleCertificate {
+    fn mode(&self) -> Mode {
+        self.internal_tls.unwrap_or(Mode::Required)
+    }
+
+    /// Checks that the certificate names the role that this process runs.
+    pub(crate) fn check_role(&self, role: &str) -> Result<(), CliError> {
+        let Some(dir) = self.tls_dir.as_ref().filter(|_| self.mode() != Mode::Off) else { return Ok(()) };
+        let (file, name) = (dir.join("tls.crt"), format!("{role}.{}", self.tls_domain));
+        let refuse = |why: String| CliError::usage("TLS", format!("cannot use {file:?}: {why}"));
+        let pem = std::fs::read(&file).map_err(|e| refuse(e.to_string()))?;
+        let pem = String::from_utf8_lossy(pem.strip_prefix(UTF8_BOM).unwrap_or(&pem));
+        if tidemill_certs::dns_names(&pem).map_err(|e| refuse(e.to_string()))?.contains(&name) {
+            return Ok(());
+        }
+        Err(refuse(format!("it belongs to another role; expected the DNS name {name}")))
+    }
+
     /// Makes the process dial roles with this certificate, if there is one.
     pub(crate) fn install(&self) -> Result<(), CliError> {
-        let Some(dir) = &self.tls_dir else { return Ok(()) };
-        RoleTls::from_dir(dir, &self.tls_domain, self.internal_tls)
-            .and_then(RoleTls::install)
-            .map_err(unusable)
+        let Some(dir) = &self.tls_dir else {
+            return match self.internal_tls {
+                None | Some(Mode::Off) => Ok(()),
+                Some(mode) => Err(CliError::usage("TLS", format!("--internal-tls {mode} needs --tls-dir"))),
+            };
+        };
+        RoleTls::from_dir(dir, &self.tls_domain, self.mode()).and_then(RoleTls::install).map_err(unusable)
     }
 }
 
@@ -80,7 +94,7 @@ impl ListenerCertificate {
             }
             return Ok(());
         };
-        ServerTls::load(dir, public, client_ca, &role.tls_domain, role.internal_tls)
+        ServerTls::load(dir, public, client_ca, &role.tls_domain, role.mode())
             .and_then(|tls| tls.with_http(self.http_tls).install())
             .map_err(unusable)
     }

@@ -191,7 +191,10 @@ pub(crate) fn failed(e: &ClientError) -> CliError {
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
     const HELP: [(&str, &str); 8] = [
-        ("is built in", "choose another user name"),
+        (
+            "is built in",
+            "use another user; to replace this one's token, change the file and restart the brokers",
+        ),
         ("not signed by a trusted CA", "give the cluster's CA with --ca-file or TIDEMILL_CA_FILE"),
         (
             "not valid for name",

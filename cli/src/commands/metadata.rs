@@ -66,12 +66,20 @@ pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliEr
         let text = match command {
             MetadataCommand::Export { file, mut meta } => {
                 if meta.is_empty() {
-                    let status = connect::open(global)
-                        .await?
-                        .admin()
-                        .cluster_status()
-                        .await
-                        .map_err(|e| failed(&e))?;
+                    let client = connect::open(global).await?;
+                    // A cluster that authenticates its clients always has mutual TLS between the roles.
+                    if global.role.tls_dir.is_none()
+                        && client.users().whoami().await.is_ok_and(|me| me.method != "none")
+                    {
+                        return Err(CliError::usage(
+                            "export the metadata",
+                            "the quorum accepts only a role's certificate",
+                        )
+                        .help(
+                            "pass --tls-dir, such as tidemill-data/tls, or run the command in a broker's pod",
+                        ));
+                    }
+                    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
                     meta = status.quorum.into_iter().map(|member| member.address).collect();
                 }
                 export(&quorum(meta), &file).await?

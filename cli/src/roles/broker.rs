@@ -138,6 +138,10 @@ impl Role for Broker {
         config.check().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
     }
 
+    fn check_with_tls(config: &BrokerConfig) -> Result<(), CliError> {
+        config.check_access().map_err(|e| start_failed(Self::NAME, &e.to_string(), e.code()))
+    }
+
     async fn start(
         mut config: BrokerConfig,
         sup: &Supervisor,

@@ -70,6 +70,10 @@ pub(crate) trait Role {
     }
     /// Whether it can work with this configuration.
     fn check(config: &Self::Config) -> Result<(), CliError>;
+    /// The checks that depend on the process's certificates. [`Self::start`] makes them too.
+    fn check_with_tls(_config: &Self::Config) -> Result<(), CliError> {
+        Ok(())
+    }
     /// Starts it. What it needs may come later: it waits.
     fn start(
         config: Self::Config,
@@ -139,10 +143,14 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
     if flags.print_config {
         // Printed first, because it shows where a rejected value came from.
         crate::output::print(&layers.print())?;
-        return R::check(&config);
+    } else {
+        logs::start(global, logs::level(global, logs::SERVER))?;
     }
-    logs::start(global, logs::level(global, logs::SERVER))?;
     flags.tls.install(&global.role)?;
+    global.role.check_role(R::NAME)?;
+    if flags.print_config {
+        return R::check(&config).and_then(|()| R::check_with_tls(&config));
+    }
     let runtime = runtime_on(R::CORES_PER_WORKER)?;
     if R::SERVES_READERS {
         bulk_threads(&runtime)?;

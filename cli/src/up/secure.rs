@@ -64,7 +64,7 @@ impl Files {
         let role = RoleCertificate {
             tls_dir: Some(self.tls.clone()),
             tls_domain: DEFAULT_TRUST_DOMAIN.to_owned(),
-            internal_tls: Mode::Required,
+            internal_tls: Some(Mode::Required),
         };
         role.install()?;
         let tls_client_ca_file = Some(self.ca.clone());

@@ -7,6 +7,7 @@ use rcgen::{
     KeyPair, KeyUsagePurpose,
 };
 use tidemill_types::{role::Role, user::Secret};
+use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
 
 /// A certificate is valid this long before its creation, for peers whose clocks are behind.
 const BACKDATE: Duration = Duration::from_secs(300);
@@ -111,10 +112,30 @@ fn params(name: &str, hosts: Vec<String>, expires: SystemTime) -> Result<Certifi
 /// # Errors
 /// The text is not a PEM certificate.
 pub fn expiry(pem: &str) -> Result<SystemTime, CertError> {
+    read(pem, |certificate| certificate.validity().not_after.to_datetime().into())
+}
+
+/// The DNS names of the first certificate in `pem`.
+///
+/// # Errors
+/// The text is not a PEM certificate.
+pub fn dns_names(pem: &str) -> Result<Vec<String>, CertError> {
+    read(pem, |certificate| {
+        let extension = certificate.subject_alternative_name().ok().flatten();
+        let names = extension.iter().flat_map(|extension| &extension.value.general_names);
+        names
+            .filter_map(
+                |name| if let GeneralName::DNSName(name) = name { Some((*name).to_owned()) } else { None },
+            )
+            .collect()
+    })
+}
+
+fn read<T>(pem: &str, part: impl FnOnce(&X509Certificate<'_>) -> T) -> Result<T, CertError> {
     let invalid = |why: String| CertError(format!("not a PEM certificate: {why}"));
     let (_, block) = x509_parser::pem::parse_x509_pem(pem.as_bytes()).map_err(|e| invalid(e.to_string()))?;
     let certificate = block.parse_x509().map_err(|e| invalid(e.to_string()))?;
-    Ok(certificate.validity().not_after.to_datetime().into())
+    Ok(part(&certificate))
 }
 
 #[cfg(test)]
@@ -127,6 +148,7 @@ mod tests {
         let ca = Authority::generate("test", expires).unwrap();
         let issued = ca.issue_role(&[Role::Broker], "d", &["127.0.0.1".to_owned()], expires).unwrap();
         assert_eq!(expiry(&issued.certificate).unwrap(), expires);
+        assert_eq!(dns_names(&issued.certificate).unwrap(), ["broker.d"]);
         assert!(expiry("text").is_err());
         assert!(!format!("{issued:?}").contains("PRIVATE KEY"));
     }

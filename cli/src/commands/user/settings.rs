@@ -62,7 +62,19 @@ pub(crate) struct Removals {
 struct Grants(Vec<Grant>);
 
 fn grants(text: &str) -> Result<Grants, String> {
-    Grant::parse(text).map(Grants).map_err(|e| format!("expected {}", e.allowed))
+    let grants = Grant::parse(text).map_err(|e| format!("expected {}", e.allowed))?;
+    let is_topic_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
+    let is_list = |name: &str| name.split(',').skip(1).any(|rest| Grant::parse(rest).is_ok());
+    for grant in &grants {
+        let name = grant.pattern.text();
+        if is_list(name) {
+            return Err("expected one grant; repeat the flag for each".to_owned());
+        }
+        if grant.kind == tidemill_types::user::ResourceKind::Topic && !is_topic_name(name) {
+            return Err("expected a topic name of letters, digits and . _ -, which may end in *".to_owned());
+        }
+    }
+    Ok(Grants(grants))
 }
 
 fn service_account(text: &str) -> Result<Kind, String> {
@@ -92,14 +104,14 @@ fn certificate(text: &str) -> Result<Kind, String> {
 }
 
 fn byte_rate(text: &str) -> Result<u64, String> {
-    if units::is_unlimited(text) {
+    if text == "unlimited" {
         return Ok(0);
     }
     units::parse_size(text.strip_suffix("/s").unwrap_or(text)).map_err(|e| e.to_string()).and_then(positive)
 }
 
 fn count(text: &str) -> Result<u64, String> {
-    if units::is_unlimited(text) {
+    if text == "unlimited" {
         return Ok(0);
     }
     let number = text.strip_suffix("/s").unwrap_or(text).parse();
@@ -175,6 +187,15 @@ mod tests {
     fn quotas_have_units_and_zero_is_refused() {
         assert_eq!([byte_rate("1MiB/s"), byte_rate("unlimited"), count("50")], [Ok(1 << 20), Ok(0), Ok(50)]);
         assert!(byte_rate("0").is_err() && count("0").is_err() && count("1.5").is_err());
+        assert!(byte_rate("-1").is_err() && count("-1").is_err());
+    }
+
+    #[test]
+    fn a_grant_that_can_match_nothing_is_refused() {
+        for text in ["write:topic:a,read:topic:b", "read:group:g,read:topic:b", "write:topic:a b"] {
+            assert!(grants(text).is_err(), "{text}");
+        }
+        assert!(grants("read,write:topic:a-*").is_ok() && grants("read:group:a,b").is_ok());
     }
 
     #[test]

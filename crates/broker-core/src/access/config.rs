@@ -9,7 +9,10 @@ use tidemill_auth::{
 };
 use tidemill_types::user::{Grant, Permission, Quotas, Secret, UserName, UserRecord};
 
-use crate::config::{BrokerConfig, ConfigError};
+use crate::{
+    config::{BrokerConfig, ConfigError},
+    metrics::access::AccessMetrics,
+};
 
 /// The name of the user that `auth-admin-token-file` defines.
 const ADMINISTRATOR: &str = "admin";
@@ -27,6 +30,16 @@ pub enum AuthMode {
     Optional,
     /// Everybody, over TLS.
     Required,
+}
+
+impl BrokerConfig {
+    /// Checks the `auth` keys against their files and the certificates of the process.
+    ///
+    /// # Errors
+    /// The key that cannot work.
+    pub fn check_access(&self) -> Result<(), ConfigError> {
+        super::Access::new(self, &AccessMetrics::default()).map(drop)
+    }
 }
 
 /// The built-in administrator, if the configuration has one.

@@ -225,6 +225,9 @@ impl Broker {
         name: &UserName,
     ) -> Result<UserInfo, RequestError> {
         authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
+        if let Some(built_in) = self.access.accounts.built_in.as_ref().filter(|user| user.name == *name) {
+            return Ok(built_in.clone().into());
+        }
         self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
     }
 

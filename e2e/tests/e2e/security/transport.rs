@@ -143,3 +143,23 @@ async fn an_open_and_a_secure_listener_share_a_port() -> Result<()> {
     assert_eq!(whoami(secure.channel().await?, Some(&token)).await?.name, "app");
     Ok(())
 }
+
+#[test]
+fn a_role_does_not_start_with_settings_that_only_look_secure() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ca = Authority::generate("test", later())?;
+    let own = ca.issue_role(&[Role::Bookie], DEFAULT_TRUST_DOMAIN, &[], later())?;
+    for (name, text) in [("ca.crt", ca.0.certificate), ("tls.crt", own.certificate), ("tls.key", own.key.0)] {
+        std::fs::write(dir.path().join(name), text)?;
+    }
+    let bookie = format!("--tls-dir={}", dir.path().display());
+    for (flag, why) in [
+        ("--internal-tls=required", "needs --tls-dir"),
+        ("--auth=required", "needs --tls-dir"),
+        (&bookie, "expected the DNS name broker.tidemill.internal"),
+    ] {
+        let done = tidemill_e2e::tidemill(&["broker", "--print-config", flag], b"", Duration::from_secs(60))?;
+        assert!(done.code == Some(2) && done.stderr.contains(why), "{done:?}");
+    }
+    Ok(())
+}
