@@ -75,7 +75,7 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
 
 /// The stages of internal TLS in all pods and pod templates.
 fn present(observed: &Observed) -> Vec<Stage> {
-    let pods = observed.pods.values().map(|pod| pod.protection.internal);
+    let pods = observed.pods.values().filter(|pod| pod.role.is_some()).map(|pod| pod.protection.internal);
     pods.chain(observed.sets.values().map(|set| set.internal_tls)).collect()
 }
 
@@ -111,6 +111,10 @@ fn goal(input: &Input<'_>) -> Protection {
 #[must_use]
 pub fn protection(input: &Input<'_>) -> Protection {
     let (goal, present) = (goal(input), present(input.observed));
+    if goal.auth != Stage::Off && authenticates(input) {
+        // Going back a stage for a member without TLS would open the Cluster to everybody.
+        return goal;
+    }
     let opposite = if goal.internal == Stage::Off { Stage::Required } else { Stage::Off };
     // The second rolling update begins when the first one has ended.
     let begun = present.contains(&goal.internal) || input.observed.pods.values().all(|pod| pod.ready);
@@ -118,6 +122,13 @@ pub fn protection(input: &Input<'_>) -> Protection {
     // A bookie or quorum member that accepts plain text would be a way around the brokers.
     let closed = present.iter().all(|stage| *stage == Stage::Required);
     Protection { internal, auth: if closed { goal.auth } else { Stage::Off } }
+}
+
+/// Whether brokers authenticate their clients already. The status tells while no broker's pod exists.
+fn authenticates(input: &Input<'_>) -> bool {
+    let status = input.cluster.status.as_ref().and_then(|status| status.security.as_ref());
+    status.is_some_and(|status| Stage::parse(Some(&status.authentication)) != Stage::Off)
+        || input.observed.pods.values().any(|pod| pod.protection.auth != Stage::Off)
 }
 
 /// The Secret that new brokers could not mount.

@@ -117,3 +117,20 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
         assert!(hosts.iter().any(|h| h == host), "{host}: {hosts:?}");
     }
 }
+
+#[test]
+fn a_stray_pod_does_not_weaken_a_secure_cluster() {
+    let mut world = World::settled(1, 3, 1);
+    roll(&mut world, Required);
+    // Any pod can carry the Cluster's label, for example to pass its NetworkPolicy.
+    let mut stray = world.pod("c-broker-0").clone();
+    (stray.name, stray.role, stray.protection) = ("debug".to_owned(), None, Protection::default());
+    world.observed.pods.insert(stray.name.clone(), stray);
+    assert_eq!(stages(&world), (Required, Off));
+    world.change(&json!({"security": {}}));
+    assert_eq!(stages(&world), (Required, Required));
+
+    world.pod("c-broker-0").protection.auth = Required;
+    world.pod("c-bookie-hot-1").protection.internal = Off;
+    assert_eq!(stages(&world), (Required, Required));
+}
