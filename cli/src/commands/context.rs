@@ -1,12 +1,6 @@
 //! `tidemill context`: named clusters, so that `--server` need not be typed.
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::PathBuf,
-};
+use std::{collections::BTreeMap, fs, io, path::PathBuf};
 
 use clap::{ArgMatches, Subcommand, parser::ValueSource};
 use serde::{Deserialize, Serialize};
@@ -118,15 +112,10 @@ impl Contexts {
     fn save(&self) -> Result<(), CliError> {
         let path =
             path().ok_or_else(|| CliError::usage("contexts", "neither XDG_CONFIG_HOME nor HOME is set"))?;
-        let temporary = path.with_extension(format!("{}.tmp", std::process::id()));
         let write = || -> io::Result<()> {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
-            if temporary.exists() {
-                fs::remove_file(&temporary)?;
-            }
-            let mut file = fs::File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-            file.write_all((serde_json::to_string_pretty(self)? + "\n").as_bytes())?;
-            fs::rename(&temporary, &path)
+            let text = serde_json::to_string_pretty(self)? + "\n";
+            crate::files::replace(&path, text.as_bytes(), crate::files::PRIVATE)
         };
         write().map_err(|e| {
             CliError::new(format!("write {}", path.display()), e.to_string(), ErrorCode::Internal)

@@ -2,7 +2,7 @@
 
 use std::{
     fs::File,
-    io::{self, BufReader, Write},
+    io::BufReader,
     path::{Path, PathBuf},
     time::SystemTime,
 };
@@ -101,29 +101,10 @@ async fn export(quorum: &MetaClient, file: &Path) -> Result<String, CliError> {
     const WHAT: &str = "export the metadata";
     let bytes = quorum.export().await.map_err(|e| CliError::new(WHAT, e.to_string(), e.code()))?.bytes;
     let state = State::decode(&bytes).map_err(|e| CliError::new(WHAT, e.to_string(), ErrorCode::Corrupt))?;
-    write_file(file, &bytes)
+    // A backup holds the users' SQS secret keys.
+    crate::files::replace(file, &bytes, crate::files::PRIVATE)
         .map_err(|e| CliError::usage(format!("write {}", file.display()), e.to_string()))?;
     Ok(format!("wrote {} to {}\n", summary(&state), file.display()))
-}
-
-/// Writes and syncs a temporary file, and then renames it.
-fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    if path.metadata().is_ok_and(|found| !found.is_file()) {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    let temp = path.with_added_extension(format!("{}.tmp", std::process::id()));
-    // A backup holds the users' SQS secret keys.
-    let mut file =
-        std::os::unix::fs::OpenOptionsExt::mode(File::options().write(true).create_new(true), 0o600)
-            .open(&temp)?;
-    let written =
-        file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| std::fs::rename(&temp, path));
-    if written.is_err() {
-        // The first error is the one to report.
-        drop(std::fs::remove_file(&temp));
-    }
-    written?;
-    File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }
 
 /// Describes a backup in a few words.

@@ -1,10 +1,8 @@
 //! `up --secure`: a CA, one certificate for all members and the administrator's token, in the data directory.
 
 use std::{
-    fs::{self, OpenOptions},
-    io::{self, Write},
+    fs, io,
     net::IpAddr,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::{Duration, SystemTime},
 };
@@ -21,13 +19,12 @@ use super::plan::Plan;
 use crate::{
     args::UpArgs,
     error::CliError,
+    files::{self, PRIVATE, PUBLIC},
     output,
     tls::{ListenerCertificate, RoleCertificate},
 };
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
-const PRIVATE: u32 = 0o600;
-const PUBLIC: u32 = 0o644;
 
 /// The files of a secure cluster.
 pub(super) struct Files {
@@ -168,19 +165,8 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> anyhow::Error {
     move |error| anyhow::anyhow!("{}: {error}", path.display())
 }
 
-/// Replaces a file atomically. It never exists with wider permissions than `mode`.
 fn write(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
-    let temporary = path.with_added_extension("new");
-    let replace = || {
-        if temporary.exists() {
-            fs::remove_file(&temporary)?;
-        }
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    };
-    replace().map_err(at(path))
+    files::replace(path, text.as_bytes(), mode).map_err(at(path))
 }
 
 #[cfg(test)]
