@@ -24,7 +24,7 @@ async fn pause(principal: &Principal, quota: Quota, mut limit: Duration) {
         if pause.is_zero() {
             return;
         }
-        tokio::time::sleep(pause).await;
+        principal.pause(quota, pause).await;
         limit -= pause;
     }
 }

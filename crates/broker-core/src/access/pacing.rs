@@ -141,6 +141,14 @@ impl Principal {
         })
     }
 
+    /// Sleeps for `time`, and counts it as a wait for `quota`.
+    pub async fn pause(&self, quota: Quota, time: Duration) {
+        tokio::time::sleep(time).await;
+        if let Some(account) = self.metered() {
+            account.usage.metrics.throttled(quota.label(), time);
+        }
+    }
+
     /// Charges a request that must not wait. It never raises the debt to where other requests are refused.
     pub fn charge_without_wait(&self, quota: Quota, amount: u64) {
         let Some(account) = self.metered() else { return };
@@ -256,6 +264,16 @@ pub(super) mod tests {
             });
             assert_eq!(passed, Ok(100));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_counts_as_throttled_time() {
+        let user = user(Method::Token, bytes_in(1_000)).await;
+        user.pause(Quota::BytesIn, Duration::from_secs(2)).await;
+        let (mut registry, mut text) = (prometheus_client::registry::Registry::default(), String::new());
+        user.metered().unwrap().usage.metrics.fill(&mut registry);
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        assert!(text.contains("throttled_seconds_total{quota=\"bytes_in\"} 2.0"), "{text}");
     }
 
     #[tokio::test(start_paused = true)]

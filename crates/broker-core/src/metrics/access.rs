@@ -28,11 +28,11 @@ impl AccessMetrics {
         r.register("denials", "Operations that the caller was not allowed", self.denials.clone());
         r.register_with_unit(
             "throttled",
-            "Time that gRPC calls waited for a quota",
+            "Time that requests waited for a quota",
             Unit::Seconds,
             self.throttled.clone(),
         );
-        r.register("quota_refusals", "gRPC calls and connections refused by a quota", self.refusals.clone());
+        r.register("quota_refusals", "Requests and connections refused by a quota", self.refusals.clone());
     }
 
     pub(crate) fn throttled(&self, quota: &'static str, time: Duration) {
