@@ -99,7 +99,11 @@ impl Dialer {
             Err(error) if tls.allows_plaintext && error.kind() == io::ErrorKind::Unsupported => {
                 dial(uri).await
             }
-            result => result,
+            Err(error) => {
+                RoleTls::report(uri, &error);
+                Err(error)
+            }
+            connected => connected,
         }
     }
 }

@@ -1,6 +1,12 @@
 //! The certificate with which a role connects to other roles.
 
-use std::{fmt, path::Path, str::FromStr, sync::OnceLock};
+use std::{
+    fmt, io,
+    path::Path,
+    str::FromStr,
+    sync::{Mutex, OnceLock, PoisonError},
+    time::{Duration, Instant},
+};
 
 use tidemill_types::role::Role;
 
@@ -8,6 +14,8 @@ use super::{ClientTls, Connector, Pem, TlsError};
 use crate::net::Dialer;
 
 static PROCESS: OnceLock<RoleTls> = OnceLock::new();
+/// Minimum time between two warnings about failed handshakes.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Whether connections use TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +92,16 @@ impl RoleTls {
     /// The process already has one.
     pub fn install(self) -> Result<(), TlsError> {
         PROCESS.set(self).map_err(|_| TlsError("the process already has a certificate".to_owned()))
+    }
+
+    /// Logs why a role's handshake with `server` failed. The caller of the request sees only a transport error.
+    pub(in crate::net) fn report(server: &dyn fmt::Display, error: &io::Error) {
+        static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
+        let mut warned = WARNED.lock().unwrap_or_else(PoisonError::into_inner);
+        if PROCESS.get().is_some() && warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *warned = Some(Instant::now());
+            tracing::warn!(%server, %error, "the TLS handshake failed");
+        }
     }
 
     pub(in crate::net) fn of_process() -> Option<&'static Self> {
