@@ -877,6 +877,47 @@ spec:
               tls:
                 description: Certificates, and encryption between the roles.
                 properties:
+                  ca:
+                    description: >-
+                      The CA of all certificates that the operator issues. By default, the operator
+                      creates one. A change rotates the CA.
+                    properties:
+                      issuerRef:
+                        description: >-
+                          A cluster-wide cert-manager issuer that signs an intermediate CA for this
+                          Cluster.
+                        properties:
+                          group:
+                            description: API group of the issuer. Defaults to cert-manager.io.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          kind:
+                            description: Kind of the issuer, which must end in ClusterIssuer. Defaults to ClusterIssuer.
+                            maxLength: 63
+                            minLength: 1
+                            pattern: ^[A-Za-z0-9]*ClusterIssuer$
+                            type: string
+                          name:
+                            description: Name of the issuer.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      secretName:
+                        description: |-
+                          Secret in the operator's namespace with the CA's `tls.crt` and `tls.key`, and optionally its root in `ca.crt`. The Secret's
+                          annotation `tidemill.dev/ca-for` must list this Cluster as NAMESPACE/NAME.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: ca needs exactly one of secretName and issuerRef
+                      rule: has(self.secretName) != has(self.issuerRef)
                   certificateLifetime:
                     description: >-
                       Lifetime of the certificates that the operator issues, from 10m to 365d. They
@@ -931,7 +972,7 @@ spec:
                   secretName:
                     description: >-
                       Secret with the `tls.crt` and `tls.key` that clients see. By default, they see
-                      a certificate of the operator's CA.
+                      a certificate of the Cluster's CA.
                     maxLength: 253
                     minLength: 1
                     type: string

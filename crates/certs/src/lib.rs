@@ -1,4 +1,6 @@
-//! Creates certificate authorities and the certificates of roles and clients, as PEM text. All keys are ECDSA P-256.
+//! Creates certificate authorities and the certificates of roles and clients, as PEM text. All generated keys are ECDSA P-256.
+
+mod imported;
 
 use std::time::{Duration, SystemTime};
 
@@ -8,6 +10,8 @@ use rcgen::{
 };
 use tidemill_types::{role::Role, user::Secret};
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
+
+pub use self::imported::Imported;
 
 /// A certificate is valid this long before its creation, for peers whose clocks are behind.
 const BACKDATE: Duration = Duration::from_secs(300);

@@ -67,6 +67,9 @@ pub enum ApplyError {
         /// The data plane's words.
         why: String,
     },
+    /// The Cluster has no CA yet, and that of `spec.tls.ca` cannot be used.
+    #[error("{0}")]
+    NoCa(String),
     /// May succeed later.
     #[error("{what}: {why}")]
     Transient {

@@ -1,4 +1,4 @@
-//! The cert-manager Certificate of `spec.tls.issuerRef`.
+//! The cert-manager Certificates of `spec.tls.issuerRef` and `spec.tls.ca.issuerRef`.
 
 use kube::{
     Api, Client, ResourceExt,
@@ -8,36 +8,115 @@ use serde_json::Value;
 
 use crate::{
     apply::{ApplyError, MANAGER_CHILDREN, would_change},
-    names::{LABEL_CLUSTER, Names},
+    names::LABEL_CLUSTER,
 };
 
-/// Applies the Certificate, or deletes it if there is no `wish`. Returns whether it exists, which it cannot without cert-manager.
-pub(super) async fn align(client: &Client, names: &Names, wish: Option<&Value>) -> Result<bool, ApplyError> {
-    let name = names.public_secret();
-    let what = format!("Certificate {name}");
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
-    let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), &names.namespace, &resource);
-    let live = match api.get(&name).await {
-        Ok(live) => Some(live),
-        Err(kube::Error::Api(s)) if s.code == 404 => None,
-        Err(e) => return Err(ApplyError::kube(what, &e)),
-    };
-    let foreign = live.as_ref().is_some_and(|c| c.labels().get(LABEL_CLUSTER) != Some(&names.cluster));
-    let result = match (wish, live) {
-        (Some(_), _) if foreign => {
-            let why = "an object with this name already exists and does not belong to this Cluster";
-            return Err(ApplyError::Invalid { what, why: why.to_owned() });
+/// The most characters of cert-manager's message that are copied into a status.
+const MAX_MESSAGE: usize = 300;
+
+/// One Certificate of a Cluster.
+pub(super) struct Certificate<'a> {
+    pub(super) client: &'a Client,
+    pub(super) namespace: &'a str,
+    pub(super) name: &'a str,
+    /// The Cluster's name.
+    pub(super) cluster: &'a str,
+}
+
+/// What cert-manager has done with a Certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// cert-manager is not installed.
+    NotInstalled,
+    /// It has not issued the current spec yet. The text says so, with cert-manager's reason.
+    Pending(String),
+    /// The Secret matches the spec.
+    Ready,
+}
+
+impl Certificate<'_> {
+    /// Applies `desired` if it differs.
+    pub(super) async fn apply(&self, desired: &Value) -> Result<Progress, ApplyError> {
+        let live = match self.read().await? {
+            Some(live) if !self.owns(&live) => {
+                let why = "an object with this name already exists and does not belong to this Cluster";
+                return Err(ApplyError::Invalid { what: self.describe(), why: why.to_owned() });
+            }
+            Some(live) if !would_change(&desired["spec"], &live.data["spec"]) => Ok(live),
+            _ => {
+                let params = PatchParams::apply(MANAGER_CHILDREN).force();
+                self.api().patch(self.name, &params, &Patch::Apply(desired)).await
+            }
+        };
+        Ok(self.found(live)?.map_or(Progress::NotInstalled, |live| progress(&self.describe(), &live)))
+    }
+
+    /// Deletes it if it exists and belongs to the Cluster.
+    pub(super) async fn delete(&self) -> Result<(), ApplyError> {
+        if self.read().await?.is_some_and(|live| self.owns(&live)) {
+            self.found(self.api().delete(self.name, &DeleteParams::default()).await)?;
         }
-        (Some(wish), Some(live)) if !would_change(&wish["spec"], &live.data["spec"]) => Ok(true),
-        (Some(wish), _) => {
-            let params = PatchParams::apply(MANAGER_CHILDREN).force();
-            api.patch(&name, &params, &Patch::Apply(wish)).await.map(|_| true)
+        Ok(())
+    }
+
+    async fn read(&self) -> Result<Option<DynamicObject>, ApplyError> {
+        self.found(self.api().get(self.name).await)
+    }
+
+    /// The API server also responds with 404 if cert-manager is not installed.
+    fn found<T>(&self, result: Result<T, kube::Error>) -> Result<Option<T>, ApplyError> {
+        match result {
+            Err(kube::Error::Api(s)) if s.code == 404 => Ok(None),
+            other => other.map(Some).map_err(|e| ApplyError::kube(self.describe(), &e)),
         }
-        (None, Some(_)) if !foreign => api.delete(&name, &DeleteParams::default()).await.map(|_| false),
-        (None, _) => Ok(false),
+    }
+
+    fn owns(&self, live: &DynamicObject) -> bool {
+        live.labels().get(LABEL_CLUSTER).is_some_and(|cluster| cluster == self.cluster)
+    }
+
+    fn describe(&self) -> String {
+        format!("Certificate {}/{}", self.namespace, self.name)
+    }
+
+    fn api(&self) -> Api<DynamicObject> {
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("cert-manager.io", "v1", "Certificate"));
+        Api::namespaced_with(self.client.clone(), self.namespace, &resource)
+    }
+}
+
+fn progress(what: &str, live: &DynamicObject) -> Progress {
+    let condition = |type_: &str| {
+        let all = live.data["status"]["conditions"].as_array()?;
+        all.iter()
+            .find(|c| c["type"] == type_ && c["observedGeneration"].as_i64() == live.metadata.generation)
     };
-    match result {
-        Err(kube::Error::Api(s)) if s.code == 404 => Ok(false),
-        other => other.map_err(|e| ApplyError::kube(what, &e)),
+    if condition("Ready").is_some_and(|ready| ready["status"] == "True") {
+        return Progress::Ready;
+    }
+    // cert-manager reports a failed request here. It reports a missing issuer only on the CertificateRequest.
+    let failure = condition("Issuing").filter(|c| c["status"] == "False").and_then(|c| c["message"].as_str());
+    let why = failure.unwrap_or("check that its issuer exists and is ready");
+    let why: String = why.chars().take(MAX_MESSAGE).collect();
+    Progress::Pending(format!("cert-manager has not issued the {what}: {why}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_conditions_of_the_current_generation_count() {
+        let at = |generation: i64, type_: &str, status: &str| {
+            let condition =
+                json!({"type": type_, "status": status, "observedGeneration": 1, "message": "denied"});
+            let live = json!({"metadata": {"generation": generation}, "status": {"conditions": [condition]}});
+            progress("Certificate a/b", &serde_json::from_value(live).unwrap())
+        };
+        assert_eq!(at(1, "Ready", "True"), Progress::Ready);
+        assert!(matches!(at(2, "Ready", "True"), Progress::Pending(why) if why.contains("check that")));
+        assert!(matches!(at(1, "Issuing", "False"), Progress::Pending(why) if why.ends_with("a/b: denied")));
     }
 }

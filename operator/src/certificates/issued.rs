@@ -18,6 +18,9 @@ pub(super) struct Issued {
     pub(super) roles: BTreeMap<String, Leaf>,
     /// A cert-manager Certificate was created.
     pub(super) public: bool,
+    /// The end of the published bundle, which only clients trust.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(super) roots: String,
 }
 
 /// A role's certificate.
@@ -39,7 +42,7 @@ pub(super) fn due<'a>(
 ) -> Option<(Leaf, &'a Ca)> {
     let trusted = state.issuer(now);
     let ca = trusted.unwrap_or(&state.ca);
-    let inputs = digest::short(&json!([ca.certificate, hosts, lifetime]));
+    let inputs = digest::short(&json!([ca.presented(), hosts, lifetime]));
     let keep = current.is_some_and(|leaf| match trusted {
         Some(_) => {
             let renew_at = leaf.issued.saturating_add(leaf.expires.saturating_sub(leaf.issued) / 3 * 2);
@@ -53,10 +56,14 @@ pub(super) fn due<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{super::authority::Facts, *};
+    use super::{
+        super::authority::{Desired, Facts, Published},
+        *,
+    };
 
     const NOW: u64 = 2_000_000_000;
-    const FACTS: Facts<'static> = Facts { now: NOW, request: None, delay: 0, proven: true };
+    const FACTS: Facts<'static> =
+        Facts { now: NOW, request: None, delay: 0, proven: true, desired: Desired::Generated };
 
     #[test]
     fn a_certificate_is_renewed_after_two_thirds_or_when_its_inputs_change() {
@@ -76,7 +83,9 @@ mod tests {
     fn with_a_lost_key_only_missing_and_expired_certificates_are_written() {
         let lost = State::new("d".to_owned(), None, &FACTS).unwrap();
         let (leaf, _) = due(&lost, None, &[], 900, NOW).unwrap();
-        let state = State::new("d".to_owned(), Some(&lost.bundle()), &FACTS).unwrap();
+        let bundle = lost.bundle();
+        let state =
+            State::new("d".to_owned(), Some(Published { bundle: &bundle, roots: "" }), &FACTS).unwrap();
         assert!(due(&state, Some(&leaf), &[], 900, NOW + 899).is_none());
         assert!(due(&state, Some(&leaf), &[], 900, NOW + 900).is_some());
         assert!(due(&state, None, &[], 900, NOW).is_some());

@@ -1,11 +1,12 @@
-//! The operator's CA for each Cluster, and the certificates of its roles.
+//! The CA of each Cluster, and the certificates of its roles.
 //!
 //! ```text
 //! authority     the CA and the steps of its rotation        pure
 //! issued        which certificates are due                  pure
 //! store         the CA keys, in the operator's namespace    I/O
 //! pods          what the pods have loaded                   I/O
-//! cert_manager  the certificate that clients see            I/O
+//! supplied      a CA from a Secret or from cert-manager     I/O
+//! cert_manager  Certificate objects                         I/O
 //! ```
 //!
 //! The roles' bundle has a Secret of its own. The operator can therefore change what the pods trust without replacing their
@@ -16,6 +17,7 @@ mod cert_manager;
 mod issued;
 mod pods;
 mod store;
+mod supplied;
 
 use std::{collections::BTreeMap, fmt::Display, time::SystemTime};
 
@@ -28,7 +30,8 @@ pub(crate) use self::{
     store::{load, sweep},
 };
 use self::{
-    authority::{Facts, Step},
+    authority::{DAY, Desired, Facts, Published, Step},
+    cert_manager::{Certificate, Progress},
     issued::Issued,
     store::Stored,
 };
@@ -37,7 +40,7 @@ use crate::{
     context::Context,
     digest,
     names::{ANNOTATION_ROTATE_CA, Names, Role},
-    observe::{CertificatesView, Observed, PublicCertificate, RotationView},
+    observe::{CaProblem, CertificatesView, Observed, PublicCertificate, RotationView},
     plan::{self, Action},
     render,
     secrets::{CA_KEY, OwnedSecret, ca_config_map},
@@ -46,6 +49,8 @@ use crate::{
 
 /// Key of [`Issued`] in the ConfigMap.
 const ISSUED_KEY: &str = "issued.json";
+/// The status warns this many seconds before a CA of `spec.tls.ca` expires.
+const EXPIRY_WARNING: u64 = 30 * DAY;
 
 fn now() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
@@ -71,29 +76,33 @@ impl Upkeep<'_> {
         if !plan::needs_certificates(stage, observed) {
             return context.dial_with(&uid, None, now).map_err(failed);
         }
-        let mut facts = Facts {
-            now,
-            request: self.cluster.annotations().get(ANNOTATION_ROTATE_CA).map(String::as_str),
-            delay: plan::rotation_delay(&self.cluster.spec),
-            proven: false,
-        };
         let storing = |e| ApplyError::kube("the Secret with the Cluster's CA".to_owned(), &e);
         let mut stored = Stored::read(context, names, &uid).await.map_err(storing)?;
+        let request = self.cluster.annotations().get(ANNOTATION_ROTATE_CA).map(String::as_str);
+        let supplied = self.supplied(request.or(stored.state.as_ref().and_then(State::request)), now).await?;
+        let desired = match &supplied {
+            None => Desired::Generated,
+            Some(Ok(ca)) => Desired::Supplied(ca),
+            Some(Err(why)) if stored.state.is_none() => return Err(ApplyError::NoCa(why.clone())),
+            Some(Err(_)) => Desired::Unavailable,
+        };
+        let delay = plan::rotation_delay(&self.cluster.spec);
+        let mut facts = Facts { now, request, delay, proven: false, desired };
+        let before: Issued = self
+            .published(observed, ISSUED_KEY)
+            .and_then(|text| serde_json::from_str(text).ok())
+            .unwrap_or_default();
         let mut state = match &stored.state {
             Some(state) => state.clone(),
             None => {
-                State::new(names.trust_domain(), self.published(observed, CA_KEY), &facts).map_err(failed)?
+                State::new(names.trust_domain(), self.trusted(observed, &before), &facts).map_err(failed)?
             }
         };
         state.stage = stage;
         stored.write(context, &state).await.map_err(storing)?;
         context.dial_with(&uid, Some(&state), now).map_err(failed)?;
 
-        let before: Issued = self
-            .published(observed, ISSUED_KEY)
-            .and_then(|text| serde_json::from_str(text).ok())
-            .unwrap_or_default();
-        let mut issued = before.clone();
+        let mut issued = Issued { roots: state.roots(), ..before.clone() };
         self.write_secrets(&state, &mut issued, now).await?;
         let mut stale: Vec<String> = Vec::new();
         if issued != before {
@@ -128,6 +137,10 @@ impl Upkeep<'_> {
                 },
                 behind,
             }),
+            ca_problem: supplied.and_then(|supplied| match supplied {
+                Ok(ca) => (ca.expires < now + EXPIRY_WARNING).then_some(CaProblem::Expiring(ca.expires)),
+                Err(why) => Some(CaProblem::Unavailable(why)),
+            }),
             public: public?,
         });
         Ok(())
@@ -136,6 +149,11 @@ impl Upkeep<'_> {
     fn published<'a>(&self, observed: &'a Observed, key: &str) -> Option<&'a str> {
         let map = observed.children.get(&("ConfigMap".to_owned(), ca_config_map(&self.names.cluster)))?;
         map["data"][key].as_str()
+    }
+
+    fn trusted<'a>(&self, observed: &'a Observed, issued: &'a Issued) -> Option<Published<'a>> {
+        let bundle = self.published(observed, CA_KEY)?.strip_suffix(&issued.roots)?;
+        Some(Published { bundle, roots: &issued.roots })
     }
 
     fn secret(&self, name: String) -> OwnedSecret {
@@ -189,23 +207,35 @@ impl Upkeep<'_> {
 
     /// Whether the brokers can mount the certificate that clients are to see.
     async fn public(&self, issued: &mut Issued) -> Result<PublicCertificate, ApplyError> {
-        let wish = render::public_certificate(self.cluster, self.names);
-        if wish.is_some() || issued.public {
-            issued.public = cert_manager::align(&self.context.client, self.names, wish.as_ref()).await?;
+        let (Names { namespace, cluster, .. }, name) = (self.names, &self.names.public_secret());
+        let certificate = Certificate { client: &self.context.client, namespace, name, cluster };
+        let mut pending = None;
+        if let Some(desired) = render::public_certificate(self.cluster, self.names) {
+            match certificate.apply(&desired).await? {
+                Progress::NotInstalled => return Ok(PublicCertificate::NoCertManager),
+                Progress::Pending(why) => pending = Some(why),
+                Progress::Ready => {}
+            }
+            issued.public = true;
+        } else if issued.public {
+            certificate.delete().await?;
+            issued.public = false;
         }
-        if wish.is_some() && !issued.public {
-            return Ok(PublicCertificate::NoCertManager);
-        }
-        Ok(match render::public_secret(&self.cluster.spec, self.names) {
-            Some(name) if !self.exists(&self.secret(name.clone())).await? => PublicCertificate::Missing(name),
-            _ => PublicCertificate::Available,
+        let missing = match render::public_secret(&self.cluster.spec, self.names) {
+            Some(name) if !self.exists(&self.secret(name.clone())).await? => Some(name),
+            _ => None,
+        };
+        Ok(match (missing, pending) {
+            (Some(secret), why) => PublicCertificate::Missing { secret, why },
+            (None, Some(why)) => PublicCertificate::Outdated(why),
+            (None, None) => PublicCertificate::Available,
         })
     }
 
     /// Applies the ConfigMap that clients mount.
     async fn publish(&self, state: &State, issued: &Issued, observed: &Observed) -> Result<(), ApplyError> {
-        let data =
-            json!({CA_KEY: state.bundle(), ISSUED_KEY: serde_json::to_string(issued).map_err(failed)?});
+        let bundle = state.bundle() + &issued.roots;
+        let data = json!({CA_KEY: bundle, ISSUED_KEY: serde_json::to_string(issued).map_err(failed)?});
         let map = render::ca_config(self.cluster, self.names, &data);
         let link = self.context.connection(self.cluster).link;
         let site = Site { client: &self.context.client, names: self.names, link: &link, observed };

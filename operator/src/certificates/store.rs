@@ -14,8 +14,9 @@ use kube::{
 use tidemill_crd::Cluster;
 use tokio_util::sync::CancellationToken;
 
-use super::State;
+use super::{State, supplied};
 use crate::{
+    apply::ApplyError,
     context::Context,
     names::{LABEL_CLUSTER, Names},
     secrets::secret_type,
@@ -29,8 +30,16 @@ const PREFIX: &str = "tidemill-ca-";
 const LABEL_NAMESPACE: &str = "tidemill.dev/cluster-namespace";
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
-fn api(context: &Context) -> Api<Secret> {
+pub(super) fn api(context: &Context) -> Api<Secret> {
     Api::namespaced(context.client.clone(), &context.settings.own_namespace)
+}
+
+/// The labels of a Cluster's objects in the operator's namespace.
+pub(super) fn labels(names: &Names) -> BTreeMap<String, String> {
+    BTreeMap::from([
+        (LABEL_CLUSTER.to_owned(), names.cluster.clone()),
+        (LABEL_NAMESPACE.to_owned(), names.namespace.clone()),
+    ])
 }
 
 fn parse(secret: &Secret) -> Option<State> {
@@ -54,11 +63,7 @@ impl Stored {
         if let Some(secret) = api(context).get_opt(&name).await? {
             return Ok(Self { state: parse(&secret), metadata: secret.metadata });
         }
-        let labels = BTreeMap::from([
-            (LABEL_CLUSTER.to_owned(), names.cluster.clone()),
-            (LABEL_NAMESPACE.to_owned(), names.namespace.clone()),
-        ]);
-        let metadata = ObjectMeta { name: Some(name), labels: Some(labels), ..ObjectMeta::default() };
+        let metadata = ObjectMeta { name: Some(name), labels: Some(labels(names)), ..ObjectMeta::default() };
         Ok(Self { metadata, state: None })
     }
 
@@ -84,19 +89,19 @@ impl Stored {
     }
 }
 
-/// The Secrets of the Clusters that this operator watches, with their Cluster's uid.
-async fn list(context: &Context) -> Result<Vec<(String, Secret)>, kube::Error> {
-    let mut params = ListParams::default().fields(&format!("type={}", secret_type(KIND)));
+/// The Secrets of one kind of the Clusters that this operator watches, with the Cluster's uid, which follows `prefix` in their names.
+async fn list(context: &Context, kind: &str, prefix: &str) -> Result<Vec<(String, Secret)>, kube::Error> {
+    let mut params = ListParams::default().fields(&format!("type={}", secret_type(kind)));
     if let Some(namespace) = &context.settings.namespace {
         params = params.labels(&format!("{LABEL_NAMESPACE}={namespace}"));
     }
     let secrets = api(context).list(&params).await?.into_iter();
-    Ok(secrets.filter_map(|s| Some((s.name_any().strip_prefix(PREFIX)?.to_owned(), s))).collect())
+    Ok(secrets.filter_map(|s| Some((s.name_any().strip_prefix(prefix)?.to_owned(), s))).collect())
 }
 
 /// Lets a new process dial every Cluster before it has reconciled it. After a failure, the Cluster's next pass does that.
 pub(crate) async fn load(context: &Context) {
-    let secrets = list(context).await;
+    let secrets = list(context, KIND, PREFIX).await;
     let secrets = secrets.inspect_err(|error| tracing::warn!(%error, "cannot load the Clusters' CAs"));
     for (uid, secret) in secrets.unwrap_or_default() {
         if let Err(error) = context.dial_with(&uid, parse(&secret).as_ref(), super::now()) {
@@ -115,22 +120,27 @@ pub(crate) async fn sweep(context: Arc<Context>, stop: CancellationToken) {
     }
 }
 
-async fn sweep_once(context: &Context) -> Result<(), kube::Error> {
+async fn sweep_once(context: &Context) -> Result<(), ApplyError> {
+    let failed = |e| ApplyError::kube("the Secrets with CAs".to_owned(), &e);
     // In this order, the Cluster of every listed Secret is listed too, unless it was deleted.
-    let secrets = list(context).await?;
-    if secrets.is_empty() {
+    let secrets = list(context, KIND, PREFIX).await.map_err(failed)?;
+    let issued = list(context, supplied::KIND, supplied::PREFIX).await.map_err(failed)?;
+    if secrets.is_empty() && issued.is_empty() {
         return Ok(());
     }
     let clusters: Api<Cluster> = match &context.settings.namespace {
         Some(namespace) => Api::namespaced(context.client.clone(), namespace),
         None => Api::all(context.client.clone()),
     };
-    let clusters = clusters.list_metadata(&ListParams::default()).await?;
+    let clusters = clusters.list_metadata(&ListParams::default()).await.map_err(failed)?;
     let live: HashSet<String> = clusters.into_iter().filter_map(|c| c.metadata.uid).collect();
     for (uid, secret) in secrets.iter().filter(|(uid, _)| !live.contains(uid)) {
-        api(context).delete(&secret.name_any(), &DeleteParams::default()).await?;
+        api(context).delete(&secret.name_any(), &DeleteParams::default()).await.map_err(failed)?;
         context.forget(uid);
         tracing::info!(secret = secret.name_any(), "deleted the CA of a deleted Cluster");
+    }
+    for (_, secret) in issued.iter().filter(|(uid, _)| !live.contains(uid)) {
+        supplied::remove(context, secret).await?;
     }
     Ok(())
 }

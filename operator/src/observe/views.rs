@@ -55,8 +55,29 @@ pub struct CertificatesView {
     pub ca_expires: u64,
     /// The rotation of the CA, if one is in progress.
     pub rotation: Option<RotationView>,
+    /// What is wrong with the CA of `spec.tls.ca`.
+    pub ca_problem: Option<CaProblem>,
     /// The certificate that clients see.
     pub public: PublicCertificate,
+}
+
+impl CertificatesView {
+    /// Seconds until something may have changed that causes no event.
+    #[must_use]
+    pub fn look_again_s(&self) -> Option<u64> {
+        let waits = self.public != PublicCertificate::Available
+            || matches!(self.ca_problem, Some(CaProblem::Unavailable(_)));
+        self.rotation.iter().map(|rotation| rotation.look_again_s).chain(waits.then_some(5)).min()
+    }
+}
+
+/// A problem with the CA of `spec.tls.ca`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CaProblem {
+    /// It cannot be used, for this reason. The previous CA stays in use.
+    Unavailable(String),
+    /// It expires soon, at this time.
+    Expiring(u64),
 }
 
 /// A rotation of the CA.
@@ -77,8 +98,15 @@ pub struct RotationView {
 pub enum PublicCertificate {
     /// They can, or it is their role certificate.
     Available,
-    /// This Secret does not exist.
-    Missing(String),
+    /// They can, but cert-manager has not issued the current spec yet, for this reason.
+    Outdated(String),
+    /// Its Secret does not exist.
+    Missing {
+        /// The Secret's name.
+        secret: String,
+        /// What cert-manager waits for, if it issues the certificate.
+        why: Option<String>,
+    },
     /// It has to come from cert-manager, which is not installed.
     NoCertManager,
 }

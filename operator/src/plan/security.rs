@@ -12,7 +12,7 @@ use tidemill_types::user::Grant;
 use super::{Draft, Input, kept};
 use crate::{
     names::{Role, TRUST_SUFFIX},
-    observe::{Observed, PublicCertificate, RotationView},
+    observe::{CaProblem, CertificatesView, Observed, PublicCertificate, RotationView},
     stage::{Protection, Stage},
 };
 
@@ -43,8 +43,8 @@ pub fn rotation_delay(spec: &ClusterSpec) -> u64 {
 
 /// Whether the spec has a setting that works only with internal TLS.
 fn implies_tls(spec: &ClusterSpec) -> bool {
-    let public = |tls: &Tls| tls.secret_name.is_some() || tls.issuer_ref.is_some();
-    spec.security.is_some() || spec.tls.as_ref().is_some_and(public)
+    let supplied = |tls: &Tls| tls.ca.is_some() || tls.secret_name.is_some() || tls.issuer_ref.is_some();
+    spec.security.is_some() || spec.tls.as_ref().is_some_and(supplied)
 }
 
 /// Returns the first problem, which starts with its field.
@@ -60,7 +60,7 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
     let problems = [
         (
             tls.internal == Some(false) && implies_tls(spec),
-            "internal: cannot be false with spec.security, secretName or issuerRef",
+            "internal: cannot be false with spec.security, ca, secretName or issuerRef",
         ),
         (tls.secret_name.is_some() && tls.issuer_ref.is_some(), "secretName: cannot be set with issuerRef"),
         (outside(&tls.certificate_lifetime, LIFETIMES), "certificateLifetime: must be from 10m to 365d"),
@@ -134,8 +134,8 @@ fn authenticates(input: &Input<'_>) -> bool {
 /// The Secret that new brokers could not mount.
 pub(super) fn missing_secret(input: &Input<'_>) -> Option<String> {
     match &input.observed.certificates.as_ref()?.public {
-        PublicCertificate::Available => None,
-        PublicCertificate::Missing(secret) => Some(secret.clone()),
+        PublicCertificate::Available | PublicCertificate::Outdated(_) => None,
+        PublicCertificate::Missing { secret, .. } => Some(secret.clone()),
         PublicCertificate::NoCertManager => Some(input.names.public_secret()),
     }
 }
@@ -171,18 +171,7 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
         }
         return;
     };
-    let (ready, reason, message) = match (&view.public, &view.rotation) {
-        (PublicCertificate::NoCertManager, _) => {
-            let message =
-                "spec.tls.issuerRef needs cert-manager, but the API cert-manager.io/v1 is not installed";
-            (false, "CertManagerMissing", message.to_owned())
-        }
-        (PublicCertificate::Missing(secret), _) => {
-            (false, "WaitingForCertificate", format!("the Secret {secret} does not exist"))
-        }
-        (_, Some(rotation)) => (true, "RotatingCA", rotation_message(rotation)),
-        (_, None) => (true, "Issued", "all roles have certificates".to_owned()),
-    };
+    let (ready, reason, message) = certificates_ready(view);
     if !ready {
         // It comes first, because it is why pods are not ready or not updated.
         draft.open.insert(0, (reason.to_owned(), message.clone()));
@@ -190,16 +179,41 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
     draft.conditions.push(ConditionChange::new("CertificatesReady", ready, reason, message));
 }
 
+fn certificates_ready(view: &CertificatesView) -> (bool, &'static str, String) {
+    match (&view.public, &view.ca_problem, &view.rotation) {
+        (PublicCertificate::NoCertManager, ..) => {
+            let message =
+                "spec.tls.issuerRef needs cert-manager, but the API cert-manager.io/v1 is not installed";
+            (false, "CertManagerMissing", message.to_owned())
+        }
+        (PublicCertificate::Missing { why: Some(why), .. } | PublicCertificate::Outdated(why), ..) => {
+            (false, "WaitingForCertificate", why.clone())
+        }
+        (PublicCertificate::Missing { secret, .. }, ..) => {
+            (false, "WaitingForCertificate", format!("the Secret {secret} does not exist"))
+        }
+        (_, Some(CaProblem::Unavailable(why)), _) => {
+            (false, "CAUnavailable", format!("{why}; the previous CA stays in use"))
+        }
+        (_, _, Some(rotation)) => (true, "RotatingCA", rotation_message(rotation)),
+        (_, Some(CaProblem::Expiring(at)), None) => {
+            (true, "CAExpiring", format!("the CA of spec.tls.ca expires at {}", date(*at)))
+        }
+        (_, None, None) => (true, "Issued", "all roles have certificates".to_owned()),
+    }
+}
+
 fn rotation_message(rotation: &RotationView) -> String {
     match (rotation.behind.first(), rotation.issuing) {
         (Some(pod), false) => format!("waiting for {pod} to trust the new CA"),
         (Some(pod), true) => format!("waiting for {pod} to present a certificate of the new CA"),
         (None, true) => "removing the old CA".to_owned(),
-        (None, false) => {
-            let until = time(rotation.issue_after).map(|time| time.0.to_string()).unwrap_or_default();
-            format!("clients have until {until} to load the new CA")
-        }
+        (None, false) => format!("clients have until {} to load the new CA", date(rotation.issue_after)),
     }
+}
+
+fn date(seconds: u64) -> String {
+    time(seconds).map(|time| time.0.to_string()).unwrap_or_default()
 }
 
 fn time(seconds: u64) -> Option<Time> {

@@ -19,5 +19,5 @@ pub use security::{CaRef, Delegation, Oidc, Security, UserQuotas};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};
 pub use storage::{Storage, StoragePolicy, WhenDeleted};
-pub use tls::{IssuerRef, SecurityStatus, Tls};
+pub use tls::{CaSource, ClusterIssuerRef, IssuerRef, SecurityStatus, Tls};
 pub use updates::{UpdateStrategy, Updates, Weekday, Window};

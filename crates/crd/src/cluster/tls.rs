@@ -23,7 +23,10 @@ pub struct Tls {
     /// How long clients get to load the new CA after the annotation `tidemill.dev/rotate-ca` changes, at most 30d. Defaults to 5m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation_delay: Option<Duration>,
-    /// Secret with the `tls.crt` and `tls.key` that clients see. By default, they see a certificate of the operator's CA.
+    /// The CA of all certificates that the operator issues. By default, the operator creates one. A change rotates the CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<CaSource>,
+    /// Secret with the `tls.crt` and `tls.key` that clients see. By default, they see a certificate of the Cluster's CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: Option<String>,
@@ -37,6 +40,39 @@ pub struct Tls {
         inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253))
     )]
     pub hosts: Vec<String>,
+}
+
+/// Where the Cluster's CA comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
+    .message("ca needs exactly one of secretName and issuerRef"))]
+pub struct CaSource {
+    /// Secret in the operator's namespace with the CA's `tls.crt` and `tls.key`, and optionally its root in `ca.crt`. The Secret's
+    /// annotation `tidemill.dev/ca-for` must list this Cluster as NAMESPACE/NAME.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$"), length(min = 1, max = 253))]
+    pub secret_name: Option<String>,
+    /// A cluster-wide cert-manager issuer that signs an intermediate CA for this Cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issuer_ref: Option<ClusterIssuerRef>,
+}
+
+/// A cluster-wide cert-manager issuer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterIssuerRef {
+    /// Name of the issuer.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// Kind of the issuer, which must end in ClusterIssuer. Defaults to ClusterIssuer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = "^[A-Za-z0-9]*ClusterIssuer$"), length(min = 1, max = 63))]
+    pub kind: Option<String>,
+    /// API group of the issuer. Defaults to cert-manager.io.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub group: Option<String>,
 }
 
 /// A cert-manager issuer.

@@ -223,6 +223,9 @@ rules:
   - apiGroups: [""]
     resources: ["secrets"]
     verbs: ["get", "list", "create", "update", "delete"]
+  - apiGroups: ["cert-manager.io"]
+    resources: ["certificates"]
+    verbs: ["get", "create", "patch", "delete"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

@@ -16,7 +16,7 @@ use crate::{
     controller::{DENIED, PassError, jittered},
     metrics::KindLabel,
     names::{Names, Role},
-    observe::{Observed, observe_kubernetes, observe_quorum},
+    observe::{CertificatesView, Observed, observe_kubernetes, observe_quorum},
     plan::{self, Input, Plan},
 };
 
@@ -83,9 +83,9 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
         status.cluster_id = Some(id);
     }
     let changed = !outcome.done.is_empty();
-    let rotation = observed.certificates.as_ref().and_then(|view| view.rotation.as_ref());
-    let rotation = rotation.map(|r| r.look_again_s.clamp(1, RESYNC.as_secs()));
-    let look_again = plan.look_again_s.into_iter().chain(rotation).min().map(Duration::from_secs);
+    let certificates = observed.certificates.as_ref().and_then(CertificatesView::look_again_s);
+    let certificates = certificates.map(|seconds| seconds.clamp(1, RESYNC.as_secs()));
+    let look_again = plan.look_again_s.into_iter().chain(certificates).min().map(Duration::from_secs);
     say::status(context, cluster, &names, plan).await?;
     if outcome.errors.iter().any(|e| matches!(e, ApplyError::NamespaceEnds)) {
         // The Cluster goes too, and that comes as an event.
@@ -94,7 +94,8 @@ async fn pass(cluster: &Cluster, context: &Arc<Context>) -> Result<Action, PassE
     if denied {
         return Ok(Action::requeue(DENIED));
     }
-    let failed = outcome.errors.iter().find(|e| !matches!(e, ApplyError::NotSafe { .. }));
+    let failed =
+        outcome.errors.iter().find(|e| !matches!(e, ApplyError::NotSafe { .. } | ApplyError::NoCa(_)));
     if let Some(error) = failed {
         return Err(PassError::Actions(error.to_string()));
     }
@@ -169,7 +170,7 @@ fn verdict_of(errors: &[ApplyError]) -> Option<Verdict> {
         ApplyError::Forbidden { .. } => 3,
         ApplyError::Invalid { .. } => 2,
         ApplyError::Transient { .. } => 1,
-        ApplyError::NotSafe { .. } => 0,
+        ApplyError::NotSafe { .. } | ApplyError::NoCa(_) => 0,
     })?;
     Some(match worst {
         ApplyError::NamespaceEnds => {
@@ -179,6 +180,7 @@ fn verdict_of(errors: &[ApplyError]) -> Option<Verdict> {
         ApplyError::Invalid { .. } => Verdict::new(Outcome::Rejected, "RefusedByServer", worst.to_string()),
         ApplyError::Transient { .. } => Verdict::new(Outcome::Retrying, "Retrying", worst.to_string()),
         ApplyError::NotSafe { .. } => Verdict::new(Outcome::Working, "NotSafeYet", worst.to_string()),
+        ApplyError::NoCa(_) => Verdict::new(Outcome::Working, "CAUnavailable", worst.to_string()),
     })
 }
 

@@ -6,7 +6,7 @@ use tidemill_crd::Outcome;
 use super::world::World;
 use crate::{
     names::Role,
-    observe::{CertificatesView, PublicCertificate},
+    observe::{CaProblem, CertificatesView, PublicCertificate},
     render,
     stage::{
         Protection,
@@ -106,7 +106,8 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
     world.pod("c-broker-0").revision = Some("r0".to_owned());
     assert_eq!(world.replaced(), ["c-broker-0"]);
     let public = PublicCertificate::NoCertManager;
-    world.observed.certificates = Some(CertificatesView { expire: 1, ca_expires: 1, rotation: None, public });
+    world.observed.certificates =
+        Some(CertificatesView { expire: 1, ca_expires: 1, rotation: None, ca_problem: None, public });
     assert!(world.replaced().is_empty());
     assert_eq!(world.plan().verdict.reason, "CertManagerMissing");
 
@@ -116,6 +117,20 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
     for host in ["c.ns.svc", "*.c-broker.ns.svc.cluster.local", "localhost", "mq.example.com"] {
         assert!(hosts.iter().any(|h| h == host), "{host}: {hosts:?}");
     }
+}
+
+#[test]
+fn a_ca_that_cannot_be_used_keeps_the_cluster_from_being_ready() {
+    let mut world = World::settled(1, 3, 1);
+    world.change(&json!({"tls": {"ca": {"secretName": "team"}}}));
+    assert_eq!(stages(&world), (Optional, Off));
+    roll(&mut world, Required);
+    let ca_problem = Some(CaProblem::Unavailable("tls.crt has expired".to_owned()));
+    let public = PublicCertificate::Available;
+    let view = CertificatesView { expire: 1, ca_expires: 1, rotation: None, ca_problem, public };
+    assert_eq!(view.look_again_s(), Some(5));
+    world.observed.certificates = Some(view);
+    assert_eq!(world.plan().verdict.reason, "CAUnavailable");
 }
 
 #[test]

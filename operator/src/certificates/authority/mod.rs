@@ -12,7 +12,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use tidemill_certs::{Authority, CertError, KeyedCertificate};
+use tidemill_certs::{Authority, CertError, Imported, KeyedCertificate};
 use tidemill_runtime::net::tls::{ClientTls, Pem, RoleTls};
 use tidemill_types::{role::Role, user::Secret};
 
@@ -35,6 +35,29 @@ pub(super) struct Ca {
     pub(super) certificate: String,
     key: String,
     pub(super) expires: u64,
+    /// `None` if the operator has generated it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ancestry: Option<Ancestry>,
+}
+
+/// The certificates above a CA of `spec.tls.ca`. They are for clients. Roles never trust them, because a parent CA also signs
+/// certificates for others.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Ancestry {
+    chain: String,
+    roots: String,
+}
+
+impl From<Imported> for Ca {
+    fn from(Imported { authority: Authority(ca), chain, roots, expires }: Imported) -> Self {
+        let expires = expires.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+        Self {
+            certificate: ca.certificate,
+            key: ca.key.0,
+            expires,
+            ancestry: Some(Ancestry { chain, roots }),
+        }
+    }
 }
 
 impl fmt::Debug for Ca {
@@ -49,7 +72,7 @@ impl Ca {
         let name = format!("Tidemill CA {}", uuid::Uuid::new_v4().simple());
         let expires = now + LIFETIME;
         let Authority(ca) = Authority::generate(&name, time(expires))?;
-        Ok(Self { certificate: ca.certificate, key: ca.key.0, expires })
+        Ok(Self { certificate: ca.certificate, key: ca.key.0, expires, ancestry: None })
     }
 
     pub(super) fn issue(
@@ -59,8 +82,23 @@ impl Ca {
         hosts: &[String],
         expires: u64,
     ) -> Result<KeyedCertificate, CertError> {
-        let ca = KeyedCertificate { certificate: self.certificate.clone(), key: Secret(self.key.clone()) };
-        Authority(ca).issue_role(&[role], domain, hosts, time(expires))
+        let key = Secret(self.key.clone());
+        let ca = Authority(KeyedCertificate { certificate: self.certificate.clone(), key });
+        let mut issued = ca.issue_role(&[role], domain, hosts, time(expires))?;
+        if let Some(ancestry) = &self.ancestry {
+            ca.verify(&issued.certificate, time(expires))?;
+            issued.certificate.push_str(&ancestry.chain);
+        }
+        Ok(issued)
+    }
+
+    /// Its certificate and chain. The roles' certificates are issued again when this changes.
+    pub(super) fn presented(&self) -> String {
+        format!("{}{}", self.certificate, self.ancestry.as_ref().map_or("", |ancestry| &ancestry.chain))
+    }
+
+    fn roots(&self) -> &str {
+        self.ancestry.as_ref().map_or("", |ancestry| &ancestry.roots)
     }
 
     /// Dials with a new operator certificate of this CA, which stays in memory, and trusts `bundle`.
@@ -90,6 +128,9 @@ pub(super) struct Rotation {
     pub(super) step: Step,
     /// The certificates that were trusted before.
     old_bundle: String,
+    /// The additional certificates that clients trusted before.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    old_roots: String,
     /// `None` if its key is lost.
     old: Option<Ca>,
     /// The operator cannot see what clients trust, so they get until this time.
@@ -109,6 +150,26 @@ pub(crate) struct State {
     pub(super) stage: Stage,
 }
 
+/// The CA that the spec asks for.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Desired<'a> {
+    /// One that the operator generates.
+    Generated,
+    /// That of `spec.tls.ca`.
+    Supplied(&'a Ca),
+    /// That of `spec.tls.ca`, which cannot be used now. The current CA stays.
+    Unavailable,
+}
+
+/// The certificates in a Cluster's ConfigMap.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Published<'a> {
+    /// What the roles trust.
+    pub(super) bundle: &'a str,
+    /// What clients trust besides.
+    pub(super) roots: &'a str,
+}
+
 /// What decides the next state.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts<'a> {
@@ -119,25 +180,47 @@ pub(super) struct Facts<'a> {
     pub(super) delay: u64,
     /// Every pod has the files of the current step.
     pub(super) proven: bool,
+    pub(super) desired: Desired<'a>,
 }
 
 impl State {
-    /// A new CA. If a bundle is `published`, its key is lost, and a rotation away from it begins.
-    pub(super) fn new(domain: String, published: Option<&str>, facts: &Facts<'_>) -> Result<Self, CertError> {
-        let rotation = published.filter(|pem| tidemill_certs::expiry(pem).is_ok()).map(|pem| Rotation {
+    /// The first CA. If another one is `published`, its key is lost, and a rotation away from it begins.
+    pub(super) fn new(
+        domain: String,
+        published: Option<Published<'_>>,
+        facts: &Facts<'_>,
+    ) -> Result<Self, CertError> {
+        let ca = match facts.desired {
+            Desired::Supplied(ca) => ca.clone(),
+            Desired::Generated | Desired::Unavailable => Ca::generate(facts.now)?,
+        };
+        let lost = published
+            .filter(|old| tidemill_certs::expiry(old.bundle).is_ok() && old.bundle != ca.certificate);
+        let rotation = lost.map(|old| Rotation {
             step: Step::Trust,
-            old_bundle: format!("{}\n", pem.trim_end()),
+            old_bundle: format!("{}\n", old.bundle.trim_end()),
+            old_roots: old.roots.to_owned(),
             old: None,
             issue_after: facts.now + facts.delay,
         });
-        let request = facts.request.map(str::to_owned);
-        Ok(Self { ca: Ca::generate(facts.now)?, rotation, request, domain, stage: Stage::Off })
+        Ok(Self { ca, rotation, request: facts.request.map(str::to_owned), domain, stage: Stage::Off })
     }
 
     /// The certificates that pods and clients trust.
     pub(super) fn bundle(&self) -> String {
         let old = self.rotation.as_ref().map_or("", |r| r.old_bundle.as_str());
         format!("{old}{}", self.ca.certificate)
+    }
+
+    /// The certificates that only clients trust. OpenSSL accepts no chain that ends at an intermediate CA.
+    pub(super) fn roots(&self) -> String {
+        let old = self.rotation.as_ref().map(|r| r.old_roots.as_str()).filter(|old| *old != self.ca.roots());
+        format!("{}{}", old.unwrap_or_default(), self.ca.roots())
+    }
+
+    /// The last value that the annotation for a rotation had.
+    pub(super) fn request(&self) -> Option<&str> {
+        self.request.as_deref()
     }
 
     /// The CA that every pod trusts. `None` while only a lost or expired one is.
@@ -158,16 +241,18 @@ impl State {
         let mut next = self.clone();
         let request = facts.request.filter(|r| Some(*r) != self.request.as_deref());
         match &mut next.rotation {
-            None if request.is_some() || facts.now + RENEW_BEFORE >= self.ca.expires => {
-                let delay = if request.is_some() { facts.delay } else { AUTOMATIC_DELAY };
-                next.ca = Ca::generate(facts.now)?;
+            None => {
+                if let Some((ca, delay)) = self.successor(facts, request.is_some())? {
+                    next.ca = ca;
+                    next.rotation = Some(Rotation {
+                        step: Step::Trust,
+                        old_bundle: self.ca.certificate.clone(),
+                        old_roots: self.ca.roots().to_owned(),
+                        old: Some(self.ca.clone()),
+                        issue_after: (facts.now + delay).min(self.ca.expires),
+                    });
+                }
                 next.request = request.map(str::to_owned).or(next.request);
-                next.rotation = Some(Rotation {
-                    step: Step::Trust,
-                    old_bundle: self.ca.certificate.clone(),
-                    old: Some(self.ca.clone()),
-                    issue_after: (facts.now + delay).min(self.ca.expires),
-                });
             }
             // A request hurries the rotation that is under way. It stays open, and gets a CA of its own afterwards.
             Some(r) if r.step == Step::Trust => {
@@ -179,67 +264,25 @@ impl State {
                 }
             }
             Some(_) if facts.proven => next.rotation = None,
-            _ => {}
+            Some(_) => {}
         }
         Ok(next)
+    }
+
+    /// The CA that replaces the current one now, if any, and how long clients have to load it.
+    fn successor(&self, facts: &Facts<'_>, requested: bool) -> Result<Option<(Ca, u64)>, CertError> {
+        Ok(match facts.desired {
+            Desired::Supplied(ca) if *ca != self.ca => Some((ca.clone(), facts.delay)),
+            Desired::Generated if requested || self.ca.ancestry.is_some() => {
+                Some((Ca::generate(facts.now)?, facts.delay))
+            }
+            Desired::Generated if facts.now + RENEW_BEFORE >= self.ca.expires => {
+                Some((Ca::generate(facts.now)?, AUTOMATIC_DELAY))
+            }
+            _ => None,
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NOW: u64 = 2_000_000_000;
-
-    fn at(after: u64, request: Option<&str>, proven: bool) -> Facts<'_> {
-        Facts { now: NOW + after, request, delay: 120, proven }
-    }
-
-    fn stable() -> State {
-        State::new("c.ns.tidemill.internal".to_owned(), None, &at(0, Some("0"), false)).unwrap()
-    }
-
-    #[test]
-    fn a_requested_rotation_waits_for_pods_and_clients_at_each_step() {
-        let old = stable();
-        for unchanged in [Some("0"), None] {
-            assert_eq!(old.next(&at(5, unchanged, true)).unwrap(), old);
-        }
-        let trust = old.next(&at(0, Some("1"), true)).unwrap();
-        assert_eq!(trust.bundle(), format!("{}{}", old.ca.certificate, trust.ca.certificate));
-        assert_eq!(trust.issuer(NOW), Some(&old.ca));
-        assert_eq!(trust.next(&at(119, Some("1"), true)).unwrap(), trust, "clients get their time");
-        assert_eq!(trust.next(&at(DAY, Some("1"), false)).unwrap(), trust, "time proves nothing");
-
-        let issue = trust.next(&at(120, Some("1"), true)).unwrap();
-        assert_eq!((issue.bundle(), issue.issuer(NOW)), (trust.bundle(), Some(&trust.ca)));
-        assert_eq!(issue.next(&at(DAY, Some("1"), false)).unwrap(), issue);
-
-        let done = issue.next(&at(121, Some("1"), true)).unwrap();
-        assert_eq!(done.bundle(), trust.ca.certificate);
-        assert_eq!(done.next(&at(122, Some("1"), true)).unwrap(), done);
-        assert!(!format!("{issue:?}").contains("PRIVATE KEY"));
-    }
-
-    #[test]
-    fn a_ca_is_replaced_a_year_before_it_expires_and_a_request_hurries_that() {
-        let (old, due) = (stable(), LIFETIME - RENEW_BEFORE);
-        assert_eq!(old.next(&at(due - 1, None, true)).unwrap(), old);
-        let trust = old.next(&at(due, None, true)).unwrap();
-        assert_eq!(trust.rotation.as_ref().unwrap().issue_after, NOW + due + AUTOMATIC_DELAY);
-        let hurried = trust.next(&at(due, Some("1"), true)).unwrap();
-        assert_eq!(hurried.rotation.unwrap().issue_after, NOW + due + 120);
-        assert_eq!(trust.issuer(NOW + LIFETIME), None, "an expired CA issues nothing");
-    }
-
-    #[test]
-    fn a_lost_key_starts_a_rotation_from_the_published_bundle() {
-        let lost = stable();
-        let new = |published| State::new(lost.domain.clone(), Some(published), &at(0, None, false)).unwrap();
-        let bundle = lost.bundle();
-        let trust = new(&bundle);
-        assert!(trust.bundle().starts_with(&bundle) && trust.issuer(NOW).is_none());
-        assert_eq!(trust.next(&at(120, None, true)).unwrap().issuer(NOW), Some(&trust.ca));
-        assert_eq!(new("not a certificate").rotation, None);
-    }
-}
+mod tests;
