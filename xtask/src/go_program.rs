@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 
-use crate::kube::run_command;
+use crate::kube::{output, run_command};
 use crate::workspace::Workspace;
 
 /// Where the program lies.
@@ -19,9 +19,28 @@ pub(crate) fn build(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf
     if let Some(folder) = place.parent() {
         fs::create_dir_all(folder)?;
     }
-    let mut command =
-        workspace.program("go", &["build", "-mod=readonly", "-buildvcs=false"], &format!("e2e/kube/{name}"));
+    let dir = format!("e2e/kube/{name}");
+    fetch(workspace, &dir, ".")
+        .with_context(|| format!("cannot download the modules of {name} (Go 1.26)"))?;
+    let mut command = workspace.program("go", &["build", "-mod=readonly", "-buildvcs=false"], &dir);
     run_command(command.arg("-o").arg(&place).arg("."))
         .with_context(|| format!("cannot build {name} (Go 1.26)"))?;
     Ok(place)
+}
+
+/// How often modules are asked for: they are large and many, and whoever serves them is busy at times.
+const FETCHES: u32 = 5;
+
+/// Has Go's cache hold what a package is built from; what arrived stays there, so that another try goes on from it.
+pub(crate) fn fetch(workspace: &Workspace, dir: &str, package: &str) -> anyhow::Result<()> {
+    let mut tries = 1;
+    loop {
+        let list = output(&mut workspace.program("go", &["list", "-mod=readonly", "-deps", package], dir));
+        match list {
+            Ok(_) => return Ok(()),
+            Err(error) if tries < FETCHES => println!("fetching the modules of {package} again: {error:#}"),
+            Err(error) => return Err(error),
+        }
+        tries += 1;
+    }
 }

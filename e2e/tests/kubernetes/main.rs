@@ -4,6 +4,8 @@
 //! own, and run side by side but for those in [`alone`]. Those that take long are ignored unless the full run is asked for.
 
 mod alone;
+mod cert_manager;
+mod certificates;
 mod charts;
 mod deletion;
 mod flux;

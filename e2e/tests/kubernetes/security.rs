@@ -189,7 +189,7 @@ fn refused(done: &Finished, why: &str) -> Result<()> {
 }
 
 /// The restart count of each pod, by its uid.
-fn pod_lives(namespace: &str) -> Result<BTreeMap<String, String>> {
+pub(crate) fn pod_lives(namespace: &str) -> Result<BTreeMap<String, String>> {
     let pods = list(namespace, "pods", "tidemill.dev/cluster")?;
     let life = |pod: &Value| {
         (

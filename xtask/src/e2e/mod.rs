@@ -175,11 +175,27 @@ fn build(workspace: &Workspace, args: &Args, report: &mut Report) -> anyhow::Res
         report.step("build the binaries and tests", build)?;
     }
     report.step("build kstatus", || go_program::build(workspace, "kstatus").map(drop))?;
+    if args.full {
+        report.step("build cert-manager", || build_cert_manager(workspace))?;
+    }
     if args.gitops {
         let tools = Tools::new(workspace)?;
         report.step("build the GitOps controllers", || tools.build_gitops(workspace))?;
     }
     Ok(())
+}
+
+/// Builds its controllers, and copies its CustomResourceDefinitions to `cert-manager.yaml` beside them.
+fn build_cert_manager(workspace: &Workspace) -> anyhow::Result<()> {
+    let program = go_program::build(workspace, "cert-manager")?;
+    let args = ["list", "-mod=readonly", "-m", "-f", "{{.Dir}}", "github.com/cert-manager/cert-manager"];
+    let source = kube::output(&mut workspace.program("go", &args, "e2e/kube/cert-manager"))?;
+    let mut definitions = Vec::new();
+    for kind in ["certificates", "certificaterequests", "issuers", "clusterissuers"] {
+        let file = Path::new(source.trim()).join(format!("deploy/crds/cert-manager.io_{kind}.yaml"));
+        definitions.push(fs::read_to_string(&file).with_context(|| file.display().to_string())?);
+    }
+    Ok(fs::write(program.with_extension("yaml"), definitions.join("\n---\n"))?)
 }
 
 fn tests(workspace: &Workspace, args: &Args, report: &mut Report, cluster: &Cluster) -> anyhow::Result<bool> {
@@ -240,6 +256,7 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
     if args.full {
         // Read by the tests themselves: what was only said before is a failure now.
         command.env("TIDEMILL_FULL", "1");
+        command.env("TIDEMILL_E2E_CERT_MANAGER", go_program::place(workspace, "cert-manager")?);
     }
     if let Some(next) = &cluster.next_image {
         command.env("TIDEMILL_E2E_NEXT_IMAGE", next);

@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 
 use super::process::{output, run};
 use super::state::State;
+use crate::go_program;
 use crate::workspace::Workspace;
 
 /// The conda-forge packages, each with the programs that the cluster takes from it.
@@ -182,25 +183,8 @@ fn key(workspace: &Workspace) -> anyhow::Result<String> {
     Ok(shown)
 }
 
-/// How often modules are asked for: they are large and many, and whoever serves them is busy at times.
-const FETCHES: u32 = 5;
-
-/// Has Go's cache hold what a package is built from; what arrived stays there, so that another try goes on from it.
-fn fetch(workspace: &Workspace, dir: &str, package: &str) -> anyhow::Result<()> {
-    let mut tries = 1;
-    loop {
-        let list = output(&mut workspace.program("go", &["list", "-mod=readonly", "-deps", package], dir));
-        match list {
-            Ok(_) => return Ok(()),
-            Err(error) if tries < FETCHES => println!("fetching the modules of {package} again: {error:#}"),
-            Err(error) => return Err(error),
-        }
-        tries += 1;
-    }
-}
-
 fn go(workspace: &Workspace, dir: &str, package: &str, to: &Path) -> anyhow::Result<()> {
-    fetch(workspace, dir, package)?;
+    go_program::fetch(workspace, dir, package)?;
     let build = ["build", "-mod=readonly", "-buildvcs=false", "-ldflags", "-s -w"];
     run(workspace.program("go", &build, dir).arg("-o").arg(to).arg(package)).context("Go 1.26")
 }

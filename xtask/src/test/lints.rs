@@ -62,7 +62,10 @@ pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
     let others = files.iter().filter(|file| !file.starts_with("examples/"));
     let packages: BTreeSet<&str> =
         others.map(|file| file.rsplit_once('/').map_or(".", |(dir, _)| dir)).collect();
-    packages.into_iter().try_for_each(|dir| job.exec(&job.workspace.program("go", &["vet", "."], dir)))
+    packages.into_iter().try_for_each(|dir| {
+        crate::go_program::fetch(job.workspace, dir, ".")?;
+        job.exec(&job.workspace.program("go", &["vet", "."], dir))
+    })
 }
 
 fn files(job: &Job<'_>, extension: &str) -> anyhow::Result<Vec<String>> {
