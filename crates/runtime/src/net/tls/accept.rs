@@ -235,7 +235,7 @@ fn build(files: &[Contents], requires_certificate: bool) -> Result<ServerConfig,
         .map_err(|e| TlsError(e.to_string()))?
         .with_client_cert_verifier(verifier)
         .with_single_cert(files[0].certificates()?, files[1].key()?)
-        .map_err(|e| files[1].invalid(format_args!("expected the key of the certificate ({e})")))?;
+        .map_err(|e| files[0].unusable_with(&files[1], &e))?;
     // Without resumption, every connection is verified against the current CAs.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

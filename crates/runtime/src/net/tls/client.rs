@@ -95,7 +95,7 @@ fn build(files: &[Contents]) -> Result<ClientConfig, TlsError> {
     let mut config = match own {
         [certificate, key] => builder
             .with_client_auth_cert(certificate.certificates()?, key.key()?)
-            .map_err(|e| key.invalid(format_args!("expected the key of the certificate ({e})")))?,
+            .map_err(|e| certificate.unusable_with(key, &e))?,
         _ => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];

@@ -74,6 +74,16 @@ impl Contents {
         TlsError(format!("cannot use {}: {why}", self.source))
     }
 
+    /// Names the file that is at fault if this certificate cannot be used with `key`.
+    pub(super) fn unusable_with(&self, key: &Self, error: &rustls::Error) -> TlsError {
+        match error {
+            rustls::Error::InvalidCertificate(why) => self.invalid(format_args!(
+                "expected an X.509 version 3 certificate; older versions of OpenSSL write one only if it has an extension ({why})"
+            )),
+            _ => key.invalid(format_args!("expected the key of the certificate ({error})")),
+        }
+    }
+
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         match CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>() {
             Ok(certificates) if !certificates.is_empty() => Ok(certificates),
