@@ -11,7 +11,7 @@ use rustls::{
     server::WebPkiClientVerifier,
 };
 use tidemill_types::user::Secret;
-use x509_parser::{certificate::X509Certificate, prelude::FromDer};
+use x509_parser::{certificate::X509Certificate, error::X509Error, prelude::FromDer};
 
 use crate::{Authority, CertError, KeyedCertificate};
 
@@ -59,8 +59,8 @@ impl Imported {
 
         let (mut chain, mut trusted) = (String::new(), Vec::new());
         let mut expires = ca.validity().not_after;
-        for block in &certificates {
-            let certificate = parse("tls.crt", block)?;
+        let parsed: Vec<_> = certificates.iter().map(|c| parse("tls.crt", c)).collect::<Result<_, _>>()?;
+        for (block, certificate) in certificates.iter().zip(&parsed) {
             if certificate.subject() == certificate.issuer() {
                 trusted.push(encode(block));
             } else {
@@ -72,9 +72,14 @@ impl Imported {
         if given.is_empty() && !roots.trim_ascii().is_empty() {
             return Err(invalid("ca.crt", "expected PEM certificates"));
         }
+        let mut is_related = given.is_empty();
         for block in &given {
-            parse("ca.crt", block)?;
+            let root = parse("ca.crt", block)?;
+            is_related |= parsed.iter().any(|own| own.as_raw() == root.as_raw() || is_signed_by(own, &root));
             trusted.push(encode(block));
+        }
+        if !is_related {
+            return Err(invalid("ca.crt", "expected the CA that signed the last certificate in tls.crt"));
         }
         let certificate = encode(own);
         trusted.sort();
@@ -112,6 +117,13 @@ impl Authority {
             Err(error) => Err(rejected(error.to_string())),
         }
     }
+}
+
+/// If the signature's algorithm is unknown, the names alone decide.
+fn is_signed_by(certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
+    certificate.issuer() == issuer.subject()
+        && certificate.verify_signature(Some(issuer.public_key()))
+            != Err(X509Error::SignatureVerificationError)
 }
 
 fn invalid(file: &str, why: &str) -> CertError {
@@ -194,6 +206,8 @@ mod tests {
         let leaf = root.issue_client("app", in_days(1)).unwrap();
         let (certificate, key) = (root.0.certificate.as_str(), root.0.key.0.as_str());
         let large = certificate.repeat(100);
+        let (team, namesake) =
+            (intermediate(&root, None), Authority::generate("company", in_days(100)).unwrap());
         for (files, why) in [
             (["", key, ""], "tls.crt: expected a PEM certificate"),
             ([&large, key, ""], "tls.crt: expected at most"),
@@ -201,6 +215,10 @@ mod tests {
             ([certificate, certificate, ""], "tls.key: expected an unencrypted"),
             ([certificate, &leaf.key.0, ""], "tls.key: expected the key of"),
             ([certificate, key, "text"], "ca.crt: expected PEM"),
+            (
+                [&team.certificate, &team.key.0, &namesake.0.certificate],
+                "ca.crt: expected the CA that signed",
+            ),
         ] {
             let error = read(files[0], files[1], files[2]).unwrap_err();
             assert!(error.starts_with(why), "{error}");

@@ -254,6 +254,12 @@ impl State {
                 }
                 next.request = request.map(str::to_owned).or(next.request);
             }
+            // The change was undone before the new CA issued anything.
+            Some(Rotation { step: Step::Trust, old: Some(old), .. }) if matches!(facts.desired, Desired::Supplied(ca) if ca == old) =>
+            {
+                next.ca = old.clone();
+                next.rotation = None;
+            }
             // A request hurries the rotation that is under way. It stays open, and gets a CA of its own afterwards.
             Some(r) if r.step == Step::Trust => {
                 if request.is_some() {

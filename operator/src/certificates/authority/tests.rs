@@ -93,6 +93,17 @@ fn every_change_of_the_supplied_ca_is_a_rotation_and_roles_never_trust_its_root(
 }
 
 #[test]
+fn restoring_the_previous_ca_cancels_a_rotation_until_the_new_one_issues() {
+    let (right, wrong) = (supplied("root 1"), supplied("root 2"));
+    let restored = desiring(Desired::Supplied(&right), 1);
+    let state = State::new("d".to_owned(), None, &restored).unwrap();
+    let trust = state.next(&desiring(Desired::Supplied(&wrong), 0)).unwrap();
+    assert_eq!(trust.next(&restored).unwrap(), state);
+    let issue = trust.next(&Facts { proven: true, ..desiring(Desired::Supplied(&wrong), DAY) }).unwrap();
+    assert_eq!(issue.next(&restored).unwrap().issuer(NOW), Some(&wrong));
+}
+
+#[test]
 fn the_operator_never_replaces_a_supplied_ca_with_its_own() {
     let ca = supplied("root");
     let state = State::new("d".to_owned(), None, &desiring(Desired::Supplied(&ca), 0)).unwrap();
