@@ -62,6 +62,7 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
         check_generated_secret(&home, &own)?;
         let load = rotate_under_load(home.name(), &other)?;
         check_revocation(home.name(), &other)?;
+        check_missing_client_ca(&home)?;
         Ok(load)
     };
     let load = steps().with_context(|| home.describe())?;
@@ -271,6 +272,18 @@ fn rotate_under_load(home: &str, app: &App<'_>) -> Result<String> {
     let stored = app.consume(app.topic)?.ok()?.stdout.lines().filter(|line| *line == "during").count();
     ensure!(stored == rounds, "{stored} of {rounds} records are stored");
     Ok(format!("{} over Kafka, and {rounds} over gRPC", kafka.trim()))
+}
+
+/// The caller checks that this has restarted no broker.
+fn check_missing_client_ca(home: &Namespace) -> Result<()> {
+    let set = |ca: Value| {
+        patch(home.name(), "cluster", CLUSTER, &json!({ "spec": { "security": { "clientCa": ca } } }))
+    };
+    set(json!({ "name": "absent" }))?;
+    let message = wait_object_refused(home.name(), "cluster", CLUSTER, "WaitingForCertificate")?;
+    ensure!(message.contains("ConfigMap absent") && message.contains("clientCa"), "{message}");
+    set(Value::Null)?;
+    home.wait_ready("cluster", CLUSTER, LIMIT).map(drop)
 }
 
 /// Narrowing the delegation removes one grant, and removing it deletes the user.

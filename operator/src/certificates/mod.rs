@@ -6,6 +6,7 @@
 //! store         the CA keys, in the operator's namespace    I/O
 //! pods          what the pods have loaded                   I/O
 //! supplied      a CA from a Secret or from cert-manager     I/O
+//! ca_files      the CAs of clients and of token issuers     I/O
 //! cert_manager  Certificate objects                         I/O
 //! ```
 //!
@@ -13,6 +14,7 @@
 //! certificates, which it could neither read nor, after losing a CA key, issue again.
 
 mod authority;
+mod ca_files;
 mod cert_manager;
 mod issued;
 mod pods;
@@ -142,6 +144,7 @@ impl Upkeep<'_> {
                 Err(why) => Some(CaProblem::Unavailable(why)),
             }),
             public: public?,
+            missing_ca_file: self.missing_ca_file().await?,
         });
         Ok(())
     }

@@ -22,7 +22,7 @@ use crate::{
     context::Context,
     digest,
     names::{LABEL_CLUSTER, Names, Role},
-    render,
+    plan, render,
     secrets::{CA_KEY, secret_type},
 };
 
@@ -117,7 +117,7 @@ impl Upkeep<'_> {
         let imported = Imported::read(file("tls.crt"), file("tls.key"), file(CA_KEY));
         let ca = Ca::from(imported.map_err(|e| e.to_string())?);
         if ca.expires <= now {
-            return Err("tls.crt has expired".to_owned());
+            return Err(format!("tls.crt expired at {}", plan::date(ca.expires)));
         }
         for role in Role::ALL {
             let hosts = render::certificate_hosts(&self.cluster.spec, self.names, role);

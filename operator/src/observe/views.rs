@@ -59,6 +59,8 @@ pub struct CertificatesView {
     pub ca_problem: Option<CaProblem>,
     /// The certificate that clients see.
     pub public: PublicCertificate,
+    /// The CA file of `spec.security` that brokers could not load, if there is one.
+    pub missing_ca_file: Option<String>,
 }
 
 impl CertificatesView {
@@ -66,6 +68,7 @@ impl CertificatesView {
     #[must_use]
     pub fn look_again_s(&self) -> Option<u64> {
         let waits = self.public != PublicCertificate::Available
+            || self.missing_ca_file.is_some()
             || matches!(self.ca_problem, Some(CaProblem::Unavailable(_)));
         self.rotation.iter().map(|rotation| rotation.look_again_s).chain(waits.then_some(5)).min()
     }

@@ -41,6 +41,7 @@ use crate::{
 pub use action::Action;
 pub use bootstrap::Quorum;
 pub use delete::{Deletion, deletion};
+pub(crate) use security::date;
 pub use security::{certificate_lifetime, needs_certificates, protection, rotation_delay};
 pub use status::{StatusFields, fill};
 

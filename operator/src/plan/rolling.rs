@@ -179,7 +179,7 @@ fn safe(input: &Input<'_>, quorum: &Quorum, role: Role, old: &[&PodView]) -> Opt
                 None => None,
             }
         }
-        Role::Broker => super::security::missing_secret(input).map(|secret| format!("the Secret {secret}")),
+        Role::Broker => super::security::missing_mount(input),
     }
 }
 

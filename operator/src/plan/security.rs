@@ -131,12 +131,13 @@ fn authenticates(input: &Input<'_>) -> bool {
         || input.observed.pods.values().any(|pod| pod.protection.auth != Stage::Off)
 }
 
-/// The Secret that new brokers could not mount.
-pub(super) fn missing_secret(input: &Input<'_>) -> Option<String> {
-    match &input.observed.certificates.as_ref()?.public {
-        PublicCertificate::Available | PublicCertificate::Outdated(_) => None,
-        PublicCertificate::Missing { secret, .. } => Some(secret.clone()),
-        PublicCertificate::NoCertManager => Some(input.names.public_secret()),
+/// Describes the Secret or ConfigMap that new brokers could not mount.
+pub(super) fn missing_mount(input: &Input<'_>) -> Option<String> {
+    let view = input.observed.certificates.as_ref()?;
+    match &view.public {
+        PublicCertificate::Available | PublicCertificate::Outdated(_) => view.missing_ca_file.clone(),
+        PublicCertificate::Missing { secret, .. } => Some(format!("the Secret {secret}")),
+        PublicCertificate::NoCertManager => Some(format!("the Secret {}", input.names.public_secret())),
     }
 }
 
@@ -180,6 +181,9 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
 }
 
 fn certificates_ready(view: &CertificatesView) -> (bool, &'static str, String) {
+    if let Some(file) = &view.missing_ca_file {
+        return (false, "WaitingForCertificate", format!("expected {file}"));
+    }
     match (&view.public, &view.ca_problem, &view.rotation) {
         (PublicCertificate::NoCertManager, ..) => {
             let message =
@@ -212,7 +216,7 @@ fn rotation_message(rotation: &RotationView) -> String {
     }
 }
 
-fn date(seconds: u64) -> String {
+pub(crate) fn date(seconds: u64) -> String {
     time(seconds).map(|time| time.0.to_string()).unwrap_or_default()
 }
 

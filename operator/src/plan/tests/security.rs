@@ -106,8 +106,7 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
     world.pod("c-broker-0").revision = Some("r0".to_owned());
     assert_eq!(world.replaced(), ["c-broker-0"]);
     let public = PublicCertificate::NoCertManager;
-    world.observed.certificates =
-        Some(CertificatesView { expire: 1, ca_expires: 1, rotation: None, ca_problem: None, public });
+    world.observed.certificates = Some(CertificatesView { public, ..issued() });
     assert!(world.replaced().is_empty());
     assert_eq!(world.plan().verdict.reason, "CertManagerMissing");
 
@@ -119,6 +118,30 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
     }
 }
 
+fn issued() -> CertificatesView {
+    let public = PublicCertificate::Available;
+    CertificatesView {
+        expire: 1,
+        ca_expires: 1,
+        rotation: None,
+        ca_problem: None,
+        public,
+        missing_ca_file: None,
+    }
+}
+
+#[test]
+fn no_broker_is_replaced_while_a_ca_file_is_missing() {
+    let mut world = World::settled(1, 3, 1);
+    roll(&mut world, Required);
+    world.pod("c-broker-0").revision = Some("r0".to_owned());
+    assert_eq!(world.replaced(), ["c-broker-0"]);
+    let missing_ca_file = Some("a ConfigMap clients".to_owned());
+    world.observed.certificates = Some(CertificatesView { missing_ca_file, ..issued() });
+    assert!(world.replaced().is_empty());
+    assert_eq!(world.plan().verdict.reason, "WaitingForCertificate");
+}
+
 #[test]
 fn a_ca_that_cannot_be_used_keeps_the_cluster_from_being_ready() {
     let mut world = World::settled(1, 3, 1);
@@ -126,8 +149,7 @@ fn a_ca_that_cannot_be_used_keeps_the_cluster_from_being_ready() {
     assert_eq!(stages(&world), (Optional, Off));
     roll(&mut world, Required);
     let ca_problem = Some(CaProblem::Unavailable("tls.crt has expired".to_owned()));
-    let public = PublicCertificate::Available;
-    let view = CertificatesView { expire: 1, ca_expires: 1, rotation: None, ca_problem, public };
+    let view = CertificatesView { ca_problem, ..issued() };
     assert_eq!(view.look_again_s(), Some(5));
     world.observed.certificates = Some(view);
     assert_eq!(world.plan().verdict.reason, "CAUnavailable");
