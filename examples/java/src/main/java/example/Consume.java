@@ -5,6 +5,7 @@ import io.grpc.Grpc;
 import io.grpc.InsecureChannelCredentials;
 import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
+import java.nio.channels.ClosedChannelException;
 import java.util.function.Consumer;
 import tidemill.v1.CommitRequest;
 import tidemill.v1.ConsumeRequest;
@@ -25,7 +26,9 @@ public final class Consume {
           stub.commit(CommitRequest.newBuilder().setToken(response.getToken()).build());
         });
       } catch (StatusRuntimeException error) {
-        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE) throw error;
+        // grpc-java reports a write to a connection that has just closed as UNKNOWN.
+        boolean closed = error.getCause() instanceof ClosedChannelException;
+        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE && !closed) throw error;
       }
       Thread.sleep(1000);
     }

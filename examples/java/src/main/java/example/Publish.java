@@ -10,6 +10,7 @@ import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.channels.ClosedChannelException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.IntStream;
@@ -31,7 +32,9 @@ public final class Publish {
         var failed = IntStream.range(0, records.size()).filter(i -> response.getResults(i).hasError());
         records = failed.mapToObj(request::getRecords).toList();
       } catch (StatusRuntimeException error) {
-        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE) throw error;
+        // grpc-java reports a write to a connection that has just closed as UNKNOWN.
+        boolean closed = error.getCause() instanceof ClosedChannelException;
+        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE && !closed) throw error;
       }
     }
   }
