@@ -4,13 +4,19 @@
 //! ready may always be replaced: nothing is lost with it, and the new revision may be its cure. For every other one the quorum
 //! agrees first, a bookie announces its restart, and a broker hands its partitions over.
 
+use serde_json::Value;
+
 use super::{
     Action, Draft, Input, Quorum,
     consent::Consent,
     permission::{self, Permission},
     volumes,
 };
-use crate::{names::Role, observe::PodView, render::claim_of};
+use crate::{
+    names::{ANNOTATION_INPUTS, Role},
+    observe::PodView,
+    render::claim_of,
+};
 
 /// Entries that a member of the quorum may be behind and still count as caught up.
 const CAUGHT_UP: u64 = 1_000;
@@ -53,6 +59,7 @@ pub(super) fn plan(
             .waits_for
             .clone()
             .or_else(|| before.then(|| "the pods of the previous role".to_owned()))
+            .or_else(|| changing_set(input, draft, &rest).map(|set| format!("the update of {set}")))
             .or_else(|| safe(input, quorum, role, &rest));
         let order = order(quorum, role, rest);
         let at_once = match role {
@@ -96,6 +103,19 @@ pub(super) fn plan(
         };
         draft.say("Updated", false, reason, message);
     }
+}
+
+/// A StatefulSet of these pods that gets another template in this pass. If a change is being undone, they are not outdated at all.
+fn changing_set<'a>(input: &Input<'_>, draft: &Draft, pods: &[&'a PodView]) -> Option<&'a str> {
+    let inputs = |set: &Value| set["metadata"]["annotations"][ANNOTATION_INPUTS].clone();
+    pods.iter().filter_map(|pod| Some(pod.name.rsplit_once('-')?.0)).find(|name| {
+        let live = input.observed.children.get(&("StatefulSet".to_owned(), (*name).to_owned()));
+        draft.actions.iter().any(|action| {
+            matches!(action, Action::Apply(new) if new["kind"] == "StatefulSet"
+                && new["metadata"]["name"] == *name
+                && live.is_some_and(|live| inputs(live) != inputs(new)))
+        })
+    })
 }
 
 /// Its end would be that of a volume that is needed.

@@ -7,6 +7,7 @@ use super::world::World;
 use crate::{
     names::Role,
     observe::{CaProblem, CertificatesView, PublicCertificate},
+    plan::Action,
     render,
     stage::{
         Protection,
@@ -140,6 +141,30 @@ fn no_broker_is_replaced_while_a_ca_file_is_missing() {
     world.observed.certificates = Some(CertificatesView { missing_ca_file, ..issued() });
     assert!(world.replaced().is_empty());
     assert_eq!(world.plan().verdict.reason, "WaitingForCertificate");
+}
+
+#[test]
+fn no_broker_is_replaced_when_a_pending_change_is_undone() {
+    let mut world = World::settled(1, 3, 1);
+    roll(&mut world, Required);
+    let apply = |world: &mut World| {
+        let set = world.plan().actions.into_iter().find_map(|action| match action {
+            Action::Apply(set) if set["kind"] == "StatefulSet" && set["metadata"]["name"] == "c-broker" => {
+                Some(*set)
+            }
+            _ => None,
+        });
+        world.observed.children.insert(("StatefulSet".to_owned(), "c-broker".to_owned()), set.unwrap());
+    };
+    world.change(&json!({"security": {"clientCa": {"name": "absent"}}}));
+    apply(&mut world);
+    world.pod("c-broker-0").revision = Some("r0".to_owned());
+    assert_eq!(world.replaced(), ["c-broker-0"]);
+
+    world.cluster.spec.security.as_mut().unwrap().client_ca = None;
+    assert!(world.replaced().is_empty());
+    apply(&mut world);
+    assert_eq!(world.replaced(), ["c-broker-0"], "a pod that is still outdated is replaced next");
 }
 
 #[test]
