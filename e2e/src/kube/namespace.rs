@@ -83,6 +83,12 @@ impl Namespace {
         })
     }
 
+    /// Appends [`Namespace::describe`] to an error. The cause comes first, because the test summary shows only a few lines.
+    #[must_use]
+    pub fn explain(&self, error: &anyhow::Error) -> anyhow::Error {
+        anyhow::anyhow!("{error:#}\n{}", self.describe())
+    }
+
     /// Pods, events and the end of logs: what a person would look at first.
     #[must_use]
     pub fn describe(&self) -> String {

@@ -52,7 +52,7 @@ fn the_example_is_applied_changed_pruned_and_reverted_from_a_bucket() -> Result<
         .and_then(|()| refused(&flux, ns))
         .and_then(|()| rejected(&flux, ns))
         .and_then(|()| quiet(&flux, ns));
-    all.with_context(|| namespace.describe())
+    all.map_err(|error| namespace.explain(&error))
 }
 
 fn object(ns: &str) -> Result<Value> {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
     Forward, Namespace, apply, client, condition, consume_numbers, image, kubectl, list, produce_numbers,
@@ -33,7 +33,7 @@ fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
         ensure!(running == 3, "{running} of 3 run");
         Ok(Some(()))
     })
-    .with_context(|| namespace.describe())?;
+    .map_err(|error| namespace.explain(&error))?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let cluster = uuid::Uuid::new_v4().as_bytes().to_vec();
     until("the quorum to be made", LIMIT, || {
@@ -46,14 +46,14 @@ fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
             Ok(Some(()))
         })
     })
-    .with_context(|| namespace.describe())?;
+    .map_err(|error| namespace.explain(&error))?;
     let first = ready_pods(&namespace, &[])?;
 
     // A pod can be ready before its name is in the DNS.
     until("a client to reach the broker", LIMIT, || {
         client(ns, "broker", &["topic", "list"], "", LIMIT).map(Some)
     })
-    .with_context(|| namespace.describe())?;
+    .map_err(|error| namespace.explain(&error))?;
     namespace.create_topic("broker", "orders", 4)?;
     produce_numbers(ns, "broker", "orders", 1..=2000, LIMIT)?;
     // All pods at once: nobody may need another one to be ready first.
@@ -61,7 +61,7 @@ fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
     // On a busy node, seven pods take longer to start than a client waits for a broker.
     ready_pods(&namespace, &first)?;
     let found = until("the records", LIMIT, || consume_numbers(ns, "broker", "orders", LIMIT).map(Some))
-        .with_context(|| namespace.describe())?;
+        .map_err(|error| namespace.explain(&error))?;
     ensure!(found == (1..=2000).collect(), "{} of 2000 records", found.len());
     seen("3 + 3 + 1 pods by hand: 2 000 records, all pods killed at once, all 2 000 are there")
 }
@@ -76,7 +76,7 @@ fn ready_pods(namespace: &Namespace, former: &[Value]) -> Result<Vec<Value>> {
         ensure!(new.len() == 7, "{} of 7 are ready", new.len());
         Ok(Some(new))
     })
-    .with_context(|| namespace.describe())
+    .map_err(|error| namespace.explain(&error))
 }
 
 fn address(ns: &str, set: &str, pod: &str) -> String {

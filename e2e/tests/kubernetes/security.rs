@@ -65,7 +65,7 @@ fn pods_reach_only_their_own_topics_while_certificates_rotate() -> Result<()> {
         check_missing_client_ca(&home)?;
         Ok(load)
     };
-    let load = steps().with_context(|| home.describe())?;
+    let load = steps().map_err(|error| home.explain(&error))?;
     ensure!(pod_lives(home.name())? == pods, "a pod was restarted:\n{}", home.describe());
     seen(format!("each pod reached only its own topic; the CA rotated without a failed request: {load}"))
 }

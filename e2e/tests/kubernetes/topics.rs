@@ -102,7 +102,7 @@ fn a_topic_lives_from_its_creation_to_its_purge() -> Result<()> {
         .and_then(|()| deleted_and_undeleted(&place))
         .and_then(|()| only_when_empty(&place))
         .and_then(|()| purged(&place));
-    all.with_context(|| place.namespace.describe())
+    all.map_err(|error| place.namespace.explain(&error))
 }
 
 fn created_and_grown(place: &Place) -> Result<()> {
@@ -172,7 +172,7 @@ fn purged(place: &Place) -> Result<()> {
 fn of_all_who_want_a_topic_one_has_it() -> Result<()> {
     let place = Place::new("claims")?;
     let all = two_objects(&place).and_then(|()| adopted(&place));
-    all.with_context(|| place.namespace.describe())
+    all.map_err(|error| place.namespace.explain(&error))
 }
 
 /// Two Topics for one topic: one wins, the loser says whom it lost to, and takes over when it is free.
