@@ -130,7 +130,7 @@ fn manifests(home: &str, tenant: &str) -> Value {
         { "name": "grpc", "port": 7450, "protocol": "GRPC" },
         { "name": "kafka", "port": 9092, "protocol": "Kafka" },
     ]);
-    let settings = json!({ "spec": { "listeners": listeners, "tls": { "rotationDelay": "20s" } } });
+    let settings = json!({ "spec": { "listeners": listeners, "tls": { "rotationDelay": "1h" } } });
     let settings = merged(&settings, &json!({ "spec": { "access": { "topicNamespaces": [tenant] } } }));
     let cluster_ref = json!({ "name": CLUSTER, "namespace": home });
     let outside = json!({ "metadata": { "namespace": tenant }, "spec": { "clusterRef": cluster_ref } });
@@ -260,12 +260,17 @@ fn rotate_under_load(home: &str, app: &App<'_>) -> Result<String> {
         Ok((started || load.is_finished()).then_some(()))
     })?;
     annotate(home, "cluster", CLUSTER, "tidemill.dev/rotate-ca", "1")?;
-    let mut rounds = 0;
+    let (mut rounds, mut has_new_ca) = (0, false);
     while !load.is_finished() {
         rounds += 1;
         app.cli(&["produce", app.topic], "during\n")?.ok()?;
         // A change to a pod makes the kubelet update its volumes now instead of within two minutes.
         annotate(app.namespace, "pod", APP, "tidemill.dev/e2e-round", &rounds.to_string())?;
+        // A slow kubelet could miss any fixed delay, so it ends when the client has the new CA.
+        if !has_new_ca && app.consume(app.topic)?.ok()?.stdout.contains("with the new CA") {
+            has_new_ca = true;
+            patch(home, "cluster", CLUSTER, &json!({ "spec": { "tls": { "rotationDelay": "0s" } } }))?;
+        }
         thread::park_timeout(Duration::from_secs(1));
     }
     let kafka = load.join().map_err(|_| anyhow!("the load panicked"))??.stdout;

@@ -20,6 +20,8 @@ use crate::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// Each listener checks its files at most four times a second, so a pod's other listeners may lag behind the one that was asked.
+const RELOAD_LAG: Duration = Duration::from_millis(300);
 /// A change of any annotation makes the kubelet refresh the pod's volumes.
 const ANNOTATION_REFRESH: &str = "tidemill.dev/certificates-refreshed";
 /// The annotation changes at most once in so many seconds, because each change causes another pass.
@@ -48,7 +50,11 @@ pub(super) async fn behind(
         tracing::debug!(address, %error, "the pod does not use the new CA yet");
         Some(pod.name.clone())
     });
-    Ok(futures::future::join_all(checks).await.into_iter().flatten().collect())
+    let behind: Vec<String> = futures::future::join_all(checks).await.into_iter().flatten().collect();
+    if step == Step::Issue && behind.is_empty() {
+        tokio::time::sleep(RELOAD_LAG).await;
+    }
+    Ok(behind)
 }
 
 /// In TLS 1.3 a client learns only from a response that its certificate was accepted. Any response will do.

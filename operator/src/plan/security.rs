@@ -36,9 +36,11 @@ pub fn certificate_lifetime(spec: &ClusterSpec) -> u64 {
 }
 
 /// Seconds that clients get to load a new CA. The default covers a kubelet's refresh of a mounted ConfigMap.
+/// An invalid value counts as the longest, so that it cannot cut a rotation short.
 #[must_use]
 pub fn rotation_delay(spec: &ClusterSpec) -> u64 {
-    spec.tls.as_ref().and_then(|tls| seconds(tls.rotation_delay.as_ref()?, &DELAYS)).unwrap_or(300)
+    let delay = spec.tls.as_ref().and_then(|tls| tls.rotation_delay.as_ref());
+    delay.map_or(300, |delay| seconds(delay, &DELAYS).unwrap_or(*DELAYS.end()))
 }
 
 /// Whether the spec has a setting that works only with internal TLS.

@@ -125,10 +125,12 @@ impl Connection {
 pub(crate) fn produce_until_rotated(address: &str, token_file: &str, topic: &str) -> Result<()> {
     let (old_cas, mut lasting) = (trusted()?, Connection::open(address, token_file)?);
     for round in 1_u64.. {
-        let has_new_ca = trusted()?.iter().all(|ca| !old_cas.contains(ca));
+        let cas = trusted()?;
+        let has_new_ca = cas.iter().all(|ca| !old_cas.contains(ca));
+        let value = if cas == old_cas { "load" } else { "load with the new CA" };
         let mut fresh =
             Connection::open(address, token_file).with_context(|| format!("connection {round}"))?;
-        fresh.produce(topic, "load").with_context(|| format!("round {round}, on a new connection"))?;
+        fresh.produce(topic, value).with_context(|| format!("round {round}, on a new connection"))?;
         lasting.produce(topic, "load").with_context(|| format!("round {round}, on the first connection"))?;
         if has_new_ca && fresh.server_certificate() != lasting.server_certificate() {
             writeln!(stdout(), "{} records on {round} new connections and a lasting one", 2 * round)?;

@@ -135,6 +135,9 @@ pub(super) struct Rotation {
     old: Option<Ca>,
     /// The operator cannot see what clients trust, so they get until this time.
     pub(super) issue_after: u64,
+    /// When `spec.tls.rotationDelay` began to count. `None` if the rotation has started by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    delayed_from: Option<u64>,
 }
 
 /// What the operator keeps about a Cluster in its own namespace.
@@ -202,6 +205,7 @@ impl State {
             old_roots: old.roots.to_owned(),
             old: None,
             issue_after: facts.now + facts.delay,
+            delayed_from: Some(facts.now),
         });
         Ok(Self { ca, rotation, request: facts.request.map(str::to_owned), domain, stage: Stage::Off })
     }
@@ -249,7 +253,8 @@ impl State {
                         old_bundle: self.ca.certificate.clone(),
                         old_roots: self.ca.roots().to_owned(),
                         old: Some(self.ca.clone()),
-                        issue_after: (facts.now + delay).min(self.ca.expires),
+                        issue_after: (facts.now + delay.unwrap_or(AUTOMATIC_DELAY)).min(self.ca.expires),
+                        delayed_from: delay.map(|_| facts.now),
                     });
                 }
                 next.request = request.map(str::to_owned).or(next.request);
@@ -260,9 +265,12 @@ impl State {
                 next.ca = old.clone();
                 next.rotation = None;
             }
-            // A request hurries the rotation that is under way. It stays open, and gets a CA of its own afterwards.
+            // A request hurries a rotation that has started by itself. It stays open, and gets a CA of its own afterwards.
             Some(r) if r.step == Step::Trust => {
-                if request.is_some() {
+                if let Some(start) = r.delayed_from {
+                    r.issue_after =
+                        (start + facts.delay).min(r.old.as_ref().map_or(u64::MAX, |old| old.expires));
+                } else if request.is_some() {
                     r.issue_after = r.issue_after.min(facts.now + facts.delay);
                 }
                 if facts.proven && facts.now >= r.issue_after {
@@ -275,15 +283,15 @@ impl State {
         Ok(next)
     }
 
-    /// The CA that replaces the current one now, if any, and how long clients have to load it.
-    fn successor(&self, facts: &Facts<'_>, requested: bool) -> Result<Option<(Ca, u64)>, CertError> {
+    /// The CA that replaces the current one now, if any, and the configured delay unless nobody has asked for it.
+    fn successor(&self, facts: &Facts<'_>, requested: bool) -> Result<Option<(Ca, Option<u64>)>, CertError> {
         Ok(match facts.desired {
-            Desired::Supplied(ca) if *ca != self.ca => Some((ca.clone(), facts.delay)),
+            Desired::Supplied(ca) if *ca != self.ca => Some((ca.clone(), Some(facts.delay))),
             Desired::Generated if requested || self.ca.ancestry.is_some() => {
-                Some((Ca::generate(facts.now)?, facts.delay))
+                Some((Ca::generate(facts.now)?, Some(facts.delay)))
             }
             Desired::Generated if facts.now + RENEW_BEFORE >= self.ca.expires => {
-                Some((Ca::generate(facts.now)?, AUTOMATIC_DELAY))
+                Some((Ca::generate(facts.now)?, None))
             }
             _ => None,
         })

@@ -33,6 +33,22 @@ fn a_requested_rotation_waits_for_pods_and_clients_at_each_step() {
 }
 
 #[test]
+fn a_changed_delay_applies_to_a_requested_rotation_that_is_under_way() {
+    let trust = stable().next(&at(0, Some("1"), true)).unwrap();
+    let with_delay = |state: &State, delay, after| {
+        state.next(&Facts { delay, ..at(after, Some("1"), true) }).unwrap().rotation.unwrap()
+    };
+    let longer = with_delay(&trust, DAY, 120);
+    assert_eq!((longer.step, longer.issue_after), (Step::Trust, NOW + DAY));
+    assert_eq!(with_delay(&trust, 10, 9).step, Step::Trust);
+    assert_eq!(with_delay(&trust, 10, 10).step, Step::Issue);
+
+    let due = LIFETIME - RENEW_BEFORE;
+    let automatic = stable().next(&at(due, None, true)).unwrap();
+    assert_eq!(automatic.next(&at(due + DAY, None, true)).unwrap(), automatic);
+}
+
+#[test]
 fn a_ca_is_replaced_a_year_before_it_expires_and_a_request_hurries_that() {
     let (old, due) = (stable(), LIFETIME - RENEW_BEFORE);
     assert_eq!(old.next(&at(due - 1, None, true)).unwrap(), old);
