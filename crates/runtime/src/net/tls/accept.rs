@@ -159,6 +159,17 @@ impl Acceptor {
         }
     }
 
+    /// Handles a client that has sent nothing in time. A Kafka client may stay silent until its first request.
+    ///
+    /// Any other is disconnected, so that it tries again. It may be a slow TLS client, and a response in plain text would tell it
+    /// that the server does not use TLS.
+    pub(super) fn silent(&self, stream: TcpStream) -> io::Result<Socket> {
+        match self.protocol {
+            Protocol::Kafka { plaintext: true } => self.plaintext(stream),
+            _ => Err(io::Error::new(io::ErrorKind::TimedOut, "the client sent nothing")),
+        }
+    }
+
     pub(super) async fn handshake(&self, stream: TcpStream) -> io::Result<Socket> {
         let io = BufReader::with_capacity(READ_BUFFER, stream);
         let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), io).await?;

@@ -75,8 +75,10 @@ impl Handshakes {
 }
 
 async fn accept(acceptor: &Acceptor, stream: TcpStream) -> io::Result<Socket> {
-    // A TLS client starts at once, but a plain text client may stay silent until its first request.
-    if !timeout(TIMEOUT, Acceptor::is_tls(&stream)).await.unwrap_or(Ok(false))? {
+    let Ok(is_tls) = timeout(TIMEOUT, Acceptor::is_tls(&stream)).await else {
+        return acceptor.silent(stream);
+    };
+    if !is_tls? {
         return acceptor.plaintext(stream);
     }
     let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");

@@ -131,6 +131,30 @@ async fn only_the_optional_mode_falls_back_to_plain_text() {
     assert_eq!(ask(&dial(Mode::Required), address).await.unwrap_err(), "the server does not use TLS");
 }
 
+#[tokio::test(start_paused = true)]
+async fn only_a_kafka_port_takes_a_silent_client_for_plain_text() {
+    let (ca, dir) = (authority(), TempDir::new().unwrap());
+    write(dir.path(), &ca.0.certificate, &issue(&ca, Role::Broker));
+    let tls = Arc::new(ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Optional).unwrap());
+    for (protocol, is_served) in [
+        (Protocol::Broker, false),
+        (Protocol::Internal, false),
+        (Protocol::Http, false),
+        (Protocol::Monitoring, false),
+        (Protocol::Kafka { plaintext: false }, false),
+        (Protocol::Kafka { plaintext: true }, true),
+    ] {
+        let listener = bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let mut client = tokio::net::TcpStream::connect(listener.local_addr()).await.unwrap();
+        let mut incoming = listener.with_acceptor(tls.acceptor(protocol)).incoming();
+        let served = tokio::select! {
+            socket = incoming.next() => socket.unwrap().is_ok(),
+            byte = client.read_u8() => byte.is_ok(),
+        };
+        assert_eq!(served, is_served, "{protocol:?}");
+    }
+}
+
 #[tokio::test]
 async fn new_files_are_used_and_broken_ones_are_not() {
     let (old, new) = (authority(), authority());
