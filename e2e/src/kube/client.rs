@@ -128,6 +128,13 @@ impl Job {
     }
 }
 
+/// The `resources` of a test's own containers: the CPU request of a Cluster's pods. Without one, a container gets 2 % of
+/// their share of a busy CPU, and stalls for seconds while another test runs.
+#[must_use]
+pub fn resources() -> Value {
+    json!({ "requests": { "cpu": "100m" } })
+}
+
 /// A pod that runs `tidemill` under the strictest rules, with a volume at /in.
 pub(super) fn pod(
     name: &str,
@@ -153,6 +160,7 @@ pub(super) fn pod(
                 "name": "tidemill",
                 "image": image()?,
                 "imagePullPolicy": "IfNotPresent",
+                "resources": resources(),
                 "args": args,
                 "env": [{ "name": "TIDEMILL_SERVER", "value": server(cluster, namespace) }],
                 "securityContext": {

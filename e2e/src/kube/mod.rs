@@ -18,7 +18,7 @@ mod stubs;
 mod turn;
 mod wait;
 
-pub use client::Job;
+pub use client::{Job, resources};
 pub use clients::{client, consume_numbers, produce_numbers};
 pub use cluster::{CLUSTER, Size, cluster, together, topic};
 pub use deployment::Deployment;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::json;
-use tidemill_e2e::kube::{Namespace, apply, exec, get, image, kubectl, seen, until};
+use tidemill_e2e::kube::{Namespace, apply, exec, get, image, kubectl, resources, seen, until};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -17,6 +17,7 @@ fn the_image_runs_under_the_strictest_rules_and_keeps_records() -> Result<()> {
             "name": name,
             "image": image().unwrap_or_default(),
             "imagePullPolicy": "IfNotPresent",
+            "resources": resources(),
             "command": command,
             "args": args,
             "securityContext": {

@@ -5,7 +5,8 @@ use std::{fs, path::Path, process::Command, time::Duration};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
-    CLUSTER, Job, Namespace, Size, checkout, client, cluster, image, kubectl, next_image, patch, seen, until,
+    CLUSTER, Job, Namespace, Size, checkout, client, cluster, image, kubectl, next_image, patch, resources,
+    seen, until,
 };
 
 use crate::merge::merged;
@@ -105,6 +106,7 @@ fn pod(program: &Path) -> Result<Value> {
                 "name": "java",
                 "image": image()?,
                 "imagePullPolicy": "IfNotPresent",
+                "resources": resources(),
                 "command": command,
                 "args": run,
                 "volumeMounts": mounts,

@@ -6,8 +6,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::Mount;
 use tidemill_e2e::kube::{
-    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, image, kubectl, seen,
-    together, topic, until,
+    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, image, kubectl, resources,
+    seen, together, topic, until,
 };
 
 use crate::merge::merged;
@@ -53,6 +53,7 @@ impl Minio {
                     "name": "minio",
                     "image": image()?,
                     "imagePullPolicy": "IfNotPresent",
+                    "resources": resources(),
                     "command": ["/minio", "server", "--address=:9000", "--certs-dir=/certs", "/data"],
                     "env": env.map(|(name, value)| json!({ "name": name, "value": value })),
                     "readinessProbe": { "httpGet": { "path": "/minio/health/cluster", "port": 9000 }, "periodSeconds": 1 },

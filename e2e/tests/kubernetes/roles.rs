@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use tidemill_e2e::kube::{
     Forward, Namespace, apply, client, condition, consume_numbers, image, kubectl, list, produce_numbers,
-    seen, until,
+    resources, seen, until,
 };
 use tidemill_proto::meta::{InitializeRequest, meta_client::MetaClient};
 
@@ -134,6 +134,7 @@ fn role(ns: &str, name: &str, replicas: u8, more: &[&str]) -> Result<Value> {
                                 "name": name,
                                 "image": image()?,
                                 "imagePullPolicy": "IfNotPresent",
+                                "resources": resources(),
                                 "args": args,
                                 "env": [{
                                     "name": "POD_NAME",

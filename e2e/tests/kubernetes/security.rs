@@ -9,7 +9,7 @@ use tidemill_e2e::{
     Finished,
     kube::{
         CLUSTER, Namespace, Operator, Size, apply, cluster, condition, delete, exec, get, image, kubectl,
-        kubectl_with, list, patch, seen, together, topic, until,
+        kubectl_with, list, patch, resources, seen, together, topic, until,
     },
 };
 
@@ -324,6 +324,7 @@ impl<'a> App<'a> {
                 "name": name,
                 "image": image,
                 "imagePullPolicy": "IfNotPresent",
+                "resources": resources(),
                 "args": args,
                 "env": [
                     { "name": "TIDEMILL_CA_FILE", "value": "/in/ca.crt" },
