@@ -183,9 +183,14 @@ pub(super) fn report(input: &Input<'_>, now: Protection, draft: &mut Draft) {
 }
 
 fn certificates_ready(view: &CertificatesView) -> (bool, &'static str, String) {
-    if let Some(file) = &view.missing_ca_file {
-        return (false, "WaitingForCertificate", format!("expected {file}"));
-    }
+    let (ready, reason, message) = issuance(view);
+    let Some(file) = &view.missing_ca_file else { return (ready, reason, message) };
+    let also = if reason == "Issued" { String::new() } else { format!("; {reason}: {message}") };
+    (false, "WaitingForCertificate", format!("expected {file}{also}"))
+}
+
+/// The state of the Cluster's own certificates and of their CA.
+fn issuance(view: &CertificatesView) -> (bool, &'static str, String) {
     match (&view.public, &view.ca_problem, &view.rotation) {
         (PublicCertificate::NoCertManager, ..) => {
             let message =

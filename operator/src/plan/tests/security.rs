@@ -141,6 +141,12 @@ fn no_broker_is_replaced_while_a_ca_file_is_missing() {
     world.observed.certificates = Some(CertificatesView { missing_ca_file, ..issued() });
     assert!(world.replaced().is_empty());
     assert_eq!(world.plan().verdict.reason, "WaitingForCertificate");
+    assert_eq!(world.plan().verdict.message, "expected a ConfigMap clients");
+
+    let problem = CaProblem::Unavailable("the Secret team does not exist".to_owned());
+    world.observed.certificates.as_mut().unwrap().ca_problem = Some(problem);
+    let message = world.plan().verdict.message;
+    assert!(message.starts_with("expected a ConfigMap clients; CAUnavailable: the Secret team"), "{message}");
 }
 
 #[test]
