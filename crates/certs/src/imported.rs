@@ -79,7 +79,7 @@ impl Imported {
             trusted.push(encode(block));
         }
         if !is_related {
-            return Err(invalid("ca.crt", "expected the CA that signed the last certificate in tls.crt"));
+            return Err(invalid("ca.crt", "expected the CA that signed a certificate in tls.crt"));
         }
         let certificate = encode(own);
         trusted.sort();

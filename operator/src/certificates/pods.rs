@@ -8,7 +8,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use serde_json::json;
-use tidemill_runtime::net::{self, Dialer};
+use tidemill_runtime::net::{self, Dialer, tls::RELOAD_INTERVAL};
 use tonic::codegen::http;
 use tower::{BoxError, ServiceExt};
 
@@ -20,8 +20,6 @@ use crate::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Each listener checks its files at most four times a second, so a pod's other listeners may lag behind the one that was asked.
-const RELOAD_LAG: Duration = Duration::from_millis(300);
 /// A change of any annotation makes the kubelet refresh the pod's volumes.
 const ANNOTATION_REFRESH: &str = "tidemill.dev/certificates-refreshed";
 /// The annotation changes at most once in so many seconds, because each change causes another pass.
@@ -52,7 +50,8 @@ pub(super) async fn behind(
     });
     let behind: Vec<String> = futures::future::join_all(checks).await.into_iter().flatten().collect();
     if step == Step::Issue && behind.is_empty() {
-        tokio::time::sleep(RELOAD_LAG).await;
+        // Each listener reloads its own files, so a pod's other listeners may lag behind the one that was asked.
+        tokio::time::sleep(RELOAD_INTERVAL).await;
     }
     Ok(behind)
 }

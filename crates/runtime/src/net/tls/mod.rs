@@ -30,7 +30,7 @@ pub use self::{
 };
 pub use self::{
     client::ClientTls,
-    pem::{Pem, TlsError},
+    pem::{Pem, RELOAD_INTERVAL, TlsError},
     role::{Mode, RoleTls},
 };
 

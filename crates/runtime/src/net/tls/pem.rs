@@ -18,7 +18,7 @@ use tidemill_types::text::UTF8_BOM;
 /// The largest PEM file, in bytes. A bundle of all public CAs has about a quarter of this.
 const MAX_BYTES: u64 = 1 << 20;
 /// Minimum time between two reads of the same files.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+pub const RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A certificate, key or TLS setting cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -77,9 +77,12 @@ impl Contents {
     /// Names the file that is at fault if this certificate cannot be used with `key`.
     pub(super) fn unusable_with(&self, key: &Self, error: &rustls::Error) -> TlsError {
         match error {
-            rustls::Error::InvalidCertificate(why) => self.invalid(format_args!(
-                "expected an X.509 version 3 certificate; older versions of OpenSSL write one only if it has an extension ({why})"
-            )),
+            // rustls has no variant for this error.
+            rustls::Error::InvalidCertificate(why) if why.to_string().contains("UnsupportedCertVersion") => self
+                .invalid("expected an X.509 version 3 certificate; older versions of OpenSSL write one only if it has an extension"),
+            rustls::Error::InvalidCertificate(why) => {
+                self.invalid(format_args!("expected a valid X.509 certificate ({why})"))
+            }
             _ => key.invalid(format_args!("expected the key of the certificate ({error})")),
         }
     }
@@ -142,7 +145,7 @@ impl<T> Reloading<T> {
 
     pub(super) fn current(&self) -> Arc<T> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.checked.elapsed() >= CHECK_INTERVAL {
+        if state.checked.elapsed() >= RELOAD_INTERVAL {
             state.checked = Instant::now();
             let error = self.reload(&mut state).err();
             if let Some(error) = error.as_ref().filter(|e| state.last_error.as_ref() != Some(e)) {

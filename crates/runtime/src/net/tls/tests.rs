@@ -172,6 +172,25 @@ async fn new_files_are_used_and_broken_ones_are_not() {
 }
 
 #[test]
+fn only_a_certificate_of_an_old_version_is_reported_as_one() {
+    use rustls::pki_types::{CertificateDer, pem::PemObject};
+
+    let (ca, dir) = (authority(), TempDir::new().unwrap());
+    let own = issue(&ca, Role::Meta);
+    let der = CertificateDer::from_pem_slice(own.certificate.as_bytes()).unwrap().to_vec();
+    let version = der.windows(5).position(|field| field == [0xa0, 3, 2, 1, 2]).unwrap() + 4;
+    for (at, expected) in [(version, "expected an X.509 version 3"), (0, "expected a valid X.509")] {
+        let mut changed = der.clone();
+        changed[at] = 0;
+        let body = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, changed);
+        let certificate = format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+        write(dir.path(), &ca.0.certificate, &KeyedCertificate { certificate, key: own.key.clone() });
+        let error = ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Off).unwrap_err().to_string();
+        assert!(error.contains(&format!("tls.crt\": {expected}")), "{error}");
+    }
+}
+
+#[test]
 fn unusable_files_are_named() {
     let (ca, dir) = (authority(), TempDir::new().unwrap());
     let error = || ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Required).unwrap_err().to_string();
