@@ -176,13 +176,13 @@ run_monitoring() {
 run_console() {
     require npm node chromium
     mkdir -p "$build/console"
-    if ! cmp -s console/tests/package-lock.json "$build/console/installed.json"; then
-        cp console/tests/package{,-lock}.json "$build/console/"
+    if ! cmp -s broker/console/tests/package-lock.json "$build/console/installed.json"; then
+        cp broker/console/tests/package{,-lock}.json "$build/console/"
         (cd "$build/console" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error)
-        cp console/tests/package-lock.json "$build/console/installed.json"
+        cp broker/console/tests/package-lock.json "$build/console/installed.json"
     fi
     rm -rf "$build/console/assets"
-    cp -r console/assets console/tests/*.js "$build/console/"
+    cp -r broker/console/assets broker/console/tests/*.js "$build/console/"
     (cd "$build/console" && node_modules/.bin/eslint . && TIDEMILL_BIN=$tidemill node --test console.test.js)
 }
 

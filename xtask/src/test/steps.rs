@@ -312,7 +312,7 @@ pub(super) static STEPS: &[Step] = &[
         after: &["build"],
         run: |job| {
             let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
-            job.exec(&job.workspace.program("sqs/tests/run.sh", args, "."))
+            job.exec(&job.workspace.program("broker/sqs/tests/run.sh", args, "."))
         },
     },
     Step {
@@ -323,7 +323,7 @@ pub(super) static STEPS: &[Step] = &[
         after: &["build"],
         run: |job| {
             let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
-            job.exec(&job.workspace.program("kafka/tests/run.sh", args, "."))
+            job.exec(&job.workspace.program("broker/kafka/tests/run.sh", args, "."))
         },
     },
     Step {

@@ -1,4 +1,4 @@
-//! Bugs that users of other systems have hit. Bugs 39 and 40 need brokers, and are in `broker/tests/cluster/queues`.
+//! Bugs that users of other systems have hit. Bugs 39 and 40 need brokers, and are in `broker/grpc/tests/cluster/queues`.
 
 use tidemill_queue::{Action, Message, Move, Reason, SettleError, keys};
 

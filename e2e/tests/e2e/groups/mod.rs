@@ -51,7 +51,7 @@ fn real_lines(least: usize) -> Result<Vec<String>> {
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut files = Vec::new();
-    for dir in ["broker/src", "client/src", "crates"] {
+    for dir in ["broker/grpc/src", "client/src", "crates"] {
         walk(&root.join(dir), &mut files)?;
     }
     files.sort();

@@ -2,11 +2,11 @@
 # Tests the SQS listener with real clients against a temporary cluster on loopback. Arguments are passed to pytest.
 # --full adds kombu's tests that depend on timing. TIDEMILL_BIN names the binary; the default is the debug build.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 clients=$target/sqs-clients
-here=sqs/tests
+here=broker/sqs/tests
 pip=("$clients/venv/bin/python" -m pip --quiet --disable-pip-version-check)
 
 # Runs install_NAME unless the files that pin its versions are unchanged.

@@ -13,7 +13,7 @@ from cluster import wait_until
 from helpers import WAIT
 
 CACHE = Path(os.environ["TIDEMILL_TEST_CACHE"])
-EXAMPLES = Path(__file__).parents[3] / "examples"
+EXAMPLES = Path(__file__).parents[4] / "examples"
 POMS = Path(__file__).parent / "java"
 TOOLS = "org.apache.kafka.tools"
 # These programs are short-lived, so the optimizing compiler would only cost CPU.

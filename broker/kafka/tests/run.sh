@@ -3,11 +3,11 @@
 # --full adds the suites in ecosystem/, which need a JDK, Maven, Go and Postgres. `-k test_streams` selects one.
 # TIDEMILL_BIN names the binary; the default is the debug build.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 clients=$target/kafka-clients
-here=kafka/tests
+here=broker/kafka/tests
 
 # The clients are installed again when the files that pin their versions change.
 pins=$(cat "$here/requirements.txt" "$here/node/package-lock.json")
