@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_runtime::{
     Clock, Metrics, Supervisor, SystemClock,
@@ -79,52 +80,54 @@ pub async fn start(
 ///
 /// # Errors
 /// As [`start`].
-pub async fn start_on(
+pub fn start_on<'a>(
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     config: BookieConfig,
-    supervisor: &Supervisor,
-    metrics: &Metrics,
-) -> Result<BookieHandle, BookieError> {
-    config.check()?;
-    let counters = Counters::default();
-    let part = supervisor.child();
-    let core = Core::new(config, part.clone(), counters.clone());
-    let listener = net::bind("bookie", core.config.listen).await?.with_tls(net::tls::Protocol::Internal);
-    let addr = listener.local_addr();
-    let (router, switch) = server::build(&core).await?;
-    // Served from the beginning, so that brokers hear "not ready" and tools see who is there.
-    let server = Server { router, listener, switch };
-    let serving = CancellationToken::new();
-    let (server_task, switch) = server.run(&core, &serving);
-    core.sup.health().waits_for(&core.health_key("boot"), "the bookie is starting");
-    let scanned = match boot::scan(disk, clock.clone(), &core, part.clone()).await {
-        Ok(scanned) => scanned,
-        Err(e) => {
-            core.sup.health().has(&core.health_key("boot"));
-            part.token().cancel();
-            serving.cancel();
-            // Freed before the error is told: the caller may try again on the same port.
-            let _ended = server_task.await;
-            return Err(e);
-        }
-    };
-    let report = scanned.report();
-    let id = report.bookie;
-    core.found(id, report.cluster);
-    metrics.register("bookie", &[("member", &core.config.name)], |r| {
-        counters.register(r);
-        r.register_collector(Box::new(EngineCollector(Arc::downgrade(&core))));
-    });
-    let stopped = CancellationToken::new();
-    let handle = BookieHandle { addr, id, stop: part.token().clone(), stopped: stopped.clone() };
-    let life = Life { core, clock, addr, switch, whole: supervisor.clone(), serving, server_task };
-    let done = stopped.drop_guard();
-    supervisor.spawn("bookie", async move {
-        life.run(scanned).await;
-        drop(done);
-    });
-    Ok(handle)
+    supervisor: &'a Supervisor,
+    metrics: &'a Metrics,
+) -> BoxFuture<'a, Result<BookieHandle, BookieError>> {
+    Box::pin(async move {
+        config.check()?;
+        let counters = Counters::default();
+        let part = supervisor.child();
+        let core = Core::new(config, part.clone(), counters.clone());
+        let listener = net::bind("bookie", core.config.listen).await?.with_tls(net::tls::Protocol::Internal);
+        let addr = listener.local_addr();
+        let (router, switch) = server::build(&core).await?;
+        // Served from the beginning, so that brokers hear "not ready" and tools see who is there.
+        let server = Server { router, listener, switch };
+        let serving = CancellationToken::new();
+        let (server_task, switch) = server.run(&core, &serving);
+        core.sup.health().waits_for(&core.health_key("boot"), "the bookie is starting");
+        let scanned = match boot::scan(disk, clock.clone(), &core, part.clone()).await {
+            Ok(scanned) => scanned,
+            Err(e) => {
+                core.sup.health().has(&core.health_key("boot"));
+                part.token().cancel();
+                serving.cancel();
+                // Freed before the error is told: the caller may try again on the same port.
+                let _ended = server_task.await;
+                return Err(e);
+            }
+        };
+        let report = scanned.report();
+        let id = report.bookie;
+        core.found(id, report.cluster);
+        metrics.register("bookie", &[("member", &core.config.name)], |r| {
+            counters.register(r);
+            r.register_collector(Box::new(EngineCollector(Arc::downgrade(&core))));
+        });
+        let stopped = CancellationToken::new();
+        let handle = BookieHandle { addr, id, stop: part.token().clone(), stopped: stopped.clone() };
+        let life = Life { core, clock, addr, switch, whole: supervisor.clone(), serving, server_task };
+        let done = stopped.drop_guard();
+        supervisor.spawn("bookie", async move {
+            life.run(scanned).await;
+            drop(done);
+        });
+        Ok(handle)
+    })
 }
 
 struct Server {

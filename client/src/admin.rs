@@ -1,5 +1,6 @@
 //! Changing and inspecting a cluster.
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
@@ -85,26 +86,28 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC` (not when an earlier try of this call may have deleted it), or no success within the deadline.
-    pub async fn delete_topic(&self, name: &str) -> Result<(), ClientError> {
-        let repeated = std::sync::atomic::AtomicBool::new(false);
-        let done = self
-            .client
-            .call_any(&format!("delete topic {name}"), |call| {
-                repeated.store(call.repeated, std::sync::atomic::Ordering::Relaxed);
-                let request = self.epoch.request(&call, v1::DeleteTopicRequest { name: name.to_owned() });
-                async move { call.admin().delete_topic(request).await }
-            })
-            .await;
-        self.client.inner.topology.forget(name);
-        match done {
-            Err(e)
-                if e.code == Some(ErrorCode::UnknownTopic)
-                    && repeated.load(std::sync::atomic::Ordering::Relaxed) =>
-            {
-                Ok(())
+    pub fn delete_topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let repeated = std::sync::atomic::AtomicBool::new(false);
+            let done = self
+                .client
+                .call_any(&format!("delete topic {name}"), |call| {
+                    repeated.store(call.repeated, std::sync::atomic::Ordering::Relaxed);
+                    let request = self.epoch.request(&call, v1::DeleteTopicRequest { name: name.to_owned() });
+                    async move { call.admin().delete_topic(request).await }
+                })
+                .await;
+            self.client.inner.topology.forget(name);
+            match done {
+                Err(e)
+                    if e.code == Some(ErrorCode::UnknownTopic)
+                        && repeated.load(std::sync::atomic::Ordering::Relaxed) =>
+                {
+                    Ok(())
+                }
+                other => other.map(|_| ()),
             }
-            other => other.map(|_| ()),
-        }
+        })
     }
 
     /// Topics (all when none is named), partitions, owners and brokers.
@@ -123,158 +126,187 @@ impl Admin {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, `OFFSET_OUT_OF_RANGE` beyond the end, or no success within the deadline.
-    pub async fn delete_records(
-        &self,
-        topic: &str,
+    pub fn delete_records<'a>(
+        &'a self,
+        topic: &'a str,
         partition: u32,
         before: Option<i64>,
-    ) -> Result<v1::DeleteRecordsResponse, ClientError> {
-        let request =
-            v1::DeleteRecordsRequest { topic: topic.to_owned(), partition, before: before.unwrap_or(-1) };
-        self.client
-            .call_any(&format!("delete records of {topic}/{partition}"), |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().delete_records(request).await }
-            })
-            .await
+    ) -> BoxFuture<'a, Result<v1::DeleteRecordsResponse, ClientError>> {
+        Box::pin(async move {
+            let request =
+                v1::DeleteRecordsRequest { topic: topic.to_owned(), partition, before: before.unwrap_or(-1) };
+            self.client
+                .call_any(&format!("delete records of {topic}/{partition}"), |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().delete_records(request).await }
+                })
+                .await
+        })
     }
 
     /// The state of the cluster's bucket, or `None` if it has none.
     ///
     /// # Errors
     /// No response within the deadline.
-    pub async fn offload_status(&self) -> Result<Option<v1::OffloadStatus>, ClientError> {
-        let response = self.client.call_any("describe the bucket", |call| {
-            let request = self.epoch.request(&call, v1::DescribeOffloadRequest {});
-            async move { call.admin().describe_offload(request).await }
-        });
-        response.await.map(|r| r.status)
+    pub fn offload_status(&self) -> BoxFuture<'_, Result<Option<v1::OffloadStatus>, ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("describe the bucket", |call| {
+                let request = self.epoch.request(&call, v1::DescribeOffloadRequest {});
+                async move { call.admin().describe_offload(request).await }
+            });
+            response.await.map(|r| r.status)
+        })
     }
 
     /// The offsets and bytes of a partition on the bookies and in the bucket.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or no response within the deadline.
-    pub async fn describe_tiers(
-        &self,
-        topic: &str,
+    pub fn describe_tiers<'a>(
+        &'a self,
+        topic: &'a str,
         partition: u32,
-    ) -> Result<v1::PartitionTiers, ClientError> {
-        let response = self.client.call_any("describe the tiers", |call| {
-            let request = self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
-            async move { call.admin().describe_tiers(request).await }
-        });
-        response.await
+    ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("describe the tiers", |call| {
+                let request =
+                    self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
+                async move { call.admin().describe_tiers(request).await }
+            });
+            response.await
+        })
     }
 
     /// Starts to upload everything in a partition. It is done when `offloaded_end` reaches the returned `target`.
     ///
     /// # Errors
     /// `UNSUPPORTED` if the topic is not offloaded, and otherwise as [`Self::describe_tiers`].
-    pub async fn offload_partition(
-        &self,
-        topic: &str,
+    pub fn offload_partition<'a>(
+        &'a self,
+        topic: &'a str,
         partition: u32,
-    ) -> Result<v1::PartitionTiers, ClientError> {
-        let response = self.client.call_any("offload", |call| {
-            let request = self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
-            async move { call.admin().offload_partition(request).await }
-        });
-        response.await
+    ) -> BoxFuture<'a, Result<v1::PartitionTiers, ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("offload", |call| {
+                let request =
+                    self.epoch.request(&call, v1::TiersRequest { topic: topic.to_owned(), partition });
+                async move { call.admin().offload_partition(request).await }
+            });
+            response.await
+        })
     }
 
     /// Writes a catalog to the bucket, so that a restore includes everything that is offloaded and committed.
     ///
     /// # Errors
     /// `UNSUPPORTED` without a bucket, the store's error, or no success within the deadline.
-    pub async fn write_catalog(&self) -> Result<v1::WriteCatalogResponse, ClientError> {
-        let response = self.client.call_any("write the catalog", |call| {
-            let request = self.epoch.request(&call, v1::WriteCatalogRequest {});
-            async move { call.admin().write_catalog(request).await }
-        });
-        response.await
+    pub fn write_catalog(&self) -> BoxFuture<'_, Result<v1::WriteCatalogResponse, ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("write the catalog", |call| {
+                let request = self.epoch.request(&call, v1::WriteCatalogRequest {});
+                async move { call.admin().write_catalog(request).await }
+            });
+            response.await
+        })
     }
 
     /// Members, quorum, counts.
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub async fn cluster_status(&self) -> Result<v1::ClusterStatusResponse, ClientError> {
-        self.client
-            .call_any("cluster status", |call| {
-                let request = self.epoch.request(&call, v1::ClusterStatusRequest {});
-                async move { call.admin().cluster_status(request).await }
-            })
-            .await
+    pub fn cluster_status(&self) -> BoxFuture<'_, Result<v1::ClusterStatusResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any("cluster status", |call| {
+                    let request = self.epoch.request(&call, v1::ClusterStatusRequest {});
+                    async move { call.admin().cluster_status(request).await }
+                })
+                .await
+        })
     }
 
     /// One page of ledgers in order of id; `after` of the next page is the last id of this one.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, `UNKNOWN_LEDGER`, or no answer within the deadline.
-    pub async fn list_ledgers(
+    pub fn list_ledgers(
         &self,
         request: v1::ListLedgersRequest,
-    ) -> Result<v1::ListLedgersResponse, ClientError> {
-        self.client
-            .call_any("list ledgers", |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().list_ledgers(request).await }
-            })
-            .await
+    ) -> BoxFuture<'_, Result<v1::ListLedgersResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any("list ledgers", |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().list_ledgers(request).await }
+                })
+                .await
+        })
     }
 
     /// Owner, state and chain of a partition.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or no answer within the deadline.
-    pub async fn describe_partition(
-        &self,
-        topic: &str,
+    pub fn describe_partition<'a>(
+        &'a self,
+        topic: &'a str,
         partition: u32,
-    ) -> Result<v1::DescribePartitionResponse, ClientError> {
-        self.client
-            .call_any(&format!("describe partition {topic}/{partition}"), |call| {
-                let request = self
-                    .epoch
-                    .request(&call, v1::DescribePartitionRequest { topic: topic.to_owned(), partition });
-                async move { call.admin().describe_partition(request).await }
-            })
-            .await
+    ) -> BoxFuture<'a, Result<v1::DescribePartitionResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any(&format!("describe partition {topic}/{partition}"), |call| {
+                    let request = self
+                        .epoch
+                        .request(&call, v1::DescribePartitionRequest { topic: topic.to_owned(), partition });
+                    async move { call.admin().describe_partition(request).await }
+                })
+                .await
+        })
     }
 
     /// Wishes that a bookie (uuid or name) be emptied, or takes the wish back; answers at once.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (such as too few writable bookies without it), or no answer within the deadline.
-    pub async fn drain_bookie(&self, bookie: &str, undo: bool) -> Result<v1::BookieNeeds, ClientError> {
-        let request = v1::DrainBookieRequest { bookie: bookie.to_owned(), undo };
-        let what = format!("drain bookie {bookie}");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().drain_bookie(request).await }
-            })
-            .await?;
-        needs(&what, answer.bookie)
+    pub fn drain_bookie<'a>(
+        &'a self,
+        bookie: &'a str,
+        undo: bool,
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+        Box::pin(async move {
+            let request = v1::DrainBookieRequest { bookie: bookie.to_owned(), undo };
+            let what = format!("drain bookie {bookie}");
+            let answer = self
+                .client
+                .call_any(&what, |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().drain_bookie(request).await }
+                })
+                .await?;
+            needs(&what, answer.bookie)
+        })
     }
 
     /// Declares a bookie without a live session gone for good.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (it lives), or no answer within the deadline.
-    pub async fn mark_bookie_lost(&self, uuid: &str) -> Result<v1::BookieNeeds, ClientError> {
-        let request = v1::MarkBookieLostRequest { bookie: uuid.to_owned() };
-        let what = format!("declare bookie {uuid} lost");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().mark_bookie_lost(request).await }
-            })
-            .await?;
-        needs(&what, answer.bookie)
+    pub fn mark_bookie_lost<'a>(
+        &'a self,
+        uuid: &'a str,
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+        Box::pin(async move {
+            let request = v1::MarkBookieLostRequest { bookie: uuid.to_owned() };
+            let what = format!("declare bookie {uuid} lost");
+            let answer = self
+                .client
+                .call_any(&what, |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().mark_bookie_lost(request).await }
+                })
+                .await?;
+            needs(&what, answer.bookie)
+        })
     }
 
     /// Retires a draining or lost bookie for ever, if nothing needs it: true. False: what needs it stands in the answer.
@@ -282,34 +314,44 @@ impl Admin {
     /// # Errors
     /// `UNKNOWN_BOOKIE`, `WRONG_STATE` (neither draining nor lost), or no answer within the deadline, which does not mean
     /// that it is retired.
-    pub async fn retire_bookie(&self, uuid: &str) -> Result<(bool, v1::BookieNeeds), ClientError> {
-        let request = v1::RetireBookieRequest { bookie: uuid.to_owned() };
-        let what = format!("retire bookie {uuid}");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().retire_bookie(request).await }
-            })
-            .await?;
-        Ok((answer.retired, needs(&what, answer.bookie)?))
+    pub fn retire_bookie<'a>(
+        &'a self,
+        uuid: &'a str,
+    ) -> BoxFuture<'a, Result<(bool, v1::BookieNeeds), ClientError>> {
+        Box::pin(async move {
+            let request = v1::RetireBookieRequest { bookie: uuid.to_owned() };
+            let what = format!("retire bookie {uuid}");
+            let answer = self
+                .client
+                .call_any(&what, |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().retire_bookie(request).await }
+                })
+                .await?;
+            Ok((answer.retired, needs(&what, answer.bookie)?))
+        })
     }
 
     /// State of a bookie (uuid or name) and what still needs it.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, or no answer within the deadline.
-    pub async fn describe_bookie(&self, bookie: &str) -> Result<v1::BookieNeeds, ClientError> {
-        let request = v1::DescribeBookieRequest { bookie: bookie.to_owned() };
-        let what = format!("describe bookie {bookie}");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.admin().describe_bookie(request).await }
-            })
-            .await?;
-        needs(&what, answer.bookie)
+    pub fn describe_bookie<'a>(
+        &'a self,
+        bookie: &'a str,
+    ) -> BoxFuture<'a, Result<v1::BookieNeeds, ClientError>> {
+        Box::pin(async move {
+            let request = v1::DescribeBookieRequest { bookie: bookie.to_owned() };
+            let what = format!("describe bookie {bookie}");
+            let answer = self
+                .client
+                .call_any(&what, |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.admin().describe_bookie(request).await }
+                })
+                .await?;
+            needs(&what, answer.bookie)
+        })
     }
 
     /// Closes a ledger that recovery cannot decide, at the last provable entry. What cannot be proved is lost for good; readers are
@@ -318,24 +360,28 @@ impl Admin {
     /// # Errors
     /// `UNKNOWN_LEDGER`, `WRONG_STATE` (recovery decides it, a bookie may still come back, or nothing is lost),
     /// `NOT_ENOUGH_BOOKIES` for what is left, or no answer within the deadline. After any error it may be repeated.
-    pub async fn force_close_ledger(
+    pub fn force_close_ledger(
         &self,
         ledger: u64,
         execute: bool,
-    ) -> Result<(v1::Ledger, Vec<v1::LostRecords>), ClientError> {
-        let request = v1::ForceCloseLedgerRequest { ledger, accept_loss: execute, dry_run: !execute };
-        let what = format!("force-close ledger {ledger}");
-        let answer = self
-            .client
-            .call_any(&what, |call| {
-                let request = self.epoch.request(&call, request);
-                async move { call.admin().force_close_ledger(request).await }
-            })
-            .await?;
-        match answer.ledger {
-            Some(l) => Ok((l, answer.lost)),
-            None => Err(ClientError::new(ErrorCode::Internal, format!("{what}: the response has no ledger"))),
-        }
+    ) -> BoxFuture<'_, Result<(v1::Ledger, Vec<v1::LostRecords>), ClientError>> {
+        Box::pin(async move {
+            let request = v1::ForceCloseLedgerRequest { ledger, accept_loss: execute, dry_run: !execute };
+            let what = format!("force-close ledger {ledger}");
+            let answer = self
+                .client
+                .call_any(&what, |call| {
+                    let request = self.epoch.request(&call, request);
+                    async move { call.admin().force_close_ledger(request).await }
+                })
+                .await?;
+            match answer.ledger {
+                Some(l) => Ok((l, answer.lost)),
+                None => {
+                    Err(ClientError::new(ErrorCode::Internal, format!("{what}: the response has no ledger")))
+                }
+            }
+        })
     }
 
     fn topic(&self, what: &str, topic: Option<v1::Topic>) -> Result<v1::Topic, ClientError> {

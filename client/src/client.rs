@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_runtime::retry::Backoff;
 use tidemill_types::ErrorCode;
@@ -32,45 +33,53 @@ impl Client {
     ///
     /// # Errors
     /// An address that does not parse, or no answer within [`ClientConfig::timeout`].
-    pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        Self::connect_with(config, Security::default()).await
+    pub fn connect(config: ClientConfig) -> BoxFuture<'static, Result<Self, ClientError>> {
+        Box::pin(async move { Self::connect_with(config, Security::default()).await })
     }
 
     /// Like [`Self::connect`], with TLS and credentials.
     ///
     /// # Errors
     /// Also a file that cannot be used, a rejected certificate, or rejected credentials. These are not retried.
-    pub async fn connect_with(config: ClientConfig, security: Security) -> Result<Self, ClientError> {
-        if config.servers.is_empty() || config.servers.len() > 1_000 {
-            return Err(ClientError::new(
-                ErrorCode::InvalidArgument,
-                format!("connect: invalid number of servers {}: expected 1 to 1000", config.servers.len()),
-            ));
-        }
-        let pool = Pool::new(config.clone(), security.load(&config.servers)?);
-        for server in &config.servers {
-            pool.channel(server)?;
-        }
-        let topology = Topology::new(&config.servers);
-        let client = Self {
-            inner: Arc::new(Inner {
-                config,
-                pool,
-                topology,
-                coordinators: crate::group::Coordinators::default(),
-            }),
-            isolation: Isolation::default(),
-        };
-        // A name that hardly exists keeps the answer small: only brokers and cluster id come.
-        let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await;
-        let described = described.map_err(|mut error| {
-            if error.message.ends_with("listener requires TLS") {
-                error.message += "; connect with https:// or the cluster's CA, and with credentials";
+    pub fn connect_with(
+        config: ClientConfig,
+        security: Security,
+    ) -> BoxFuture<'static, Result<Self, ClientError>> {
+        Box::pin(async move {
+            if config.servers.is_empty() || config.servers.len() > 1_000 {
+                return Err(ClientError::new(
+                    ErrorCode::InvalidArgument,
+                    format!(
+                        "connect: invalid number of servers {}: expected 1 to 1000",
+                        config.servers.len()
+                    ),
+                ));
             }
-            error
-        })?;
-        client.inner.pool.pin_cluster(&described.cluster);
-        Ok(client)
+            let pool = Pool::new(config.clone(), security.load(&config.servers)?);
+            for server in &config.servers {
+                pool.channel(server)?;
+            }
+            let topology = Topology::new(&config.servers);
+            let client = Self {
+                inner: Arc::new(Inner {
+                    config,
+                    pool,
+                    topology,
+                    coordinators: crate::group::Coordinators::default(),
+                }),
+                isolation: Isolation::default(),
+            };
+            // A name that hardly exists keeps the answer small: only brokers and cluster id come.
+            let described = client.describe_raw("connect", vec!["__connect".to_owned()]).await;
+            let described = described.map_err(|mut error| {
+                if error.message.ends_with("listener requires TLS") {
+                    error.message += "; connect with https:// or the cluster's CA, and with credentials";
+                }
+                error
+            })?;
+            client.inner.pool.pin_cluster(&described.cluster);
+            Ok(client)
+        })
     }
 
     /// A new connection to one broker, for the generated stubs in [`v1`]. It connects on first use, and does not retry or route.
@@ -97,8 +106,8 @@ impl Client {
     ///
     /// # Errors
     /// A configuration outside its limits, or no producer id within the deadline.
-    pub async fn producer(&self, config: ProducerConfig) -> Result<Producer, ClientError> {
-        Producer::start(self.clone(), config).await
+    pub fn producer(&self, config: ProducerConfig) -> BoxFuture<'_, Result<Producer, ClientError>> {
+        Box::pin(async move { Producer::start(self.clone(), config).await })
     }
 
     /// A consumer without assignment.
@@ -111,16 +120,19 @@ impl Client {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or no answer within the deadline.
-    pub async fn partitions(&self, topic: &str) -> Result<u32, ClientError> {
-        Ok(self.inner.topology.topic(self, topic).await?.partitions)
+    pub fn partitions<'a>(&'a self, topic: &'a str) -> BoxFuture<'a, Result<u32, ClientError>> {
+        Box::pin(async move { Ok(self.inner.topology.topic(self, topic).await?.partitions) })
     }
 
     /// Offsets by time, earliest or latest, of any partitions; results in the order of the queries.
     ///
     /// # Errors
     /// The first partition that cannot be answered within the deadline.
-    pub async fn list_offsets(&self, queries: &[OffsetQuery]) -> Result<Vec<OffsetResult>, ClientError> {
-        offsets::list(self, queries, self.deadline()).await
+    pub fn list_offsets<'a>(
+        &'a self,
+        queries: &'a [OffsetQuery],
+    ) -> BoxFuture<'a, Result<Vec<OffsetResult>, ClientError>> {
+        Box::pin(async move { offsets::list(self, queries, self.deadline()).await })
     }
 
     pub(crate) fn backoff(&self) -> Backoff {

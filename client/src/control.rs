@@ -1,5 +1,6 @@
 //! Declarative changes, as the operator and `tidemill apply` make them.
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 use tonic::{Request, Streaming};
@@ -23,13 +24,15 @@ macro_rules! calls {
                 /// # Errors
                 /// `STALE_OPERATOR_EPOCH` when another operator acquired the epoch; what the call's own page says; or no
                 /// success within the deadline.
-                pub async fn $name(&self, request: v1::$request) -> Result<v1::$response, ClientError> {
-                    self.client
-                        .call_any($what, |call| {
-                            let request = self.epoch.request(&call, request.clone());
-                            async move { call.control().$name(request).await }
-                        })
-                        .await
+                pub fn $name(&self, request: v1::$request) -> BoxFuture<'_, Result<v1::$response, ClientError>> {
+                    Box::pin(async move {
+                        self.client
+                            .call_any($what, |call| {
+                                let request = self.epoch.request(&call, request.clone());
+                                async move { call.control().$name(request).await }
+                            })
+                            .await
+                    })
                 }
             )*
         }
@@ -87,15 +90,17 @@ impl Control {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or no success within the deadline.
-    pub async fn acquire_operator_epoch(&self, holder: &str) -> Result<u64, ClientError> {
-        let answer = self
-            .client
-            .call_any("acquire the operator epoch", |call| {
-                let request = call.request(v1::AcquireOperatorEpochRequest { holder: holder.to_owned() });
-                async move { call.control().acquire_operator_epoch(request).await }
-            })
-            .await?;
-        Ok(answer.epoch)
+    pub fn acquire_operator_epoch<'a>(&'a self, holder: &'a str) -> BoxFuture<'a, Result<u64, ClientError>> {
+        Box::pin(async move {
+            let answer = self
+                .client
+                .call_any("acquire the operator epoch", |call| {
+                    let request = call.request(v1::AcquireOperatorEpochRequest { holder: holder.to_owned() });
+                    async move { call.control().acquire_operator_epoch(request).await }
+                })
+                .await?;
+            Ok(answer.epoch)
+        })
     }
 
     /// Every change of topics after a revision, in order; 0 begins with a reload. The stream has no deadline; when it breaks,
@@ -103,15 +108,17 @@ impl Control {
     ///
     /// # Errors
     /// No broker answered within the deadline.
-    pub async fn watch_topics(&self, from_revision: u64) -> Result<TopicEvents, ClientError> {
-        let stream = self
-            .client
-            .call_any("watch topics", |call| {
-                let request = self.epoch.mark(Request::new(v1::WatchTopicsRequest { from_revision }));
-                async move { call.control().watch_topics(request).await }
-            })
-            .await?;
-        Ok(TopicEvents { stream })
+    pub fn watch_topics(&self, from_revision: u64) -> BoxFuture<'_, Result<TopicEvents, ClientError>> {
+        Box::pin(async move {
+            let stream = self
+                .client
+                .call_any("watch topics", |call| {
+                    let request = self.epoch.mark(Request::new(v1::WatchTopicsRequest { from_revision }));
+                    async move { call.control().watch_topics(request).await }
+                })
+                .await?;
+            Ok(TopicEvents { stream })
+        })
     }
 }
 
@@ -126,13 +133,15 @@ impl TopicEvents {
     ///
     /// # Errors
     /// The stream broke: watch again from the last event's revision.
-    pub async fn next(&mut self) -> Result<Option<v1::TopicEvent>, ClientError> {
-        match self.stream.message().await {
-            Ok(Some(event)) if event.event.is_none() => {
-                Err(ClientError::new(ErrorCode::Internal, "watch topics: received an empty event"))
+    pub fn next(&mut self) -> BoxFuture<'_, Result<Option<v1::TopicEvent>, ClientError>> {
+        Box::pin(async move {
+            match self.stream.message().await {
+                Ok(Some(event)) if event.event.is_none() => {
+                    Err(ClientError::new(ErrorCode::Internal, "watch topics: received an empty event"))
+                }
+                Ok(event) => Ok(event),
+                Err(status) => Err(ClientError::from_status("watch topics", &status)),
             }
-            Ok(event) => Ok(event),
-            Err(status) => Err(ClientError::from_status("watch topics", &status)),
-        }
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1::{self, queues_client::QueuesClient};
 use tidemill_types::ErrorCode;
 use tonic::{Request, Response, Status};
@@ -62,208 +63,236 @@ impl Client {
 
 impl Queues {
     /// Creates a queue. A retry after a lost response succeeds if the queue exists as requested.
-    pub async fn create(&self, request: v1::CreateQueueRequest) -> Result<v1::Queue, ClientError> {
-        let what = format!("create queue {}", request.name);
-        self.client
-            .call_any_patiently(&what, Duration::ZERO, |call| {
-                let if_not_exists = request.if_not_exists || call.repeated;
-                let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
-                async move { call.queues().create_queue(request).await }
-            })
-            .await
+    pub fn create(&self, request: v1::CreateQueueRequest) -> BoxFuture<'_, Result<v1::Queue, ClientError>> {
+        Box::pin(async move {
+            let what = format!("create queue {}", request.name);
+            self.client
+                .call_any_patiently(&what, Duration::ZERO, |call| {
+                    let if_not_exists = request.if_not_exists || call.repeated;
+                    let request = call.request(v1::CreateQueueRequest { if_not_exists, ..request.clone() });
+                    async move { call.queues().create_queue(request).await }
+                })
+                .await
+        })
     }
 
     /// Changes settings. An empty value resets a key.
-    pub async fn alter(
-        &self,
-        name: &str,
+    pub fn alter<'a>(
+        &'a self,
+        name: &'a str,
         settings: HashMap<String, String>,
-    ) -> Result<v1::Queue, ClientError> {
-        let request = v1::AlterQueueRequest { name: name.to_owned(), settings };
-        self.call("alter", name, request, |mut stub, r| async move { stub.alter_queue(r).await }).await
+    ) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
+        Box::pin(async move {
+            let request = v1::AlterQueueRequest { name: name.to_owned(), settings };
+            self.call("alter", name, request, |mut stub, r| async move { stub.alter_queue(r).await }).await
+        })
     }
 
     /// All queues by name, without their counts.
-    pub async fn list(&self) -> Result<Vec<v1::Queue>, ClientError> {
-        let list = self.client.call_any("list queues", |call| {
-            let request = call.request(v1::ListQueuesRequest {});
-            async move { call.queues().list_queues(request).await }
-        });
-        Ok(list.await?.queues)
+    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::Queue>, ClientError>> {
+        Box::pin(async move {
+            let list = self.client.call_any("list queues", |call| {
+                let request = call.request(v1::ListQueuesRequest {});
+                async move { call.queues().list_queues(request).await }
+            });
+            Ok(list.await?.queues)
+        })
     }
 
     /// A queue with its counts.
-    pub async fn describe(&self, name: &str) -> Result<v1::Queue, ClientError> {
-        let request = v1::DescribeQueueRequest { name: name.to_owned() };
-        self.call("describe", name, request, |mut stub, r| async move { stub.describe_queue(r).await }).await
+    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::Queue, ClientError>> {
+        Box::pin(async move {
+            let request = v1::DescribeQueueRequest { name: name.to_owned() };
+            self.call("describe", name, request, |mut stub, r| async move { stub.describe_queue(r).await })
+                .await
+        })
     }
 
     /// Removes all messages, and returns how many there were.
-    pub async fn purge(&self, name: &str) -> Result<u64, ClientError> {
-        let request = v1::PurgeQueueRequest { name: name.to_owned() };
-        Ok(self
-            .call("purge", name, request, |mut stub, r| async move { stub.purge_queue(r).await })
-            .await?
-            .purged)
+    pub fn purge<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<u64, ClientError>> {
+        Box::pin(async move {
+            let request = v1::PurgeQueueRequest { name: name.to_owned() };
+            Ok(self
+                .call("purge", name, request, |mut stub, r| async move { stub.purge_queue(r).await })
+                .await?
+                .purged)
+        })
     }
 
     /// Moves up to `max` messages from the dead-letter queue `name` to `destination`, or each back to its origin. Returns how many
     /// it moved. Without `max`, it stops after as many messages as the queue held at the start, because they may fail again.
-    pub async fn redrive(
-        &self,
-        name: &str,
-        destination: Option<&str>,
+    pub fn redrive<'a>(
+        &'a self,
+        name: &'a str,
+        destination: Option<&'a str>,
         max: Option<u64>,
-    ) -> Result<u64, ClientError> {
-        let counts = self.describe(name).await?.counts.unwrap_or_default();
-        if let Some(destination) = destination {
-            // A wrong name is reported even if there is nothing to move.
-            self.describe(destination).await?;
-        }
-        let (max, mut total) = (max.unwrap_or(counts.available + counts.unread), 0);
-        while total < max {
-            let destination = destination.unwrap_or_default().to_owned();
-            let request =
-                v1::RedriveQueueRequest { name: name.to_owned(), destination, max_messages: max - total };
-            let response =
-                self.call("redrive", name, request, |mut stub, r| async move { stub.redrive_queue(r).await });
-            match response.await?.moved {
-                0 => break,
-                moved => total += moved,
+    ) -> BoxFuture<'a, Result<u64, ClientError>> {
+        Box::pin(async move {
+            let counts = self.describe(name).await?.counts.unwrap_or_default();
+            if let Some(destination) = destination {
+                // A wrong name is reported even if there is nothing to move.
+                self.describe(destination).await?;
             }
-        }
-        Ok(total)
+            let (max, mut total) = (max.unwrap_or(counts.available + counts.unread), 0);
+            while total < max {
+                let destination = destination.unwrap_or_default().to_owned();
+                let request =
+                    v1::RedriveQueueRequest { name: name.to_owned(), destination, max_messages: max - total };
+                let response = self
+                    .call("redrive", name, request, |mut stub, r| async move { stub.redrive_queue(r).await });
+                match response.await?.moved {
+                    0 => break,
+                    moved => total += moved,
+                }
+            }
+            Ok(total)
+        })
     }
 
     /// Deletes a queue, and its topic if that was created with it.
-    pub async fn delete(&self, name: &str) -> Result<(), ClientError> {
-        let what = format!("delete queue {name}");
-        let deleted = self.client.call_any_patiently(&what, Duration::ZERO, |call| {
-            let request = call.request(v1::DeleteQueueRequest { name: name.to_owned() });
-            async move {
-                match call.queues().delete_queue(request).await {
-                    // An earlier attempt deleted it.
-                    Err(status)
-                        if call.repeated
-                            && ClientError::from_status("", &status).code
-                                == Some(ErrorCode::UnknownQueue) =>
-                    {
-                        Ok(Response::new(v1::DeleteQueueResponse {}))
+    pub fn delete<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let what = format!("delete queue {name}");
+            let deleted = self.client.call_any_patiently(&what, Duration::ZERO, |call| {
+                let request = call.request(v1::DeleteQueueRequest { name: name.to_owned() });
+                async move {
+                    match call.queues().delete_queue(request).await {
+                        // An earlier attempt deleted it.
+                        Err(status)
+                            if call.repeated
+                                && ClientError::from_status("", &status).code
+                                    == Some(ErrorCode::UnknownQueue) =>
+                        {
+                            Ok(Response::new(v1::DeleteQueueResponse {}))
+                        }
+                        other => other,
                     }
-                    other => other,
                 }
-            }
-        });
-        deleted.await.map(drop)
+            });
+            deleted.await.map(drop)
+        })
     }
 
     /// Stores messages, and returns one result for each. A retry after a lost response stores a message twice unless it has a
     /// `dedup_id`.
-    pub async fn send(
-        &self,
-        queue: &str,
+    pub fn send<'a>(
+        &'a self,
+        queue: &'a str,
         messages: Vec<v1::OutgoingMessage>,
-    ) -> Result<Vec<Result<v1::SendResult, ClientError>>, ClientError> {
-        let request = v1::SendRequest { queue: queue.to_owned(), messages };
-        let response =
-            self.call("send to", queue, request, |mut stub, r| async move { stub.send(r).await }).await?;
-        let result = |r: v1::SendResult| match &r.error {
-            Some(error) => Err(ClientError::from_item(&format!("send to queue {queue}"), error)),
-            None => Ok(r),
-        };
-        Ok(response.results.into_iter().map(result).collect())
+    ) -> BoxFuture<'a, Result<Vec<Result<v1::SendResult, ClientError>>, ClientError>> {
+        Box::pin(async move {
+            let request = v1::SendRequest { queue: queue.to_owned(), messages };
+            let response =
+                self.call("send to", queue, request, |mut stub, r| async move { stub.send(r).await }).await?;
+            let result = |r: v1::SendResult| match &r.error {
+                Some(error) => Err(ClientError::from_item(&format!("send to queue {queue}"), error)),
+                None => Ok(r),
+            };
+            Ok(response.results.into_iter().map(result).collect())
+        })
     }
 
     /// Leases up to `max_messages` for the queue's lease duration, and waits up to `wait` (at most 5 minutes) for the first.
-    pub async fn receive(
-        &self,
-        queue: &str,
+    pub fn receive<'a>(
+        &'a self,
+        queue: &'a str,
         max_messages: u32,
         wait: Duration,
-    ) -> Result<v1::ReceiveResponse, ClientError> {
-        let (queue, wait_ms) = (queue.to_owned(), millis(wait));
-        self.receive_with(v1::ReceiveRequest {
-            queue,
-            max_messages,
-            wait_ms,
-            ..v1::ReceiveRequest::default()
+    ) -> BoxFuture<'a, Result<v1::ReceiveResponse, ClientError>> {
+        Box::pin(async move {
+            let (queue, wait_ms) = (queue.to_owned(), millis(wait));
+            self.receive_with(v1::ReceiveRequest {
+                queue,
+                max_messages,
+                wait_ms,
+                ..v1::ReceiveRequest::default()
+            })
+            .await
         })
-        .await
     }
 
     /// Like [`Self::receive`], with all options. A request without an `attempt_id` gets a random one, so that a retry after a
     /// lost response returns the same leases and costs no delivery.
-    pub async fn receive_with(
+    pub fn receive_with(
         &self,
         mut request: v1::ReceiveRequest,
-    ) -> Result<v1::ReceiveResponse, ClientError> {
-        if request.attempt_id.is_empty() {
-            request.attempt_id = format!("{:032x}", rand::random::<u128>());
-        }
-        let (what, wait) =
-            (format!("receive from queue {}", request.queue), Duration::from_millis(request.wait_ms.into()));
-        self.client
-            .call_any_patiently(&what, wait, |call| {
-                let request = call.request(request.clone());
-                async move { call.queues().receive(request).await }
-            })
-            .await
+    ) -> BoxFuture<'_, Result<v1::ReceiveResponse, ClientError>> {
+        Box::pin(async move {
+            if request.attempt_id.is_empty() {
+                request.attempt_id = format!("{:032x}", rand::random::<u128>());
+            }
+            let (what, wait) = (
+                format!("receive from queue {}", request.queue),
+                Duration::from_millis(request.wait_ms.into()),
+            );
+            self.client
+                .call_any_patiently(&what, wait, |call| {
+                    let request = call.request(request.clone());
+                    async move { call.queues().receive(request).await }
+                })
+                .await
+        })
     }
 
     /// Settles one message. It fails with `RECEIPT_EXPIRED` if the lease is over.
-    pub async fn settle(
-        &self,
-        queue: &str,
-        receipt: &str,
+    pub fn settle<'a>(
+        &'a self,
+        queue: &'a str,
+        receipt: &'a str,
         settlement: Settlement,
-    ) -> Result<(), ClientError> {
-        let refused = self.settle_all(queue, vec![receipt.to_owned()], settlement).await?;
-        refused.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let refused = self.settle_all(queue, vec![receipt.to_owned()], settlement).await?;
+            refused.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
+        })
     }
 
     /// Settles up to 10 000 messages in the same way. Returns the index and the error of each receipt that was refused.
-    pub async fn settle_all(
-        &self,
-        name: &str,
+    pub fn settle_all<'a>(
+        &'a self,
+        name: &'a str,
         receipts: Vec<String>,
         settlement: Settlement,
-    ) -> Result<Vec<(usize, ClientError)>, ClientError> {
-        let (queue, what) = (name.to_owned(), "settle a message of");
-        let release = async |request| {
-            self.call(what, name, request, |mut stub, r| async move { stub.release(r).await }).await
-        };
-        let response = match settlement {
-            Settlement::Acknowledge => {
-                let request = v1::AcknowledgeRequest { queue, receipts };
-                self.call(what, name, request, |mut stub, r| async move { stub.acknowledge(r).await }).await
-            }
-            Settlement::Release { delay, error } => {
-                let delay_ms = delay.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
-                release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false }).await
-            }
-            Settlement::Return => {
-                release(v1::ReleaseRequest {
-                    queue,
-                    receipts,
-                    not_started: true,
-                    ..v1::ReleaseRequest::default()
-                })
-                .await
-            }
-            Settlement::Reject { error } => {
-                let request = v1::RejectRequest { queue, receipts, error };
-                self.call(what, name, request, |mut stub, r| async move { stub.reject(r).await }).await
-            }
-            Settlement::Extend(lease) => {
-                let request = v1::ExtendRequest { queue, receipts, lease_ms: lease.map(millis) };
-                self.call(what, name, request, |mut stub, r| async move { stub.extend(r).await }).await
-            }
-        }?;
-        let what = format!("{what} queue {name}");
-        let refusal = |r: v1::RefusedReceipt| {
-            (r.index as usize, ClientError::from_item(&what, &r.error.unwrap_or_default()))
-        };
-        Ok(response.refused.into_iter().map(refusal).collect())
+    ) -> BoxFuture<'a, Result<Vec<(usize, ClientError)>, ClientError>> {
+        Box::pin(async move {
+            let (queue, what) = (name.to_owned(), "settle a message of");
+            let release = async |request| {
+                self.call(what, name, request, |mut stub, r| async move { stub.release(r).await }).await
+            };
+            let response = match settlement {
+                Settlement::Acknowledge => {
+                    let request = v1::AcknowledgeRequest { queue, receipts };
+                    self.call(what, name, request, |mut stub, r| async move { stub.acknowledge(r).await })
+                        .await
+                }
+                Settlement::Release { delay, error } => {
+                    let delay_ms = delay.map(|d| u64::try_from(d.as_millis()).unwrap_or(u64::MAX));
+                    release(v1::ReleaseRequest { queue, receipts, delay_ms, error, not_started: false }).await
+                }
+                Settlement::Return => {
+                    release(v1::ReleaseRequest {
+                        queue,
+                        receipts,
+                        not_started: true,
+                        ..v1::ReleaseRequest::default()
+                    })
+                    .await
+                }
+                Settlement::Reject { error } => {
+                    let request = v1::RejectRequest { queue, receipts, error };
+                    self.call(what, name, request, |mut stub, r| async move { stub.reject(r).await }).await
+                }
+                Settlement::Extend(lease) => {
+                    let request = v1::ExtendRequest { queue, receipts, lease_ms: lease.map(millis) };
+                    self.call(what, name, request, |mut stub, r| async move { stub.extend(r).await }).await
+                }
+            }?;
+            let what = format!("{what} queue {name}");
+            let refusal = |r: v1::RefusedReceipt| {
+                (r.index as usize, ClientError::from_item(&what, &r.error.unwrap_or_default()))
+            };
+            Ok(response.refused.into_iter().map(refusal).collect())
+        })
     }
 
     async fn call<Q: Clone, R, A: Future<Output = Result<Response<R>, Status>>>(

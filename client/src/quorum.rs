@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_proto::{
     bookie::{GetInfoRequest, bookie_control_client::BookieControlClient},
     meta::{InitializeRequest, StatusRequest, meta_client::MetaClient},
@@ -80,18 +81,20 @@ fn id(bytes: &[u8]) -> Option<Uuid> {
 ///
 /// # Errors
 /// An address that does not parse, or no response within `wait`.
-pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, ClientError> {
-    let mut stub = MetaClient::new(channel(Role::Meta, address)?);
-    let s = ask(&format!("status of meta {address}"), wait, stub.status(StatusRequest {})).await?;
-    let cluster = id(&s.cluster).map(ClusterId);
-    Ok(MetaReport {
-        empty: s.role == "uninitialized" && cluster.is_none(),
-        cluster,
-        member: id(&s.member).map(MemberId),
-        node: s.node,
-        role: s.role,
-        voters: s.voters.into_iter().map(|v| v.address).collect(),
-        version: s.version,
+pub fn meta_report(address: &str, wait: Duration) -> BoxFuture<'_, Result<MetaReport, ClientError>> {
+    Box::pin(async move {
+        let mut stub = MetaClient::new(channel(Role::Meta, address)?);
+        let s = ask(&format!("status of meta {address}"), wait, stub.status(StatusRequest {})).await?;
+        let cluster = id(&s.cluster).map(ClusterId);
+        Ok(MetaReport {
+            empty: s.role == "uninitialized" && cluster.is_none(),
+            cluster,
+            member: id(&s.member).map(MemberId),
+            node: s.node,
+            role: s.role,
+            voters: s.voters.into_iter().map(|v| v.address).collect(),
+            version: s.version,
+        })
     })
 }
 
@@ -99,18 +102,20 @@ pub async fn meta_report(address: &str, wait: Duration) -> Result<MetaReport, Cl
 ///
 /// # Errors
 /// An address that does not parse, or no response within `wait`.
-pub async fn bookie_report(address: &str, wait: Duration) -> Result<BookieReport, ClientError> {
-    let mut stub = BookieControlClient::new(channel(Role::Bookie, address)?);
-    let request = GetInfoRequest { identity: None };
-    let info = ask(&format!("status of bookie {address}"), wait, stub.get_info(request)).await?;
-    let identity = info.identity.unwrap_or_default();
-    let cluster = id(&identity.cluster).map(ClusterId);
-    Ok(BookieReport {
-        cookie: cluster.is_some(),
-        cluster,
-        member: id(&identity.bookie).map(MemberId),
-        state: info.state,
-        version: info.version,
+pub fn bookie_report(address: &str, wait: Duration) -> BoxFuture<'_, Result<BookieReport, ClientError>> {
+    Box::pin(async move {
+        let mut stub = BookieControlClient::new(channel(Role::Bookie, address)?);
+        let request = GetInfoRequest { identity: None };
+        let info = ask(&format!("status of bookie {address}"), wait, stub.get_info(request)).await?;
+        let identity = info.identity.unwrap_or_default();
+        let cluster = id(&identity.cluster).map(ClusterId);
+        Ok(BookieReport {
+            cookie: cluster.is_some(),
+            cluster,
+            member: id(&identity.bookie).map(MemberId),
+            state: info.state,
+            version: info.version,
+        })
     })
 }
 
@@ -120,14 +125,16 @@ pub async fn bookie_report(address: &str, wait: Duration) -> Result<BookieReport
 ///
 /// # Errors
 /// `CONFLICT` when a member is not empty, `WRONG_CLUSTER`, `INVALID_ARGUMENT`; retryable codes when a member did not answer.
-pub async fn initialize(cluster: ClusterId, voters: &[String]) -> Result<(), ClientError> {
-    let Some(first) = voters.first() else {
-        return Err(ClientError::new(
-            ErrorCode::InvalidArgument,
-            "initialize: invalid voters: expected 1, 3 or 5 addresses",
-        ));
-    };
-    let mut stub = MetaClient::new(channel(Role::Meta, first)?);
-    let request = InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };
-    ask("initialize the metadata quorum", INITIALIZE_TIMEOUT, stub.initialize(request)).await.map(|_| ())
+pub fn initialize(cluster: ClusterId, voters: &[String]) -> BoxFuture<'_, Result<(), ClientError>> {
+    Box::pin(async move {
+        let Some(first) = voters.first() else {
+            return Err(ClientError::new(
+                ErrorCode::InvalidArgument,
+                "initialize: invalid voters: expected 1, 3 or 5 addresses",
+            ));
+        };
+        let mut stub = MetaClient::new(channel(Role::Meta, first)?);
+        let request = InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };
+        ask("initialize the metadata quorum", INITIALIZE_TIMEOUT, stub.initialize(request)).await.map(|_| ())
+    })
 }

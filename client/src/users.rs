@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
@@ -35,24 +36,30 @@ impl Users {
     /// # Errors
     /// `USER_EXISTS`, `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`, or no success within the deadline. With `create_only`,
     /// `OUTCOME_UNKNOWN` means that the user exists and that an attempt whose response was lost may have created it.
-    pub async fn apply(&self, request: v1::ApplyUserRequest) -> Result<v1::ApplyUserResponse, ClientError> {
-        let what = format!("apply user {}", request.user.as_ref().map_or("", |user| &user.name));
-        let repeated = AtomicBool::new(false);
-        let result = self
-            .client
-            .call_any(&what, |call| {
-                repeated.store(call.repeated, Ordering::Relaxed);
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.users().apply_user(request).await }
+    pub fn apply(
+        &self,
+        request: v1::ApplyUserRequest,
+    ) -> BoxFuture<'_, Result<v1::ApplyUserResponse, ClientError>> {
+        Box::pin(async move {
+            let what = format!("apply user {}", request.user.as_ref().map_or("", |user| &user.name));
+            let repeated = AtomicBool::new(false);
+            let result = self
+                .client
+                .call_any(&what, |call| {
+                    repeated.store(call.repeated, Ordering::Relaxed);
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.users().apply_user(request).await }
+                })
+                .await;
+            result.map_err(|error| {
+                if error.code != Some(ErrorCode::UserExists) || !repeated.into_inner() {
+                    return error;
+                }
+                let why =
+                    "the user exists, and this request may have created it before its response was lost";
+                let error = ClientError::new(ErrorCode::OutcomeUnknown, format!("{what}: {why}"));
+                ClientError { retryable: false, ..error }
             })
-            .await;
-        result.map_err(|error| {
-            if error.code != Some(ErrorCode::UserExists) || !repeated.into_inner() {
-                return error;
-            }
-            let why = "the user exists, and this request may have created it before its response was lost";
-            let error = ClientError::new(ErrorCode::OutcomeUnknown, format!("{what}: {why}"));
-            ClientError { retryable: false, ..error }
         })
     }
 
@@ -60,69 +67,83 @@ impl Users {
     ///
     /// # Errors
     /// `UNKNOWN_USER` (unless an earlier attempt may have deleted it), `USER_CLAIMED`, or no success within the deadline.
-    pub async fn delete(&self, name: &str, owner: Option<&str>) -> Result<(), ClientError> {
-        let body = v1::DeleteUserRequest { name: name.to_owned(), owner: owner.unwrap_or("").to_owned() };
-        let repeated = AtomicBool::new(false);
-        let result = self
-            .client
-            .call_any(&format!("delete user {name}"), |call| {
-                repeated.store(call.repeated, Ordering::Relaxed);
-                let request = self.epoch.request(&call, body.clone());
-                async move { call.users().delete_user(request).await }
-            })
-            .await;
-        match result {
-            Err(error) if error.code == Some(ErrorCode::UnknownUser) && repeated.into_inner() => Ok(()),
-            other => other.map(|_| ()),
-        }
+    pub fn delete<'a>(
+        &'a self,
+        name: &'a str,
+        owner: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            let body = v1::DeleteUserRequest { name: name.to_owned(), owner: owner.unwrap_or("").to_owned() };
+            let repeated = AtomicBool::new(false);
+            let result = self
+                .client
+                .call_any(&format!("delete user {name}"), |call| {
+                    repeated.store(call.repeated, Ordering::Relaxed);
+                    let request = self.epoch.request(&call, body.clone());
+                    async move { call.users().delete_user(request).await }
+                })
+                .await;
+            match result {
+                Err(error) if error.code == Some(ErrorCode::UnknownUser) && repeated.into_inner() => Ok(()),
+                other => other.map(|_| ()),
+            }
+        })
     }
 
     /// Returns one user.
     ///
     /// # Errors
     /// `UNKNOWN_USER`, or no response within the deadline.
-    pub async fn describe(&self, name: &str) -> Result<v1::User, ClientError> {
-        self.client
-            .call_any(&format!("describe user {name}"), |call| {
-                let request = self.epoch.request(&call, v1::DescribeUserRequest { name: name.to_owned() });
-                async move { call.users().describe_user(request).await }
-            })
-            .await
+    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::User, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any(&format!("describe user {name}"), |call| {
+                    let request =
+                        self.epoch.request(&call, v1::DescribeUserRequest { name: name.to_owned() });
+                    async move { call.users().describe_user(request).await }
+                })
+                .await
+        })
     }
 
     /// Returns all users in order of name.
     ///
     /// # Errors
     /// `PERMISSION_DENIED`, or no response within the deadline.
-    pub async fn list(&self) -> Result<Vec<v1::User>, ClientError> {
-        let mut users = Vec::<v1::User>::new();
-        loop {
-            let after = users.last().map(|user| user.name.clone()).unwrap_or_default();
-            let page = self
-                .client
-                .call_any("list users", |call| {
-                    let request = self.epoch.request(&call, v1::ListUsersRequest { after: after.clone() });
-                    async move { call.users().list_users(request).await }
-                })
-                .await?;
-            let is_last = !page.more || page.users.is_empty();
-            users.extend(page.users);
-            if is_last {
-                return Ok(users);
+    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::User>, ClientError>> {
+        Box::pin(async move {
+            let mut users = Vec::<v1::User>::new();
+            loop {
+                let after = users.last().map(|user| user.name.clone()).unwrap_or_default();
+                let page = self
+                    .client
+                    .call_any("list users", |call| {
+                        let request =
+                            self.epoch.request(&call, v1::ListUsersRequest { after: after.clone() });
+                        async move { call.users().list_users(request).await }
+                    })
+                    .await?;
+                let is_last = !page.more || page.users.is_empty();
+                users.extend(page.users);
+                if is_last {
+                    return Ok(users);
+                }
             }
-        }
+        })
     }
 
     /// Returns who the broker takes this client for. It needs no grant.
     ///
     /// # Errors
     /// `UNAUTHENTICATED`, or no response within the deadline.
-    pub async fn whoami(&self) -> Result<v1::WhoAmIResponse, ClientError> {
-        self.client
-            .call_any("identify the caller", |call| {
-                let request = call.request(v1::WhoAmIRequest {});
-                async move { call.users().who_am_i(request).await }
-            })
-            .await
+    pub fn whoami(&self) -> BoxFuture<'_, Result<v1::WhoAmIResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any("identify the caller", |call| {
+                    let request = call.request(v1::WhoAmIRequest {});
+                    async move { call.users().who_am_i(request).await }
+                })
+                .await
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use openraft::{Config, SnapshotPolicy, async_runtime::WatchReceiver};
 use tidemill_runtime::{
     Clock, Metrics, Supervisor, SystemClock,
@@ -83,84 +84,88 @@ pub async fn start(
 ///
 /// # Errors
 /// As [`start`].
-pub async fn start_on(
+pub fn start_on<'a>(
     disk: Arc<dyn Disk>,
     clock: Arc<dyn Clock>,
     config: MetaConfig,
-    supervisor: &Supervisor,
-    metrics: &Metrics,
-) -> Result<MetaHandle, MetaStartError> {
-    config.check()?;
-    let listener = net::bind("meta", config.listen).await?.with_tls(net::tls::Protocol::Internal);
-    let addr = listener.local_addr();
-    let sup = supervisor.child();
-    let (on, dir, part) = (disk.clone(), config.data_dir.clone(), sup.clone());
-    let opened = tidemill_runtime::work::blocking(move || Opened::open(on, &dir, &part))
+    supervisor: &'a Supervisor,
+    metrics: &'a Metrics,
+) -> BoxFuture<'a, Result<MetaHandle, MetaStartError>> {
+    Box::pin(async move {
+        config.check()?;
+        let listener = net::bind("meta", config.listen).await?.with_tls(net::tls::Protocol::Internal);
+        let addr = listener.local_addr();
+        let sup = supervisor.child();
+        let (on, dir, part) = (disk.clone(), config.data_dir.clone(), sup.clone());
+        let opened = tidemill_runtime::work::blocking(move || Opened::open(on, &dir, &part))
+            .await
+            .map_err(|e| MetaStartError::Raft(e.to_string()))??;
+        let identity = opened.identity;
+        let cluster = ClusterCell::new(identity.cluster);
+        let network = Network::new(opened.book.clone(), cluster.clone());
+        let raft = Raft::build(
+            identity.node(),
+            Arc::new(raft_config(&config)?),
+            network,
+            opened.log.clone(),
+            opened.store.clone(),
+        )
         .await
-        .map_err(|e| MetaStartError::Raft(e.to_string()))??;
-    let identity = opened.identity;
-    let cluster = ClusterCell::new(identity.cluster);
-    let network = Network::new(opened.book.clone(), cluster.clone());
-    let raft = Raft::build(
-        identity.node(),
-        Arc::new(raft_config(&config)?),
-        network,
-        opened.log.clone(),
-        opened.store.clone(),
-    )
-    .await
-    .map_err(|e| MetaStartError::Raft(e.to_string()))?;
-    let (check, checking) = LeaderCheck::new(raft.clone());
-    let node = Arc::new(Node {
-        clock,
-        disk,
-        dir: config.data_dir.clone(),
-        id: identity.node(),
-        member: identity.member,
-        address: config.advertise.clone().unwrap_or_else(|| addr.to_string()),
-        raft: raft.clone(),
-        log: opened.log,
-        store: opened.store,
-        machine: opened.machine,
-        cluster: cluster.clone(),
-        book: opened.book,
-        check,
-        duties: Duties::new(config.session_ttl(), Duration::from_millis(config.rebalance_after_ms)),
-        counters: Counters::default(),
-        proposals: Semaphore::new(PROPOSALS),
-        proposal_bytes: Semaphore::new(PROPOSAL_BYTES),
-        watches: Arc::new(Semaphore::new(WATCHES)),
-        changing: tokio::sync::Mutex::new(()),
-        sup: sup.clone(),
-        config,
-    });
-    metrics.register("meta", &[("member", &node.config.name)], |r| {
-        node.counters.register(r);
-        r.register_collector(Box::new(Gauges(Arc::downgrade(&node))));
-    });
-    let raft_service = RaftService::new(raft.clone(), node.id, cluster, opened.folder, sup.token().clone());
-    let (router, switch) = server::build(&node, raft_service).await?;
-    // Before anybody can ask.
-    sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
-    // Everything that hears of a term is there before the first one can begin.
-    raft.run();
-    sup.spawn_until_stop("meta leader check", checking);
-    sup.spawn_until_stop("meta duties", lead::run(node.clone()));
-    sup.spawn_until_stop("meta cluster id", keep_cluster(node.clone()));
-    sup.spawn_until_stop("meta health", server::keep_health(node.clone(), switch));
-    sup.spawn_until_stop("meta raft", watch_raft(node.clone()));
-    let serving = CancellationToken::new();
-    let server = tokio::spawn(server::serve(router, listener, sup.clone(), serving.clone()));
-    tracing::info!(%addr, member = %node.member, node = node.id, cluster = ?node.cluster.get(), "meta started");
-    let stopped = CancellationToken::new();
-    let handle = MetaHandle { addr, id: node.member, stop: sup.token().clone(), stopped: stopped.clone() };
-    let life = Life { node, raft, serving, server, closed: opened.closed };
-    let done = stopped.drop_guard();
-    supervisor.spawn("meta", async move {
-        life.run(sup).await;
-        drop(done);
-    });
-    Ok(handle)
+        .map_err(|e| MetaStartError::Raft(e.to_string()))?;
+        let (check, checking) = LeaderCheck::new(raft.clone());
+        let node = Arc::new(Node {
+            clock,
+            disk,
+            dir: config.data_dir.clone(),
+            id: identity.node(),
+            member: identity.member,
+            address: config.advertise.clone().unwrap_or_else(|| addr.to_string()),
+            raft: raft.clone(),
+            log: opened.log,
+            store: opened.store,
+            machine: opened.machine,
+            cluster: cluster.clone(),
+            book: opened.book,
+            check,
+            duties: Duties::new(config.session_ttl(), Duration::from_millis(config.rebalance_after_ms)),
+            counters: Counters::default(),
+            proposals: Semaphore::new(PROPOSALS),
+            proposal_bytes: Semaphore::new(PROPOSAL_BYTES),
+            watches: Arc::new(Semaphore::new(WATCHES)),
+            changing: tokio::sync::Mutex::new(()),
+            sup: sup.clone(),
+            config,
+        });
+        metrics.register("meta", &[("member", &node.config.name)], |r| {
+            node.counters.register(r);
+            r.register_collector(Box::new(Gauges(Arc::downgrade(&node))));
+        });
+        let raft_service =
+            RaftService::new(raft.clone(), node.id, cluster, opened.folder, sup.token().clone());
+        let (router, switch) = server::build(&node, raft_service).await?;
+        // Before anybody can ask.
+        sup.health().waits_for(&server::health_key(&node), "waiting for contact with the metadata quorum");
+        // Everything that hears of a term is there before the first one can begin.
+        raft.run();
+        sup.spawn_until_stop("meta leader check", checking);
+        sup.spawn_until_stop("meta duties", lead::run(node.clone()));
+        sup.spawn_until_stop("meta cluster id", keep_cluster(node.clone()));
+        sup.spawn_until_stop("meta health", server::keep_health(node.clone(), switch));
+        sup.spawn_until_stop("meta raft", watch_raft(node.clone()));
+        let serving = CancellationToken::new();
+        let server = tokio::spawn(server::serve(router, listener, sup.clone(), serving.clone()));
+        tracing::info!(%addr, member = %node.member, node = node.id, cluster = ?node.cluster.get(), "meta started");
+        let stopped = CancellationToken::new();
+        let handle =
+            MetaHandle { addr, id: node.member, stop: sup.token().clone(), stopped: stopped.clone() };
+        let life = Life { node, raft, serving, server, closed: opened.closed };
+        let done = stopped.drop_guard();
+        supervisor.spawn("meta", async move {
+            life.run(sup).await;
+            drop(done);
+        });
+        Ok(handle)
+    })
 }
 
 /// The folder, read.

@@ -1,5 +1,6 @@
 //! Single reads through any broker, for tools that look into a topic without joining a group.
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset};
 
@@ -18,55 +19,62 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or too many partitions.
-    pub async fn find_offsets(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
-        partitions: &[u32],
+    pub fn find_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        partitions: &'a [u32],
         spec: OffsetSpec,
-    ) -> Result<Vec<Result<Offset, RequestError>>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Topic(topic))?;
-        RequestError::check_count("partitions", partitions.len(), 0, limits::MAX_LIST_OFFSETS)?;
-        let topic = self.client_topic(topic)?;
-        let queries = partitions.iter().map(|index| Ok((topic.partition(*index)?, spec)));
-        Ok(self.partition_offsets(ctx, &queries.collect::<Result<Vec<_>, RequestError>>()?).await)
+    ) -> BoxFuture<'a, Result<Vec<Result<Offset, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Topic(topic))?;
+            RequestError::check_count("partitions", partitions.len(), 0, limits::MAX_LIST_OFFSETS)?;
+            let topic = self.client_topic(topic)?;
+            let queries = partitions.iter().map(|index| Ok((topic.partition(*index)?, spec)));
+            Ok(self.partition_offsets(ctx, &queries.collect::<Result<Vec<_>, RequestError>>()?).await)
+        })
     }
 
     /// Reads committed, decoded records from `offset` on, without waiting for new ones.
     ///
     /// # Errors
     /// As [`Self::fetch`] reports them for a partition, or the owner cannot be reached.
-    pub async fn browse_records(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn browse_records<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         partition: u32,
         offset: Offset,
         max_bytes: u32,
-    ) -> Result<FetchedPartition, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Topic(topic))?;
-        let id = self.client_topic(topic)?.partition(partition)?;
-        let (topic, topic_id) = (topic.to_owned(), Some(id.topic));
-        let partitions = vec![FetchPartition {
-            topic,
-            topic_id,
-            partition,
-            offset,
-            max_bytes,
-            ..FetchPartition::default()
-        }];
-        let request = FetchRequest { partitions, max_bytes, decode: true, ..FetchRequest::default() };
-        let found = match Target::owner(self, id) {
-            None => {
-                return Err(RequestError::new(ErrorCode::NoOwner, "the partition has no owner right now"));
-            }
-            Some(Target::Local) => self.fetch(ctx, request).await?.partitions,
-            Some(Target::Remote(address)) => self.peers.fetch(ctx, &address, request).await?,
-        };
-        let mut found = found
-            .into_iter()
-            .next()
-            .ok_or_else(|| RequestError::internal("read records", "the response is empty"))?;
-        found.error.take().map_or(Ok(found), Err)
+    ) -> BoxFuture<'a, Result<FetchedPartition, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Topic(topic))?;
+            let id = self.client_topic(topic)?.partition(partition)?;
+            let (topic, topic_id) = (topic.to_owned(), Some(id.topic));
+            let partitions = vec![FetchPartition {
+                topic,
+                topic_id,
+                partition,
+                offset,
+                max_bytes,
+                ..FetchPartition::default()
+            }];
+            let request = FetchRequest { partitions, max_bytes, decode: true, ..FetchRequest::default() };
+            let found = match Target::owner(self, id) {
+                None => {
+                    return Err(RequestError::new(
+                        ErrorCode::NoOwner,
+                        "the partition has no owner right now",
+                    ));
+                }
+                Some(Target::Local) => self.fetch(ctx, request).await?.partitions,
+                Some(Target::Remote(address)) => self.peers.fetch(ctx, &address, request).await?,
+            };
+            let mut found = found
+                .into_iter()
+                .next()
+                .ok_or_else(|| RequestError::internal("read records", "the response is empty"))?;
+            found.error.take().map_or(Ok(found), Err)
+        })
     }
 }

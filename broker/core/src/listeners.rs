@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     BrokerListeners, ClusterId, Endpoint, MemberId, MemberRole,
     meta::{ControlAction, ControlAnswer, ControlQuery},
@@ -100,27 +101,31 @@ impl Broker {
     ///
     /// # Errors
     /// `NOT_READY` at the deadline, for example because the feature level is too low.
-    pub async fn listeners_advertised(&self, deadline: Deadline) -> Result<(), RequestError> {
-        let advertised = deadline.bound(self.listeners.advertised.cancelled()).await;
-        advertised.map_err(|_| RequestError::not_ready("it has not advertised its listeners"))
+    pub fn listeners_advertised(&self, deadline: Deadline) -> BoxFuture<'_, Result<(), RequestError>> {
+        Box::pin(async move {
+            let advertised = deadline.bound(self.listeners.advertised.cancelled()).await;
+            advertised.map_err(|_| RequestError::not_ready("it has not advertised its listeners"))
+        })
     }
 
     /// The live brokers that have the request's listener, in order of id.
-    pub async fn listener_addresses(&self, ctx: &RequestContext) -> Vec<ListenerAddress> {
-        let mut cache = self.listeners.cache.lock().await;
-        let (addresses, is_complete) = self.addresses_in(&cache, ctx.listener);
-        if is_complete || cache.read_at.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) {
-            return addresses;
-        }
-        let ctx = &ctx.with_deadline(Deadline::within(QUORUM_TIMEOUT));
-        match self.control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners).await {
-            Ok((ControlAnswer::Listeners(records), _)) => {
-                cache.records = records.into_iter().map(|record| (record.member, record)).collect();
+    pub fn listener_addresses<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Vec<ListenerAddress>> {
+        Box::pin(async move {
+            let mut cache = self.listeners.cache.lock().await;
+            let (addresses, is_complete) = self.addresses_in(&cache, ctx.listener);
+            if is_complete || cache.read_at.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) {
+                return addresses;
             }
-            other => tracing::debug!(?other, "cannot read the brokers' addresses; using the cached ones"),
-        }
-        cache.read_at = Some(Instant::now());
-        self.addresses_in(&cache, ctx.listener).0
+            let ctx = &ctx.with_deadline(Deadline::within(QUORUM_TIMEOUT));
+            match self.control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners).await {
+                Ok((ControlAnswer::Listeners(records), _)) => {
+                    cache.records = records.into_iter().map(|record| (record.member, record)).collect();
+                }
+                other => tracing::debug!(?other, "cannot read the brokers' addresses; using the cached ones"),
+            }
+            cache.read_at = Some(Instant::now());
+            self.addresses_in(&cache, ctx.listener).0
+        })
     }
 
     /// Also returns whether every live broker has a current record.

@@ -2,6 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use futures::future::BoxFuture;
 use tidemill_broker_core::{BrokerConfig, Front, FrontContext, Fronts, Lifecycle, StopTokens};
 use tidemill_runtime::{Clock, Metrics, Supervisor, SystemClock, net};
 
@@ -64,23 +65,26 @@ pub async fn start_with(
 ///
 /// # Errors
 /// As [`start`].
-pub async fn start_with_fronts(
+pub fn start_with_fronts<'a>(
     clock: Arc<dyn Clock>,
     config: BrokerConfig,
     fronts: Vec<Front>,
-    supervisor: &Supervisor,
-    metrics: &Metrics,
-) -> Result<BrokerHandle, BrokerError> {
-    config.check()?;
-    let listener = net::bind("broker", config.listen).await?.with_tls(net::tls::Protocol::Broker);
-    let addr = listener.local_addr();
-    let tasks = supervisor.child();
-    let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone())?;
-    let tokens = lifecycle.tokens();
-    let server = server::start(&lifecycle.slot(), listener, tokens.close_server.clone(), &tasks).await?;
-    let context = FrontContext { slot: lifecycle.slot(), tokens: tokens.clone(), metrics: metrics.clone() };
-    let fronts = Fronts::start(server, fronts, &context, &tasks);
-    // Under the caller's supervisor, which waits for it.
-    supervisor.spawn("broker", lifecycle.start(fronts, metrics));
-    Ok(BrokerHandle { addr, tokens })
+    supervisor: &'a Supervisor,
+    metrics: &'a Metrics,
+) -> BoxFuture<'a, Result<BrokerHandle, BrokerError>> {
+    Box::pin(async move {
+        config.check()?;
+        let listener = net::bind("broker", config.listen).await?.with_tls(net::tls::Protocol::Broker);
+        let addr = listener.local_addr();
+        let tasks = supervisor.child();
+        let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone())?;
+        let tokens = lifecycle.tokens();
+        let server = server::start(&lifecycle.slot(), listener, tokens.close_server.clone(), &tasks).await?;
+        let context =
+            FrontContext { slot: lifecycle.slot(), tokens: tokens.clone(), metrics: metrics.clone() };
+        let fronts = Fronts::start(server, fronts, &context, &tasks);
+        // Under the caller's supervisor, which waits for it.
+        supervisor.spawn("broker", lifecycle.start(fronts, metrics));
+        Ok(BrokerHandle { addr, tokens })
+    })
 }

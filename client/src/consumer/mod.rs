@@ -18,6 +18,7 @@ mod tail;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::ErrorCode;
 use tokio::{
@@ -166,29 +167,34 @@ impl Consumer {
     ///
     /// # Errors
     /// Nothing is assigned (`INVALID_ARGUMENT`).
-    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<Event>, ClientError> {
-        let until = Instant::now() + timeout;
-        loop {
-            let (events, assigned) = {
-                let mut state = self.shared.state.lock();
-                let held = state.ready.len();
-                let events = state.take();
-                if state.ready.len() < held {
-                    // Room for the next fetch.
-                    self.shared.changed.notify_one();
+    pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<Event>, ClientError>> {
+        Box::pin(async move {
+            let until = Instant::now() + timeout;
+            loop {
+                let (events, assigned) = {
+                    let mut state = self.shared.state.lock();
+                    let held = state.ready.len();
+                    let events = state.take();
+                    if state.ready.len() < held {
+                        // Room for the next fetch.
+                        self.shared.changed.notify_one();
+                    }
+                    (events, !state.partitions.is_empty())
+                };
+                if !assigned {
+                    return Err(ClientError::new(
+                        ErrorCode::InvalidArgument,
+                        "poll: no partition is assigned",
+                    ));
                 }
-                (events, !state.partitions.is_empty())
-            };
-            if !assigned {
-                return Err(ClientError::new(ErrorCode::InvalidArgument, "poll: no partition is assigned"));
+                if !events.is_empty() {
+                    return Ok(events);
+                }
+                if timeout_at(until, self.shared.came.notified()).await.is_err() {
+                    return Ok(Vec::new());
+                }
             }
-            if !events.is_empty() {
-                return Ok(events);
-            }
-            if timeout_at(until, self.shared.came.notified()).await.is_err() {
-                return Ok(Vec::new());
-            }
-        }
+        })
     }
 
     /// Offset of the next record that a poll will give; `None` while the start is not resolved, or not assigned.
@@ -265,11 +271,13 @@ impl Consumer {
     ///
     /// # Errors
     /// A partition that does not answer within the client's deadline.
-    pub async fn end_offsets(&self) -> Result<Vec<OffsetResult>, ClientError> {
-        let query =
-            |p: TopicPartition| OffsetQuery { topic: p.topic, partition: p.partition, at: At::Latest };
-        let queries: Vec<_> = self.assignment().into_iter().map(query).collect();
-        self.shared.client.list_offsets(&queries).await
+    pub fn end_offsets(&self) -> BoxFuture<'_, Result<Vec<OffsetResult>, ClientError>> {
+        Box::pin(async move {
+            let query =
+                |p: TopicPartition| OffsetQuery { topic: p.topic, partition: p.partition, at: At::Latest };
+            let queries: Vec<_> = self.assignment().into_iter().map(query).collect();
+            self.shared.client.list_offsets(&queries).await
+        })
     }
 }
 

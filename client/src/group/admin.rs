@@ -1,5 +1,6 @@
 //! Groups as an operator sees them.
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1::{self, reset_offsets_request::To};
 
 use super::{CommittedPosition, offsets};
@@ -70,39 +71,48 @@ impl Groups {
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub async fn list(&self) -> Result<v1::ListGroupsResponse, ClientError> {
-        self.client
-            .call_any("list groups", |call| {
-                let request = call.request(v1::ListGroupsRequest {});
-                async move { call.groups().list_groups(request).await }
-            })
-            .await
+    pub fn list(&self) -> BoxFuture<'_, Result<v1::ListGroupsResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any("list groups", |call| {
+                    let request = call.request(v1::ListGroupsRequest {});
+                    async move { call.groups().list_groups(request).await }
+                })
+                .await
+        })
     }
 
     /// Members, assignments, committed offsets, lag.
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, or no answer within the deadline.
-    pub async fn describe(&self, group: &str) -> Result<v1::DescribeGroupResponse, ClientError> {
-        self.client
-            .call_coordinator(group, &format!("describe group {group}"), |call| {
-                let request = call.request(v1::DescribeGroupRequest { group: group.to_owned() });
-                async move { call.groups().describe_group(request).await }
-            })
-            .await
+    pub fn describe<'a>(
+        &'a self,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<v1::DescribeGroupResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_coordinator(group, &format!("describe group {group}"), |call| {
+                    let request = call.request(v1::DescribeGroupRequest { group: group.to_owned() });
+                    async move { call.groups().describe_group(request).await }
+                })
+                .await
+        })
     }
 
     /// Committed positions: of these partitions, or all.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or no answer within the deadline.
-    pub async fn committed(
-        &self,
-        group: &str,
-        partitions: &[TopicPartition],
-    ) -> Result<Vec<CommittedPosition>, ClientError> {
-        let parts: Vec<(TopicPartition, u64)> = partitions.iter().map(|p| (p.clone(), 0)).collect();
-        offsets::fetch(&self.client, group, None, &parts).await
+    pub fn committed<'a>(
+        &'a self,
+        group: &'a str,
+        partitions: &'a [TopicPartition],
+    ) -> BoxFuture<'a, Result<Vec<CommittedPosition>, ClientError>> {
+        Box::pin(async move {
+            let parts: Vec<(TopicPartition, u64)> = partitions.iter().map(|p| (p.clone(), 0)).collect();
+            offsets::fetch(&self.client, group, None, &parts).await
+        })
     }
 
     /// Moves committed offsets of a group without members: of these topics (and partitions of them), or of everything that
@@ -111,23 +121,25 @@ impl Groups {
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP` (nothing to be moved), `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`,
     /// `OFFSET_OUT_OF_RANGE`, or no answer within the deadline.
-    pub async fn reset(
-        &self,
-        group: &str,
-        topics: &[String],
-        partitions: &[u32],
-        to: &ResetTo,
+    pub fn reset<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [String],
+        partitions: &'a [u32],
+        to: &'a ResetTo,
         execute: bool,
-    ) -> Result<v1::ResetOffsetsResponse, ClientError> {
-        let request = v1::ResetOffsetsRequest {
-            group: group.to_owned(),
-            topics: topics.to_vec(),
-            partitions: partitions.to_vec(),
-            execute,
-            to: Some(to.to_proto()),
-            ..v1::ResetOffsetsRequest::default()
-        };
-        self.send_reset(request).await
+    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, ClientError>> {
+        Box::pin(async move {
+            let request = v1::ResetOffsetsRequest {
+                group: group.to_owned(),
+                topics: topics.to_vec(),
+                partitions: partitions.to_vec(),
+                execute,
+                to: Some(to.to_proto()),
+                ..v1::ResetOffsetsRequest::default()
+            };
+            self.send_reset(request).await
+        })
     }
 
     /// A declared reset of these topics, or of everything that is committed: carried out once for each id, however often it is
@@ -135,24 +147,26 @@ impl Groups {
     ///
     /// # Errors
     /// As [`Self::reset`]; `STALE_OPERATOR_EPOCH`.
-    pub async fn reset_once(
-        &self,
-        group: &str,
-        topics: &[String],
-        to: &ResetTo,
-        (id, shown): (&str, &str),
+    pub fn reset_once<'a>(
+        &'a self,
+        group: &'a str,
+        topics: &'a [String],
+        to: &'a ResetTo,
+        (id, shown): (&'a str, &'a str),
         evict: bool,
-    ) -> Result<v1::ResetOffsetsResponse, ClientError> {
-        let request = v1::ResetOffsetsRequest {
-            group: group.to_owned(),
-            topics: topics.to_vec(),
-            execute: true,
-            to: Some(to.to_proto()),
-            once: Some(v1::ResetOnce { id: id.to_owned(), to: shown.to_owned() }),
-            evict,
-            ..v1::ResetOffsetsRequest::default()
-        };
-        self.send_reset(request).await
+    ) -> BoxFuture<'a, Result<v1::ResetOffsetsResponse, ClientError>> {
+        Box::pin(async move {
+            let request = v1::ResetOffsetsRequest {
+                group: group.to_owned(),
+                topics: topics.to_vec(),
+                execute: true,
+                to: Some(to.to_proto()),
+                once: Some(v1::ResetOnce { id: id.to_owned(), to: shown.to_owned() }),
+                evict,
+                ..v1::ResetOffsetsRequest::default()
+            };
+            self.send_reset(request).await
+        })
     }
 
     async fn send_reset(
@@ -172,51 +186,58 @@ impl Groups {
     ///
     /// # Errors
     /// `GROUP_CLAIMED`, `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or no answer within the deadline.
-    pub async fn declare(
+    pub fn declare(
         &self,
         request: v1::DeclareGroupRequest,
-    ) -> Result<v1::DeclareGroupResponse, ClientError> {
-        let group = request.group.clone();
-        self.client
-            .call_coordinator(&group, &format!("declare group {group}"), |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.groups().declare_group(request).await }
-            })
-            .await
+    ) -> BoxFuture<'_, Result<v1::DeclareGroupResponse, ClientError>> {
+        Box::pin(async move {
+            let group = request.group.clone();
+            self.client
+                .call_coordinator(&group, &format!("declare group {group}"), |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.groups().declare_group(request).await }
+                })
+                .await
+        })
     }
 
     /// Ends a declaration, with or without the group.
     ///
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `STALE_OPERATOR_EPOCH`, or no answer within the deadline.
-    pub async fn release(
-        &self,
-        group: &str,
-        claim_uid: &str,
+    pub fn release<'a>(
+        &'a self,
+        group: &'a str,
+        claim_uid: &'a str,
         delete: bool,
-    ) -> Result<v1::ReleaseGroupResponse, ClientError> {
-        let request =
-            v1::ReleaseGroupRequest { group: group.to_owned(), claim_uid: claim_uid.to_owned(), delete };
-        self.client
-            .call_coordinator(group, &format!("release group {group}"), |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.groups().release_group(request).await }
-            })
-            .await
+    ) -> BoxFuture<'a, Result<v1::ReleaseGroupResponse, ClientError>> {
+        Box::pin(async move {
+            let request =
+                v1::ReleaseGroupRequest { group: group.to_owned(), claim_uid: claim_uid.to_owned(), delete };
+            self.client
+                .call_coordinator(group, &format!("release group {group}"), |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.groups().release_group(request).await }
+                })
+                .await
+        })
     }
 
     /// Forgets a group without members and its committed offsets.
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, `GROUP_NOT_EMPTY`, `GROUP_CLAIMED`, or no answer within the deadline.
-    pub async fn delete(&self, group: &str) -> Result<(), ClientError> {
-        self.client
-            .call_coordinator(group, &format!("delete group {group}"), |call| {
-                let request = self.epoch.request(&call, v1::DeleteGroupRequest { group: group.to_owned() });
-                async move { call.groups().delete_group(request).await }
-            })
-            .await
-            .map(drop)
+    pub fn delete<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_coordinator(group, &format!("delete group {group}"), |call| {
+                    let request =
+                        self.epoch.request(&call, v1::DeleteGroupRequest { group: group.to_owned() });
+                    async move { call.groups().delete_group(request).await }
+                })
+                .await
+                .map(drop)
+        })
     }
 
     /// Sets the configuration of a group (`None` removes it), only at this version when one is named; answers the new one.
@@ -224,34 +245,41 @@ impl Groups {
     /// # Errors
     /// `INVALID_ARGUMENT`, `CONFLICT` (another version), `UNKNOWN_GROUP`, or no answer within the
     /// deadline.
-    pub async fn configure(
-        &self,
-        group: &str,
+    pub fn configure<'a>(
+        &'a self,
+        group: &'a str,
         config: Option<v1::GroupConfig>,
         version: Option<u64>,
-    ) -> Result<u64, ClientError> {
-        let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
-        self.client
-            .call_any(&format!("configure group {group}"), |call| {
-                let request = self.epoch.request(&call, request.clone());
-                async move { call.groups().configure_group(request).await }
-            })
-            .await
-            .map(|r| r.version)
+    ) -> BoxFuture<'a, Result<u64, ClientError>> {
+        Box::pin(async move {
+            let request = v1::ConfigureGroupRequest { group: group.to_owned(), config, version };
+            self.client
+                .call_any(&format!("configure group {group}"), |call| {
+                    let request = self.epoch.request(&call, request.clone());
+                    async move { call.groups().configure_group(request).await }
+                })
+                .await
+                .map(|r| r.version)
+        })
     }
 
     /// The configuration of a group with its version, if it has one.
     ///
     /// # Errors
     /// No answer within the deadline.
-    pub async fn config(&self, group: &str) -> Result<Option<(v1::GroupConfig, u64)>, ClientError> {
-        let answer = self
-            .client
-            .call_any(&format!("read the configuration of group {group}"), |call| {
-                let request = call.request(v1::GetGroupConfigRequest { group: group.to_owned() });
-                async move { call.groups().get_group_config(request).await }
-            })
-            .await?;
-        Ok(answer.config.map(|c| (c, answer.version)))
+    pub fn config<'a>(
+        &'a self,
+        group: &'a str,
+    ) -> BoxFuture<'a, Result<Option<(v1::GroupConfig, u64)>, ClientError>> {
+        Box::pin(async move {
+            let answer = self
+                .client
+                .call_any(&format!("read the configuration of group {group}"), |call| {
+                    let request = call.request(v1::GetGroupConfigRequest { group: group.to_owned() });
+                    async move { call.groups().get_group_config(request).await }
+                })
+                .await?;
+            Ok(answer.config.map(|c| (c, answer.version)))
+        })
     }
 }

@@ -20,6 +20,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_types::ErrorCode;
 use tokio::{
     task::{JoinError, JoinSet},
@@ -106,10 +107,15 @@ impl Client {
     /// # Errors
     /// A configuration outside its limits, `INSTANCE_IN_USE`, `MEMBER_IN_USE`, `UNSUPPORTED` (a group of another mode), or no
     /// answer within the deadline.
-    pub async fn group_consumer(&self, config: GroupConsumerConfig) -> Result<GroupConsumer, ClientError> {
-        config.check()?;
-        let topics = KnownTopics::describe(self, &config).await?;
-        self.join_group(config, topics, false).await
+    pub fn group_consumer(
+        &self,
+        config: GroupConsumerConfig,
+    ) -> BoxFuture<'_, Result<GroupConsumer, ClientError>> {
+        Box::pin(async move {
+            config.check()?;
+            let topics = KnownTopics::describe(self, &config).await?;
+            self.join_group(config, topics, false).await
+        })
     }
 
     /// With `replace`, the member takes the place of a live one with the same id. It fails when it is removed from the group
@@ -159,48 +165,50 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// What ends the membership for good, such as `INSTANCE_IN_USE` or `UNSUPPORTED`.
-    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<GroupEvent>, ClientError> {
-        let until = Instant::now() + timeout;
-        self.member.polled();
-        self.give_up().await;
-        loop {
-            let member = self.member.clone();
-            let news = member.news();
-            tokio::pin!(news);
-            // Registered before the look: what comes in between is not missed.
-            news.as_mut().enable();
-            let events = self.follow()?;
-            if !events.is_empty() {
-                return Ok(events);
-            }
-            self.commit_when_due();
-            let reading = self.held.values().any(|h| h.reading);
-            let left = until.saturating_duration_since(Instant::now());
-            tokio::select! {
-                () = &mut news => {}
-                Some(found) = self.starts.join_next(), if !self.starts.is_empty() => {
-                    if let Ok(found) = found {
-                        let events = self.started(found);
-                        if !events.is_empty() {
-                            return Ok(events);
+    pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<GroupEvent>, ClientError>> {
+        Box::pin(async move {
+            let until = Instant::now() + timeout;
+            self.member.polled();
+            self.give_up().await;
+            loop {
+                let member = self.member.clone();
+                let news = member.news();
+                tokio::pin!(news);
+                // Registered before the look: what comes in between is not missed.
+                news.as_mut().enable();
+                let events = self.follow()?;
+                if !events.is_empty() {
+                    return Ok(events);
+                }
+                self.commit_when_due();
+                let reading = self.held.values().any(|h| h.reading);
+                let left = until.saturating_duration_since(Instant::now());
+                tokio::select! {
+                    () = &mut news => {}
+                    Some(found) = self.starts.join_next(), if !self.starts.is_empty() => {
+                        if let Ok(found) = found {
+                            let events = self.started(found);
+                            if !events.is_empty() {
+                                return Ok(events);
+                            }
                         }
                     }
-                }
-                Some(commit) = self.commits.join_next(), if !self.commits.is_empty() => {
-                    // One that fails is tried again with the next; what it costs is that records are read twice.
-                    if let Err(error) = self.noted(commit) {
-                        tracing::debug!(group = self.config.group, %error, "cannot commit offsets; retrying");
+                    Some(commit) = self.commits.join_next(), if !self.commits.is_empty() => {
+                        // One that fails is tried again with the next; what it costs is that records are read twice.
+                        if let Err(error) = self.noted(commit) {
+                            tracing::debug!(group = self.config.group, %error, "cannot commit offsets; retrying");
+                        }
                     }
-                }
-                events = self.consumer.poll(left), if reading => {
-                    let events = events?;
-                    if !events.is_empty() || Instant::now() >= until {
-                        return Ok(events.into_iter().map(GroupEvent::Read).collect());
+                    events = self.consumer.poll(left), if reading => {
+                        let events = events?;
+                        if !events.is_empty() || Instant::now() >= until {
+                            return Ok(events.into_iter().map(GroupEvent::Read).collect());
+                        }
                     }
+                    () = sleep_until(until), if !reading => return Ok(Vec::new()),
                 }
-                () = sleep_until(until), if !reading => return Ok(Vec::new()),
             }
-        }
+        })
     }
 
     /// The partitions that this member has, in order.
@@ -249,8 +257,8 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// A partition that does not answer within the client's deadline.
-    pub async fn end_offsets(&self) -> Result<Vec<OffsetResult>, ClientError> {
-        self.consumer.end_offsets().await
+    pub fn end_offsets(&self) -> BoxFuture<'_, Result<Vec<OffsetResult>, ClientError>> {
+        Box::pin(async move { self.consumer.end_offsets().await })
     }
 
     /// Commits everything that polls gave so far, and waits until that is durable.
@@ -258,9 +266,11 @@ impl GroupConsumer {
     /// # Errors
     /// The first partition that could not be committed: `FENCED_MEMBER` or `UNKNOWN_MEMBER` when it is somebody else's by
     /// now, or no answer within the deadline.
-    pub async fn commit(&mut self) -> Result<(), ClientError> {
-        let all = self.positions(self.held.keys());
-        self.commit_positions(all).await
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let all = self.positions(self.held.keys());
+            self.commit_positions(all).await
+        })
     }
 
     /// Commits these positions (each the next record to be read) of partitions that this member has.
@@ -278,11 +288,13 @@ impl GroupConsumer {
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER`, `FENCED_MEMBER`, or no answer within the deadline.
-    pub async fn committed(&self) -> Result<Vec<CommittedPosition>, ClientError> {
-        let (member, epoch) = self.identity()?;
-        let parts: Vec<(TopicPartition, u64)> =
-            self.held.iter().map(|(p, h)| (p.clone(), h.topic_id)).collect();
-        offsets::fetch(&self.client, &self.config.group, Some((&member, epoch)), &parts).await
+    pub fn committed(&self) -> BoxFuture<'_, Result<Vec<CommittedPosition>, ClientError>> {
+        Box::pin(async move {
+            let (member, epoch) = self.identity()?;
+            let parts: Vec<(TopicPartition, u64)> =
+                self.held.iter().map(|(p, h)| (p.clone(), h.topic_id)).collect();
+            offsets::fetch(&self.client, &self.config.group, Some((&member, epoch)), &parts).await
+        })
     }
 
     /// Commits what was processed (not with [`CommitMode::Manual`]) and leaves the group, so that others take over at once.

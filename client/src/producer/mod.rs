@@ -27,6 +27,7 @@ mod transactional;
 
 use std::sync::{Arc, atomic::Ordering};
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 use tokio::sync::{mpsc, oneshot};
@@ -82,45 +83,53 @@ impl Producer {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or no answer within the client's deadline.
-    pub async fn topic(&self, name: &str) -> Result<TopicHandle, ClientError> {
-        let topology = &self.client.inner.topology;
-        // The driver keeps the topics that are already in use up to date.
-        let in_use = self.shared.topics.lock().contains_key(name);
-        let facts = if in_use {
-            topology.topic(&self.client, name).await?
-        } else {
-            topology.recent(&self.client, name).await?
-        };
-        Ok(TopicHandle { state: self.shared.topic(name, facts) })
+    pub fn topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<TopicHandle, ClientError>> {
+        Box::pin(async move {
+            let topology = &self.client.inner.topology;
+            // The driver keeps the topics that are already in use up to date.
+            let in_use = self.shared.topics.lock().contains_key(name);
+            let facts = if in_use {
+                topology.topic(&self.client, name).await?
+            } else {
+                topology.recent(&self.client, name).await?
+            };
+            Ok(TopicHandle { state: self.shared.topic(name, facts) })
+        })
     }
 
     /// Sends what is waiting and returns when everything that was sent before is decided, one way or the other; the
     /// delivery time-out bounds that.
-    pub async fn flush(&self) {
-        let (tx, rx) = oneshot::channel();
-        if self.commands.send(Command::Flush(tx)).await.is_ok() {
-            // The driver ended after it decided everything.
-            let _ = rx.await;
-        }
+    pub fn flush(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let (tx, rx) = oneshot::channel();
+            if self.commands.send(Command::Flush(tx)).await.is_ok() {
+                // The driver ended after it decided everything.
+                let _ = rx.await;
+            }
+        })
     }
 
     /// Refuses new records, flushes, and ends. The counters stay readable.
-    pub async fn close(&self) {
-        let closing = Ordering::AcqRel;
-        let _ = self.shared.state.compare_exchange(OPEN, CLOSED, closing, Ordering::Acquire);
-        let (tx, rx) = oneshot::channel();
-        if self.commands.send(Command::Close(Some(tx))).await.is_ok() {
-            let _ = rx.await;
-        }
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let closing = Ordering::AcqRel;
+            let _ = self.shared.state.compare_exchange(OPEN, CLOSED, closing, Ordering::Acquire);
+            let (tx, rx) = oneshot::channel();
+            if self.commands.send(Command::Close(Some(tx))).await.is_ok() {
+                let _ = rx.await;
+            }
+        })
     }
 
     /// Refuses new records and decides everything at once: what was never sent is not written, what was sent and has no
     /// definite answer stays unknown. The counters stay readable.
-    pub async fn abort(&self) {
-        let (tx, rx) = oneshot::channel();
-        if self.commands.send(Command::Abort(tx)).await.is_ok() {
-            let _ = rx.await;
-        }
+    pub fn abort(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let (tx, rx) = oneshot::channel();
+            if self.commands.send(Command::Abort(tx)).await.is_ok() {
+                let _ = rx.await;
+            }
+        })
     }
 
     /// Records by outcome.

@@ -1,5 +1,6 @@
 //! Inspecting and terminating transactions.
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 
 use crate::{Client, ClientError};
@@ -23,43 +24,52 @@ impl Transactions {
     ///
     /// # Errors
     /// No broker responds within the client's timeout.
-    pub async fn list(&self) -> Result<v1::ListTransactionsResponse, ClientError> {
-        self.client
-            .call_any("list transactions", |call| {
-                let request = call.request(v1::ListTransactionsRequest {});
-                async move { call.transactions().list_transactions(request).await }
-            })
-            .await
+    pub fn list(&self) -> BoxFuture<'_, Result<v1::ListTransactionsResponse, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any("list transactions", |call| {
+                    let request = call.request(v1::ListTransactionsRequest {});
+                    async move { call.transactions().list_transactions(request).await }
+                })
+                .await
+        })
     }
 
     /// The state of a transactional id and the partitions of its open transaction.
     ///
     /// # Errors
     /// The id is unknown, or its coordinator does not respond within the client's timeout.
-    pub async fn describe(&self, transactional_id: &str) -> Result<v1::TransactionDescription, ClientError> {
-        self.client
-            .call_any(&format!("describe transaction {transactional_id}"), |call| {
-                let transactional_id = transactional_id.to_owned();
-                let request = call.request(v1::DescribeTransactionRequest { transactional_id });
-                async move { call.transactions().describe_transaction(request).await }
-            })
-            .await
+    pub fn describe<'a>(
+        &'a self,
+        transactional_id: &'a str,
+    ) -> BoxFuture<'a, Result<v1::TransactionDescription, ClientError>> {
+        Box::pin(async move {
+            self.client
+                .call_any(&format!("describe transaction {transactional_id}"), |call| {
+                    let transactional_id = transactional_id.to_owned();
+                    let request = call.request(v1::DescribeTransactionRequest { transactional_id });
+                    async move { call.transactions().describe_transaction(request).await }
+                })
+                .await
+        })
     }
 
     /// Aborts the open transaction of an id, whoever its producer is. Returns whether one was open.
     ///
     /// # Errors
     /// As [`Self::describe`].
-    pub async fn abort(&self, transactional_id: &str) -> Result<bool, ClientError> {
-        let response = self
-            .client
-            .call_any(&format!("abort transaction {transactional_id}"), |call| {
-                let transactional_id = transactional_id.to_owned();
-                let request = call.request(v1::TerminateTransactionRequest { transactional_id });
-                async move { call.transactions().terminate_transaction(request).await }
-            })
-            .await?;
-        Ok(response.aborted)
+    pub fn abort<'a>(&'a self, transactional_id: &'a str) -> BoxFuture<'a, Result<bool, ClientError>> {
+        Box::pin(async move {
+            let response = self
+                .client
+                .call_any(&format!("abort transaction {transactional_id}"), |call| {
+                    let transactional_id = transactional_id.to_owned();
+                    let request = call.request(v1::TerminateTransactionRequest { transactional_id });
+                    async move { call.transactions().terminate_transaction(request).await }
+                })
+                .await?;
+            Ok(response.aborted)
+        })
     }
 
     /// How a transaction ended. Any process may ask, with the value of
@@ -67,17 +77,23 @@ impl Transactions {
     ///
     /// # Errors
     /// As [`Self::describe`].
-    pub async fn outcome(
-        &self,
-        transaction: &v1::Transaction,
-    ) -> Result<v1::TransactionOutcome, ClientError> {
-        let response = self
-            .client
-            .ask_any(&format!("get the outcome of transaction {}", transaction.transactional_id), |call| {
-                let request = call.request(v1::GetOutcomeRequest { transaction: Some(transaction.clone()) });
-                async move { call.transactions().get_outcome(request).await }
-            })
-            .await?;
-        Ok(response.outcome())
+    pub fn outcome<'a>(
+        &'a self,
+        transaction: &'a v1::Transaction,
+    ) -> BoxFuture<'a, Result<v1::TransactionOutcome, ClientError>> {
+        Box::pin(async move {
+            let response = self
+                .client
+                .ask_any(
+                    &format!("get the outcome of transaction {}", transaction.transactional_id),
+                    |call| {
+                        let request =
+                            call.request(v1::GetOutcomeRequest { transaction: Some(transaction.clone()) });
+                        async move { call.transactions().get_outcome(request).await }
+                    },
+                )
+                .await?;
+            Ok(response.outcome())
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
@@ -54,34 +55,39 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::transactional_producer`] and [`Self::group_consumer`].
-    pub async fn pipeline(
+    pub fn pipeline(
         &self,
         group: GroupConsumerConfig,
         config: TransactionConfig,
-    ) -> Result<Pipeline, ClientError> {
-        let commit_interval = config.commit_interval;
-        if commit_interval >= config.timeout {
-            return Err(invalid(&format!("commit_interval {commit_interval:?}"), "less than the timeout"));
-        }
-        let member = group.member.clone().or_else(|| Some(member_id(&config.transactional_id)));
-        let group = GroupConsumerConfig { member, commit: CommitMode::Manual, ..group };
-        group.check()?;
-        let client = self.with_isolation(Isolation::ReadCommitted);
-        // First, because the group withholds its offsets while the previous pipeline's transaction is open.
-        let producer = client.transactional_producer(config).await?;
-        let topics = KnownTopics::describe(&client, &group).await?;
-        let consumer = Some(client.join_group(group.clone(), topics.clone(), true).await?);
-        let commit_at = Instant::now() + commit_interval;
-        Ok(Pipeline {
-            client,
-            group,
-            commit_interval,
-            producer,
-            consumer,
-            topics,
-            commit_at,
-            sent: false,
-            committing: None,
+    ) -> BoxFuture<'_, Result<Pipeline, ClientError>> {
+        Box::pin(async move {
+            let commit_interval = config.commit_interval;
+            if commit_interval >= config.timeout {
+                return Err(invalid(
+                    &format!("commit_interval {commit_interval:?}"),
+                    "less than the timeout",
+                ));
+            }
+            let member = group.member.clone().or_else(|| Some(member_id(&config.transactional_id)));
+            let group = GroupConsumerConfig { member, commit: CommitMode::Manual, ..group };
+            group.check()?;
+            let client = self.with_isolation(Isolation::ReadCommitted);
+            // First, because the group withholds its offsets while the previous pipeline's transaction is open.
+            let producer = client.transactional_producer(config).await?;
+            let topics = KnownTopics::describe(&client, &group).await?;
+            let consumer = Some(client.join_group(group.clone(), topics.clone(), true).await?);
+            let commit_at = Instant::now() + commit_interval;
+            Ok(Pipeline {
+                client,
+                group,
+                commit_interval,
+                producer,
+                consumer,
+                topics,
+                commit_at,
+                sent: false,
+                committing: None,
+            })
         })
     }
 }
@@ -91,8 +97,8 @@ impl Pipeline {
     ///
     /// # Errors
     /// As [`Producer::topic`](crate::Producer::topic).
-    pub async fn topic(&self, name: &str) -> Result<TopicHandle, ClientError> {
-        self.producer.topic(name).await
+    pub fn topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<TopicHandle, ClientError>> {
+        Box::pin(async move { self.producer.topic(name).await })
     }
 
     /// The partitions that the pipeline reads now, each with the offset of its next record if that is known.
@@ -126,53 +132,55 @@ impl Pipeline {
     /// [`TransactionError::Fenced`] if another pipeline has taken over. [`TransactionError::Aborted`] if reading the input again
     /// would not help, for example because an output topic was deleted. Other errors mean that the cluster did not respond
     /// within the client's timeout, if their cause is retryable; it is safe to poll again.
-    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<PipelineEvent>, TransactionError> {
-        let until = Instant::now() + timeout;
-        loop {
-            if self.committing.is_some() || Instant::now() >= self.commit_at {
-                match self.commit_changes().await {
-                    Ok(true) => return Ok(vec![PipelineEvent::Committed]),
-                    Ok(false) => {}
-                    Err(TransactionError::Aborted(cause)) if is_transient(&cause) => {
-                        return Ok(vec![PipelineEvent::Aborted(cause)]);
-                    }
-                    Err(e) => return Err(e),
-                }
-            }
-            // An idle pipeline has nothing to commit, so it need not wake up as often as a short interval would have it.
-            let wake = self.commit_at.max(Instant::now() + Duration::from_millis(1)).min(until);
-            let wait = wake.saturating_duration_since(Instant::now());
-            let events = match self.joined().await?.poll(wait).await {
-                Ok(events) => events,
-                Err(e) if ends_membership(&e) => return self.restart(e).await,
-                Err(e) => return Err(TransactionError::Rejected(e)),
-            };
-            let mut read = Vec::with_capacity(events.len());
-            for event in events {
-                match event {
-                    GroupEvent::Read(event) => read.push(PipelineEvent::Read(event)),
-                    GroupEvent::Assigned(_) => {}
-                    // The consumer gives the partitions up at its next poll, and a commit that is due comes before that.
-                    GroupEvent::Revoking(_) => self.commit_at = Instant::now(),
-                    GroupEvent::Lost(_) => {
-                        let message =
-                            format!("group {}: this member's session has expired", self.group.group);
-                        return self.restart(ClientError::new(ErrorCode::UnknownMember, message)).await;
+    pub fn poll(&mut self, timeout: Duration) -> BoxFuture<'_, Result<Vec<PipelineEvent>, TransactionError>> {
+        Box::pin(async move {
+            let until = Instant::now() + timeout;
+            loop {
+                if self.committing.is_some() || Instant::now() >= self.commit_at {
+                    match self.commit_changes().await {
+                        Ok(true) => return Ok(vec![PipelineEvent::Committed]),
+                        Ok(false) => {}
+                        Err(TransactionError::Aborted(cause)) if is_transient(&cause) => {
+                            return Ok(vec![PipelineEvent::Aborted(cause)]);
+                        }
+                        Err(e) => return Err(e),
                     }
                 }
+                // An idle pipeline has nothing to commit, so it need not wake up as often as a short interval would have it.
+                let wake = self.commit_at.max(Instant::now() + Duration::from_millis(1)).min(until);
+                let wait = wake.saturating_duration_since(Instant::now());
+                let events = match self.joined().await?.poll(wait).await {
+                    Ok(events) => events,
+                    Err(e) if ends_membership(&e) => return self.restart(e).await,
+                    Err(e) => return Err(TransactionError::Rejected(e)),
+                };
+                let mut read = Vec::with_capacity(events.len());
+                for event in events {
+                    match event {
+                        GroupEvent::Read(event) => read.push(PipelineEvent::Read(event)),
+                        GroupEvent::Assigned(_) => {}
+                        // The consumer gives the partitions up at its next poll, and a commit that is due comes before that.
+                        GroupEvent::Revoking(_) => self.commit_at = Instant::now(),
+                        GroupEvent::Lost(_) => {
+                            let message =
+                                format!("group {}: this member's session has expired", self.group.group);
+                            return self.restart(ClientError::new(ErrorCode::UnknownMember, message)).await;
+                        }
+                    }
+                }
+                if !read.is_empty() || Instant::now() >= until {
+                    return Ok(read);
+                }
             }
-            if !read.is_empty() || Instant::now() >= until {
-                return Ok(read);
-            }
-        }
+        })
     }
 
     /// Commits now what was polled and sent.
     ///
     /// # Errors
     /// As [`TransactionalProducer::commit`]. After [`TransactionError::Aborted`] the input is delivered again.
-    pub async fn commit(&mut self) -> Result<(), TransactionError> {
-        self.commit_changes().await.map(drop)
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move { self.commit_changes().await.map(drop) })
     }
 
     /// Commits, and leaves the group.

@@ -1,5 +1,6 @@
 //! A producer whose records become visible when it commits.
 
+use futures::future::BoxFuture;
 use tidemill_proto::v1;
 use tidemill_types::ErrorCode;
 
@@ -42,29 +43,31 @@ impl Client {
     ///
     /// # Errors
     /// An invalid configuration, `FEATURE_LEVEL_TOO_LOW`, or no response within the client's timeout.
-    pub async fn transactional_producer(
+    pub fn transactional_producer(
         &self,
         config: TransactionConfig,
-    ) -> Result<TransactionalProducer, ClientError> {
-        config.check()?;
-        let request = v1::InitTransactionsRequest {
-            transactional_id: config.transactional_id.clone(),
-            timeout_ms: u32::try_from(config.timeout.as_millis()).unwrap_or(u32::MAX),
-        };
-        let response = self
-            .call_any(&format!("initialize transactional id {}", config.transactional_id), |call| {
-                let request = call.request(request.clone());
-                async move { call.transactions().init_transactions(request).await }
+    ) -> BoxFuture<'_, Result<TransactionalProducer, ClientError>> {
+        Box::pin(async move {
+            config.check()?;
+            let request = v1::InitTransactionsRequest {
+                transactional_id: config.transactional_id.clone(),
+                timeout_ms: u32::try_from(config.timeout.as_millis()).unwrap_or(u32::MAX),
+            };
+            let response = self
+                .call_any(&format!("initialize transactional id {}", config.transactional_id), |call| {
+                    let request = call.request(request.clone());
+                    async move { call.transactions().init_transactions(request).await }
+                })
+                .await?;
+            let (transaction, identity) = next_transaction(response)?;
+            let producer = Producer::start_transactional(self.clone(), config.producer, identity);
+            Ok(TransactionalProducer {
+                client: self.clone(),
+                producer,
+                transaction,
+                state: State::Open,
+                wait_until_visible: config.wait_until_visible,
             })
-            .await?;
-        let (transaction, identity) = next_transaction(response)?;
-        let producer = Producer::start_transactional(self.clone(), config.producer, identity);
-        Ok(TransactionalProducer {
-            client: self.clone(),
-            producer,
-            transaction,
-            state: State::Open,
-            wait_until_visible: config.wait_until_visible,
         })
     }
 }
@@ -74,8 +77,8 @@ impl TransactionalProducer {
     ///
     /// # Errors
     /// As [`Producer::topic`].
-    pub async fn topic(&self, name: &str) -> Result<TopicHandle, ClientError> {
-        self.producer.topic(name).await
+    pub fn topic<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<TopicHandle, ClientError>> {
+        Box::pin(async move { self.producer.topic(name).await })
     }
 
     /// Identifies the current transaction, for [`Transactions::outcome`](crate::Transactions::outcome).
@@ -115,8 +118,11 @@ impl TransactionalProducer {
     ///
     /// # Errors
     /// Any failure aborts the transaction, for example `FENCED_MEMBER` if a partition has moved to another member.
-    pub async fn add_offsets(&mut self, consumer: &GroupConsumer) -> Result<(), TransactionError> {
-        self.add_positions(consumer, &consumer.uncommitted()).await
+    pub fn add_offsets<'a>(
+        &'a mut self,
+        consumer: &'a GroupConsumer,
+    ) -> BoxFuture<'a, Result<(), TransactionError>> {
+        Box::pin(async move { self.add_positions(consumer, &consumer.uncommitted()).await })
     }
 
     pub(super) async fn add_positions(
@@ -153,32 +159,34 @@ impl TransactionalProducer {
     ///
     /// # Errors
     /// [`TransactionError::Aborted`], [`TransactionError::InDoubt`] or [`TransactionError::Fenced`].
-    pub async fn commit(&mut self) -> Result<(), TransactionError> {
-        if !matches!(self.state, State::Committing) {
-            self.resume().await?;
-            self.producer.flush().await;
-            if let Some(failure) = self.producer.transaction_failure() {
-                return Err(self.abort_because(undelivered(&failure)).await);
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move {
+            if !matches!(self.state, State::Committing) {
+                self.resume().await?;
+                self.producer.flush().await;
+                if let Some(failure) = self.producer.transaction_failure() {
+                    return Err(self.abort_because(undelivered(&failure)).await);
+                }
+                self.state = State::Committing;
             }
-            self.state = State::Committing;
-        }
-        let request = v1::CommitTransactionRequest {
-            transaction: Some(self.transaction.clone()),
-            token: Vec::new(),
-            no_wait: !self.wait_until_visible,
-        };
-        let response = self
-            .client
-            .ask_any(&self.what("commit"), |call| {
-                let request = call.request(request.clone());
-                async move { call.transactions().commit_transaction(request).await }
-            })
-            .await;
-        match response.and_then(|response| self.begin(response)) {
-            Ok(()) => Ok(()),
-            Err(e) if e.retryable || e.outcome_unknown() => Err(TransactionError::InDoubt(e)),
-            Err(e) => self.refused(e).await,
-        }
+            let request = v1::CommitTransactionRequest {
+                transaction: Some(self.transaction.clone()),
+                token: Vec::new(),
+                no_wait: !self.wait_until_visible,
+            };
+            let response = self
+                .client
+                .ask_any(&self.what("commit"), |call| {
+                    let request = call.request(request.clone());
+                    async move { call.transactions().commit_transaction(request).await }
+                })
+                .await;
+            match response.and_then(|response| self.begin(response)) {
+                Ok(()) => Ok(()),
+                Err(e) if e.retryable || e.outcome_unknown() => Err(TransactionError::InDoubt(e)),
+                Err(e) => self.refused(e).await,
+            }
+        })
     }
 
     /// Handles a refused commit. An earlier attempt may have succeeded before another producer took the id.
@@ -206,11 +214,13 @@ impl TransactionalProducer {
     /// # Errors
     /// [`TransactionError::Fenced`]; [`TransactionError::InDoubt`] while a commit is unfinished; [`TransactionError::Aborted`] if
     /// the coordinator did not respond, in which case the transaction still never commits.
-    pub async fn abort(&mut self) -> Result<(), TransactionError> {
-        if matches!(self.state, State::Open | State::AddingOffsets) {
-            self.state = State::Aborting;
-        }
-        self.resume().await
+    pub fn abort(&mut self) -> BoxFuture<'_, Result<(), TransactionError>> {
+        Box::pin(async move {
+            if matches!(self.state, State::Open | State::AddingOffsets) {
+                self.state = State::Aborting;
+            }
+            self.resume().await
+        })
     }
 
     /// Finishes what an earlier call left undone, so that a transaction can be written.

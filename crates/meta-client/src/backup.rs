@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_proto::meta::{ExportRequest, meta_client::MetaClient as Stub};
 use tidemill_types::{
     RequestId, Revision, SessionId,
@@ -35,29 +36,31 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] if no leader sent one in time.
-    pub async fn export(&self) -> Result<Export, MetaError> {
-        let quorum = &self.inner.quorum;
-        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
-        loop {
-            let address = quorum.leader_or_next().unwrap_or_default();
-            let exported = match quorum.stub(&address).await {
-                Ok(stub) => tokio::time::timeout(EXPORT_TIMEOUT, self.export_from(stub, &address))
-                    .await
-                    .unwrap_or_else(|_| Err(format!("{address}: the export timed out"))),
-                Err(e) => Err(e.to_string()),
-            };
-            let why = match exported {
-                Ok(Some(export)) => return Ok(export),
-                Ok(None) => "no leader is known".to_owned(),
-                Err(why) => {
-                    quorum.failed(&address);
-                    why
+    pub fn export(&self) -> BoxFuture<'_, Result<Export, MetaError>> {
+        Box::pin(async move {
+            let quorum = &self.inner.quorum;
+            let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
+            loop {
+                let address = quorum.leader_or_next().unwrap_or_default();
+                let exported = match quorum.stub(&address).await {
+                    Ok(stub) => tokio::time::timeout(EXPORT_TIMEOUT, self.export_from(stub, &address))
+                        .await
+                        .unwrap_or_else(|_| Err(format!("{address}: the export timed out"))),
+                    Err(e) => Err(e.to_string()),
+                };
+                let why = match exported {
+                    Ok(Some(export)) => return Ok(export),
+                    Ok(None) => "no leader is known".to_owned(),
+                    Err(why) => {
+                        quorum.failed(&address);
+                        why
+                    }
+                };
+                if !backoff.pause().await {
+                    return Err(MetaError::Unavailable { why });
                 }
-            };
-            if !backoff.pause().await {
-                return Err(MetaError::Unavailable { why });
             }
-        }
+        })
     }
 
     /// `None` if the member is not the leader.
@@ -84,57 +87,67 @@ impl MetaClient {
     ///
     /// # Errors
     /// As [`MetaClient::propose`].
-    pub async fn import(&self, snapshot: &[u8], scope: ImportScope) -> Applied<()> {
-        let id = ImportId::of(snapshot);
-        for (index, piece) in (0..).zip(snapshot.chunks(IMPORT_PIECE_LEN)) {
-            if let Err(rejection) =
-                self.restore(RestoreCommand::Piece { id, index, bytes: piece.to_vec() }).await?
-            {
-                return Ok(Err(rejection));
+    pub fn import<'a>(&'a self, snapshot: &'a [u8], scope: ImportScope) -> BoxFuture<'a, Applied<()>> {
+        Box::pin(async move {
+            let id = ImportId::of(snapshot);
+            for (index, piece) in (0..).zip(snapshot.chunks(IMPORT_PIECE_LEN)) {
+                if let Err(rejection) =
+                    self.restore(RestoreCommand::Piece { id, index, bytes: piece.to_vec() }).await?
+                {
+                    return Ok(Err(rejection));
+                }
             }
-        }
-        self.restore(RestoreCommand::Finish { id, scope }).await
+            self.restore(RestoreCommand::Finish { id, scope }).await
+        })
     }
 
     /// Proposes one step of a restore.
     ///
     /// # Errors
     /// As [`MetaClient::propose`].
-    pub async fn restore(&self, step: RestoreCommand) -> Applied<()> {
-        let request =
-            Request { session: SessionId::NONE, request: RequestId(0), command: Command::Restore(step) };
-        Ok(self.propose_request(&request).await?.map(drop))
+    pub fn restore(&self, step: RestoreCommand) -> BoxFuture<'_, Applied<()>> {
+        Box::pin(async move {
+            let request =
+                Request { session: SessionId::NONE, request: RequestId(0), command: Command::Restore(step) };
+            Ok(self.propose_request(&request).await?.map(drop))
+        })
     }
 
     /// What the quorum knows about restores of this cluster; a linearizable read.
     ///
     /// # Errors
     /// As [`MetaClient::read`].
-    pub async fn restore_record(&self) -> Result<RestoreRecord, MetaError> {
-        match self.read(&Query::Cluster).await?.0 {
-            // The leader may be of a version that does not know the query.
-            Answer::Cluster(info) if info.feature_level < RESTORE_LEVEL => Ok(RestoreRecord::default()),
-            _ => match self.read(&Query::Restore(RestoreQuery::Record)).await?.0 {
-                Answer::Restore(RestoreAnswer::Record(record)) => Ok(record),
-                other => Err(unexpected(&other)),
-            },
-        }
+    pub fn restore_record(&self) -> BoxFuture<'_, Result<RestoreRecord, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Cluster).await?.0 {
+                // The leader may be of a version that does not know the query.
+                Answer::Cluster(info) if info.feature_level < RESTORE_LEVEL => Ok(RestoreRecord::default()),
+                _ => match self.read(&Query::Restore(RestoreQuery::Record)).await?.0 {
+                    Answer::Restore(RestoreAnswer::Record(record)) => Ok(record),
+                    other => Err(unexpected(&other)),
+                },
+            }
+        })
     }
 
     /// The restored offsets that no coordinator has stored yet. Call it only in a restored cluster.
     ///
     /// # Errors
     /// As [`MetaClient::read`].
-    pub async fn pending_offsets(&self) -> Result<Vec<GroupOffsets>, MetaError> {
-        let mut all: Vec<GroupOffsets> = Vec::new();
-        loop {
-            let after = all.last().map(|g| g.group.clone());
-            match self.read(&Query::Restore(RestoreQuery::PendingOffsets { after })).await?.0 {
-                Answer::Restore(RestoreAnswer::PendingOffsets(page)) if page.is_empty() => return Ok(all),
-                Answer::Restore(RestoreAnswer::PendingOffsets(page)) => all.extend(page),
-                other => return Err(unexpected(&other)),
+    pub fn pending_offsets(&self) -> BoxFuture<'_, Result<Vec<GroupOffsets>, MetaError>> {
+        Box::pin(async move {
+            let mut all: Vec<GroupOffsets> = Vec::new();
+            loop {
+                let after = all.last().map(|g| g.group.clone());
+                match self.read(&Query::Restore(RestoreQuery::PendingOffsets { after })).await?.0 {
+                    Answer::Restore(RestoreAnswer::PendingOffsets(page)) if page.is_empty() => {
+                        return Ok(all);
+                    }
+                    Answer::Restore(RestoreAnswer::PendingOffsets(page)) => all.extend(page),
+                    other => return Err(unexpected(&other)),
+                }
             }
-        }
+        })
     }
 }
 

@@ -1,5 +1,6 @@
 //! A bookie's boot, step two: the quorum learns the pending incarnation and says how the bookie may serve (R15, R16).
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     ClusterId, RequestId, SessionId,
     meta::{BookieSpec, Command, Reply, Request},
@@ -24,21 +25,24 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`OpenError::Rejected`] for another cluster or a retired uuid; [`OpenError::Meta`] without an answer.
-    pub async fn bookie_boot(&self, spec: BookieSpec) -> Result<BookieBoot, OpenError> {
-        let request = Request {
-            session: SessionId::NONE,
-            request: RequestId(spec.incarnation.0),
-            command: Command::BookieBoot(spec),
-        };
-        match self.propose_request(&request).await? {
-            Ok(Reply::BookieBoot { cluster, limbo, was_lost }) => {
-                self.inner.learn_cluster(cluster)?;
-                Ok(BookieBoot { cluster, limbo, was_lost })
+    pub fn bookie_boot(&self, spec: BookieSpec) -> BoxFuture<'_, Result<BookieBoot, OpenError>> {
+        Box::pin(async move {
+            let request = Request {
+                session: SessionId::NONE,
+                request: RequestId(spec.incarnation.0),
+                command: Command::BookieBoot(spec),
+            };
+            match self.propose_request(&request).await? {
+                Ok(Reply::BookieBoot { cluster, limbo, was_lost }) => {
+                    self.inner.learn_cluster(cluster)?;
+                    Ok(BookieBoot { cluster, limbo, was_lost })
+                }
+                Ok(other) => {
+                    Err(MetaError::Malformed { why: format!("unexpected reply to BookieBoot: {other:?}") }
+                        .into())
+                }
+                Err(rejection) => Err(OpenError::Rejected(rejection)),
             }
-            Ok(other) => {
-                Err(MetaError::Malformed { why: format!("unexpected reply to BookieBoot: {other:?}") }.into())
-            }
-            Err(rejection) => Err(OpenError::Rejected(rejection)),
-        }
+        })
     }
 }

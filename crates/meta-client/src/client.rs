@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_runtime::{Clock, Supervisor};
 use tidemill_types::{
@@ -72,27 +73,32 @@ impl MetaClient {
     /// # Errors
     /// [`MetaError::SessionExpired`] without a live session (nothing was applied); [`MetaError::Unavailable`] only when
     /// nothing was sent; [`MetaError::OutcomeUnknown`] when a try was sent and no answer came.
-    pub async fn propose(&self, command: Command) -> Result<Result<Reply, Rejection>, MetaError> {
-        match self.session() {
-            Some(session) => session.propose(command).await,
-            None => Err(MetaError::SessionExpired),
-        }
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, MetaError>> {
+        Box::pin(async move {
+            match self.session() {
+                Some(session) => session.propose(command).await,
+                None => Err(MetaError::SessionExpired),
+            }
+        })
     }
 
     /// Proposes a request with a session and request id chosen by the caller; tries again with the very same.
     ///
     /// # Errors
     /// As [`Self::propose`].
-    pub async fn propose_request(&self, request: &Request) -> Result<Result<Reply, Rejection>, MetaError> {
-        propose::propose(&self.inner, request).await
+    pub fn propose_request<'a>(
+        &'a self,
+        request: &'a Request,
+    ) -> BoxFuture<'a, Result<Result<Reply, Rejection>, MetaError>> {
+        Box::pin(async move { propose::propose(&self.inner, request).await })
     }
 
     /// A linearizable read that begins after the call.
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] when nobody answered in time, or a refusal.
-    pub async fn read(&self, query: &Query) -> Result<(Answer, Revision), MetaError> {
-        read::read(&self.inner, query).await
+    pub fn read<'a>(&'a self, query: &'a Query) -> BoxFuture<'a, Result<(Answer, Revision), MetaError>> {
+        Box::pin(async move { read::read(&self.inner, query).await })
     }
 
     /// The mirror of members, topics and partitions, kept by a watch that starts with the first call.

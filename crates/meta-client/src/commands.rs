@@ -1,5 +1,6 @@
 //! One function per command that brokers and bookies send, with the reply that belongs to it.
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     BookieState, GroupConfig, GroupName, GroupRecord, LedgerId, LedgerRecord, MemberId, PartitionId,
     PartitionRecord, TopicConfig, TopicId, TopicName, TopicRecord, Version,
@@ -95,33 +96,42 @@ impl MetaClient {
     ///
     /// # Errors
     /// As [`MetaClient::read`].
-    pub async fn partition(&self, id: PartitionId) -> Result<Option<PartitionView>, MetaError> {
-        match self.read(&Query::Partition(id)).await? {
-            (Answer::Partition(p), _) => Ok(p),
-            (other, _) => Err(unexpected(&other)),
-        }
+    pub fn partition(&self, id: PartitionId) -> BoxFuture<'_, Result<Option<PartitionView>, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Partition(id)).await? {
+                (Answer::Partition(p), _) => Ok(p),
+                (other, _) => Err(unexpected(&other)),
+            }
+        })
     }
 
     /// [`MetaClient::partition`] for up to [`tidemill_types::meta::MAX_VIEWS`] in one read, in their order.
     ///
     /// # Errors
     /// As [`MetaClient::read`]; [`MetaError::Refused`] also by a leader of an older version, and when the answer is too large.
-    pub async fn partitions(&self, ids: &[PartitionId]) -> Result<Vec<Option<PartitionView>>, MetaError> {
-        match self.read(&Query::Partitions(ids.to_vec())).await? {
-            (Answer::Partitions(each), _) if each.len() == ids.len() => Ok(each),
-            (other, _) => Err(unexpected(&other)),
-        }
+    pub fn partitions<'a>(
+        &'a self,
+        ids: &'a [PartitionId],
+    ) -> BoxFuture<'a, Result<Vec<Option<PartitionView>>, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Partitions(ids.to_vec())).await? {
+                (Answer::Partitions(each), _) if each.len() == ids.len() => Ok(each),
+                (other, _) => Err(unexpected(&other)),
+            }
+        })
     }
 
     /// A ledger's record; a linearizable read.
     ///
     /// # Errors
     /// As [`MetaClient::read`].
-    pub async fn ledger(&self, id: LedgerId) -> Result<Option<LedgerRecord>, MetaError> {
-        match self.read(&Query::Ledger(id)).await? {
-            (Answer::Ledger(l), _) => Ok(l),
-            (other, _) => Err(unexpected(&other)),
-        }
+    pub fn ledger(&self, id: LedgerId) -> BoxFuture<'_, Result<Option<LedgerRecord>, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Ledger(id)).await? {
+                (Answer::Ledger(l), _) => Ok(l),
+                (other, _) => Err(unexpected(&other)),
+            }
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_proto::{
     convert::code_of,
     meta::{
@@ -110,28 +111,31 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`].
-    pub async fn status_of(&self, address: &str) -> Result<MetaStatus, MetaError> {
-        let unavailable = |why: String| MetaError::Unavailable { why: format!("{address}: {why}") };
-        let mut stub = self
-            .inner
-            .quorum
-            .stub(address)
-            .await
-            .map_err(|e| MetaError::Unavailable { why: e.to_string() })?;
-        let answer = tokio::time::timeout(self.inner.config.attempt_timeout, stub.status(StatusRequest {}))
-            .await
-            .map_err(|_| unavailable("the request timed out".to_owned()))?
-            .map_err(|s| {
-                self.inner.quorum.failed(address);
-                unavailable(s.message().to_owned())
-            })?
-            .into_inner();
-        if let Some(LeaderHint { address, .. }) = &answer.leader
-            && !address.is_empty()
-        {
-            self.inner.quorum.learn(address);
-        }
-        Ok(answer.into())
+    pub fn status_of<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Result<MetaStatus, MetaError>> {
+        Box::pin(async move {
+            let unavailable = |why: String| MetaError::Unavailable { why: format!("{address}: {why}") };
+            let mut stub = self
+                .inner
+                .quorum
+                .stub(address)
+                .await
+                .map_err(|e| MetaError::Unavailable { why: e.to_string() })?;
+            let answer =
+                tokio::time::timeout(self.inner.config.attempt_timeout, stub.status(StatusRequest {}))
+                    .await
+                    .map_err(|_| unavailable("the request timed out".to_owned()))?
+                    .map_err(|s| {
+                        self.inner.quorum.failed(address);
+                        unavailable(s.message().to_owned())
+                    })?
+                    .into_inner();
+            if let Some(LeaderHint { address, .. }) = &answer.leader
+                && !address.is_empty()
+            {
+                self.inner.quorum.learn(address);
+            }
+            Ok(answer.into())
+        })
     }
 
     /// Ends the session of a process that is proven to be gone, instead of waiting for its TTL. Without effect when it is not
@@ -140,29 +144,33 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`], [`MetaError::OutcomeUnknown`]: it may be called again.
-    pub async fn end_session(
+    pub fn end_session(
         &self,
         session: SessionId,
         member: MemberId,
         incarnation: Incarnation,
-    ) -> Result<(), MetaError> {
-        let command = Command::EndSession { session, member, incarnation };
-        // Outside of any session nothing is remembered of a request; a second one of this command changes nothing.
-        let request = Request { session: SessionId::NONE, request: RequestId(0), command };
-        match self.propose_request(&request).await? {
-            Ok(_) => Ok(()),
-            Err(r) => Err(MetaError::Refused { code: ErrorCode::Conflict, why: r.to_string() }),
-        }
+    ) -> BoxFuture<'_, Result<(), MetaError>> {
+        Box::pin(async move {
+            let command = Command::EndSession { session, member, incarnation };
+            // Outside of any session nothing is remembered of a request; a second one of this command changes nothing.
+            let request = Request { session: SessionId::NONE, request: RequestId(0), command };
+            match self.propose_request(&request).await? {
+                Ok(_) => Ok(()),
+                Err(r) => Err(MetaError::Refused { code: ErrorCode::Conflict, why: r.to_string() }),
+            }
+        })
     }
 
     /// The status of every member whose address is known.
-    pub async fn status_of_all(&self) -> Vec<(String, Result<MetaStatus, MetaError>)> {
-        let addresses = self.inner.quorum.addresses();
-        let asked = addresses.into_iter().map(|a| async move {
-            let status = self.status_of(&a).await;
-            (a, status)
-        });
-        futures::future::join_all(asked).await
+    pub fn status_of_all(&self) -> BoxFuture<'_, Vec<(String, Result<MetaStatus, MetaError>)>> {
+        Box::pin(async move {
+            let addresses = self.inner.quorum.addresses();
+            let asked = addresses.into_iter().map(|a| async move {
+                let status = self.status_of(&a).await;
+                (a, status)
+            });
+            futures::future::join_all(asked).await
+        })
     }
 
     /// Makes a new quorum of the members at `voters` (1, 3 or 5 addresses), once in a cluster's life. Every one of them
@@ -170,34 +178,42 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Refused`] when a member is not empty or the count is wrong; [`MetaError::OutcomeUnknown`].
-    pub async fn initialize(&self, cluster: ClusterId, voters: &[String]) -> Result<(), MetaError> {
-        let Some(first) = voters.first() else {
-            return Err(MetaError::Refused {
-                code: ErrorCode::InvalidArgument,
-                why: "voters: at least one is required".to_owned(),
-            });
-        };
-        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
-        loop {
-            let why = match self.inner.quorum.stub(first).await {
-                Err(e) => e.to_string(),
-                Ok(mut stub) => {
-                    let request =
-                        InitializeRequest { cluster: cluster.0.as_bytes().to_vec(), voters: voters.to_vec() };
-                    match tokio::time::timeout(CHANGE_TIMEOUT, stub.initialize(request)).await {
-                        Ok(Ok(_)) => return self.inner.learn_cluster(cluster),
-                        Ok(Err(status)) => {
-                            refusal(&status).map_or_else(|| Ok(status.message().to_owned()), Err)?
-                        }
-                        Err(_) => "the request timed out".to_owned(),
-                    }
-                }
+    pub fn initialize<'a>(
+        &'a self,
+        cluster: ClusterId,
+        voters: &'a [String],
+    ) -> BoxFuture<'a, Result<(), MetaError>> {
+        Box::pin(async move {
+            let Some(first) = voters.first() else {
+                return Err(MetaError::Refused {
+                    code: ErrorCode::InvalidArgument,
+                    why: "voters: at least one is required".to_owned(),
+                });
             };
-            self.inner.quorum.failed(first);
-            if !backoff.pause().await {
-                return Err(MetaError::OutcomeUnknown { why: format!("{first}: {why}") });
+            let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
+            loop {
+                let why = match self.inner.quorum.stub(first).await {
+                    Err(e) => e.to_string(),
+                    Ok(mut stub) => {
+                        let request = InitializeRequest {
+                            cluster: cluster.0.as_bytes().to_vec(),
+                            voters: voters.to_vec(),
+                        };
+                        match tokio::time::timeout(CHANGE_TIMEOUT, stub.initialize(request)).await {
+                            Ok(Ok(_)) => return self.inner.learn_cluster(cluster),
+                            Ok(Err(status)) => {
+                                refusal(&status).map_or_else(|| Ok(status.message().to_owned()), Err)?
+                            }
+                            Err(_) => "the request timed out".to_owned(),
+                        }
+                    }
+                };
+                self.inner.quorum.failed(first);
+                if !backoff.pause().await {
+                    return Err(MetaError::OutcomeUnknown { why: format!("{first}: {why}") });
+                }
             }
-        }
+        })
     }
 
     /// Adds or removes one voter, or gives one a new address. Idempotent: after [`MetaError::OutcomeUnknown`] look at
@@ -205,63 +221,65 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Refused`] with the reason; [`MetaError::Unavailable`]; [`MetaError::OutcomeUnknown`].
-    pub async fn change_members(&self, change: &MemberChange) -> Result<(), MetaError> {
-        let change = match change {
-            MemberChange::Add(address) => Change::Add(address.clone()),
-            MemberChange::Remove(node) => Change::Remove(*node),
-            MemberChange::Readdress { node, address } => {
-                Change::Readdress(Voter { node: *node, address: address.clone(), member: Vec::new() })
-            }
-        };
-        let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
-        let mut sent = false;
-        loop {
-            let why = match self.inner.quorum.leader_or_next() {
-                None => "no address of a quorum member is known".to_owned(),
-                Some(address) => match self.inner.quorum.stub(&address).await {
-                    Err(e) => {
-                        self.inner.quorum.failed(&address);
-                        e.to_string()
-                    }
-                    Ok(mut stub) => {
-                        let request = ChangeMembersRequest {
-                            cluster: self.inner.cluster_bytes(),
-                            change: Some(change.clone()),
-                        };
-                        match tokio::time::timeout(CHANGE_TIMEOUT, stub.change_members(request)).await {
-                            Ok(Ok(answer)) => match answer.into_inner().outcome {
-                                Some(Outcome::Done(true)) => return Ok(()),
-                                Some(Outcome::Leader(hint)) => {
-                                    self.inner.quorum.hint(&address, &hint);
-                                    format!("{address} is not the leader")
+    pub fn change_members<'a>(&'a self, change: &'a MemberChange) -> BoxFuture<'a, Result<(), MetaError>> {
+        Box::pin(async move {
+            let change = match change {
+                MemberChange::Add(address) => Change::Add(address.clone()),
+                MemberChange::Remove(node) => Change::Remove(*node),
+                MemberChange::Readdress { node, address } => {
+                    Change::Readdress(Voter { node: *node, address: address.clone(), member: Vec::new() })
+                }
+            };
+            let mut backoff = BACKOFF.start_for(self.inner.config.give_up_after);
+            let mut sent = false;
+            loop {
+                let why = match self.inner.quorum.leader_or_next() {
+                    None => "no address of a quorum member is known".to_owned(),
+                    Some(address) => match self.inner.quorum.stub(&address).await {
+                        Err(e) => {
+                            self.inner.quorum.failed(&address);
+                            e.to_string()
+                        }
+                        Ok(mut stub) => {
+                            let request = ChangeMembersRequest {
+                                cluster: self.inner.cluster_bytes(),
+                                change: Some(change.clone()),
+                            };
+                            match tokio::time::timeout(CHANGE_TIMEOUT, stub.change_members(request)).await {
+                                Ok(Ok(answer)) => match answer.into_inner().outcome {
+                                    Some(Outcome::Done(true)) => return Ok(()),
+                                    Some(Outcome::Leader(hint)) => {
+                                        self.inner.quorum.hint(&address, &hint);
+                                        format!("{address} is not the leader")
+                                    }
+                                    _ => format!("{address}: empty response"),
+                                },
+                                Ok(Err(status)) => {
+                                    if let Some(e) = refusal(&status) {
+                                        return Err(e);
+                                    }
+                                    sent = true;
+                                    self.inner.quorum.failed(&address);
+                                    format!("{address}: {}", status.message())
                                 }
-                                _ => format!("{address}: empty response"),
-                            },
-                            Ok(Err(status)) => {
-                                if let Some(e) = refusal(&status) {
-                                    return Err(e);
+                                Err(_) => {
+                                    sent = true;
+                                    self.inner.quorum.failed(&address);
+                                    format!("{address}: the request timed out")
                                 }
-                                sent = true;
-                                self.inner.quorum.failed(&address);
-                                format!("{address}: {}", status.message())
-                            }
-                            Err(_) => {
-                                sent = true;
-                                self.inner.quorum.failed(&address);
-                                format!("{address}: the request timed out")
                             }
                         }
-                    }
-                },
-            };
-            if !backoff.pause().await {
-                return Err(if sent {
-                    MetaError::OutcomeUnknown { why }
-                } else {
-                    MetaError::Unavailable { why }
-                });
+                    },
+                };
+                if !backoff.pause().await {
+                    return Err(if sent {
+                        MetaError::OutcomeUnknown { why }
+                    } else {
+                        MetaError::Unavailable { why }
+                    });
+                }
             }
-        }
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::{Buf, Bytes};
-use futures::TryStreamExt;
+use futures::{TryStreamExt, future::BoxFuture};
 use tidemill_types::Revision;
 
 use crate::{
@@ -54,40 +54,47 @@ impl Store {
     ///
     /// # Errors
     /// The store's error. The catalog may exist.
-    pub async fn put_catalog(&self, key: CatalogKey, catalog: Catalog) -> Result<(), StoreError> {
-        let (bucket, _) = self.writable().await?;
-        if (catalog.snapshot.len() + catalog.offsets.len()) as u64 + 20 > MAX_WHOLE_OBJECT {
-            return Err(StoreError::Invalid("the catalog is larger than 2 GiB".to_owned()));
-        }
-        let len = Bytes::copy_from_slice(&(catalog.snapshot.len() as u64).to_be_bytes());
-        bucket
-            .put(&key.to_string(), format::frame(CATALOG_MAGIC, vec![len, catalog.snapshot, catalog.offsets]))
-            .await?;
-        let all = self.catalogs().await?;
-        let old: Vec<String> = all.iter().rev().skip(KEPT).map(ToString::to_string).collect();
-        bucket.delete(old).await
+    pub fn put_catalog(&self, key: CatalogKey, catalog: Catalog) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let (bucket, _) = self.writable().await?;
+            if (catalog.snapshot.len() + catalog.offsets.len()) as u64 + 20 > MAX_WHOLE_OBJECT {
+                return Err(StoreError::Invalid("the catalog is larger than 2 GiB".to_owned()));
+            }
+            let len = Bytes::copy_from_slice(&(catalog.snapshot.len() as u64).to_be_bytes());
+            bucket
+                .put(
+                    &key.to_string(),
+                    format::frame(CATALOG_MAGIC, vec![len, catalog.snapshot, catalog.offsets]),
+                )
+                .await?;
+            let all = self.catalogs().await?;
+            let old: Vec<String> = all.iter().rev().skip(KEPT).map(ToString::to_string).collect();
+            bucket.delete(old).await
+        })
     }
 
     /// The newest catalog in the cluster's own prefix.
     ///
     /// # Errors
     /// The store's error.
-    pub async fn latest_catalog(&self) -> Result<Option<CatalogKey>, StoreError> {
-        Ok(self.catalogs().await?.pop())
+    pub fn latest_catalog(&self) -> BoxFuture<'_, Result<Option<CatalogKey>, StoreError>> {
+        Box::pin(async move { Ok(self.catalogs().await?.pop()) })
     }
 
     /// Reads a catalog.
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Corrupt`].
-    pub async fn get_catalog(&self, key: CatalogKey) -> Result<Catalog, StoreError> {
-        let name = key.to_string();
-        let bucket = self.own().ok_or_else(|| StoreError::NotFound(name.clone()))?;
-        let mut body = format::unframe(CATALOG_MAGIC, &name, &bucket.get(&name, None).await?.bytes)?;
-        match body.try_get_u64().ok().and_then(|len| usize::try_from(len).ok()) {
-            Some(len) if len <= body.len() => Ok(Catalog { snapshot: body.split_to(len), offsets: body }),
-            _ => Err(StoreError::corrupt(&name, "its snapshot has an impossible length")),
-        }
+    pub fn get_catalog(&self, key: CatalogKey) -> BoxFuture<'_, Result<Catalog, StoreError>> {
+        Box::pin(async move {
+            let name = key.to_string();
+            let bucket = self.own().ok_or_else(|| StoreError::NotFound(name.clone()))?;
+            let mut body = format::unframe(CATALOG_MAGIC, &name, &bucket.get(&name, None).await?.bytes)?;
+            match body.try_get_u64().ok().and_then(|len| usize::try_from(len).ok()) {
+                Some(len) if len <= body.len() => Ok(Catalog { snapshot: body.split_to(len), offsets: body }),
+                _ => Err(StoreError::corrupt(&name, "its snapshot has an impossible length")),
+            }
+        })
     }
 
     /// Oldest first.

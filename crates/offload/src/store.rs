@@ -159,11 +159,13 @@ impl Store {
     ///
     /// # Errors
     /// The store's error.
-    pub async fn owner(&self) -> Result<Option<ClusterId>, StoreError> {
-        match self.own() {
-            Some(bucket) => owner_of(bucket).await,
-            None => Ok(None),
-        }
+    pub fn owner(&self) -> BoxFuture<'_, Result<Option<ClusterId>, StoreError>> {
+        Box::pin(async move {
+            match self.own() {
+                Some(bucket) => owner_of(bucket).await,
+                None => Ok(None),
+            }
+        })
     }
 
     /// Checks that the store responds and that the prefix is this cluster's, and claims a prefix that has no owner. Without a
@@ -171,32 +173,37 @@ impl Store {
     ///
     /// # Errors
     /// The store's error, [`StoreError::PrefixInUse`], or the error of the [`Guard`].
-    pub async fn probe(&self) -> Result<(), StoreError> {
-        let (Some(bucket), Some(cluster)) = (self.own(), self.0.cluster) else {
-            let Some(bucket) = self.all_buckets().next() else { return Ok(()) };
-            return owner_of(bucket).await?.map(drop).ok_or_else(|| StoreError::NotFound(OWNER.to_owned()));
-        };
-        let mut owner = owner_of(bucket).await?;
-        if owner != Some(cluster) {
-            self.0.claimed.store(false, Relaxed);
-        }
-        if let Some(guard) = self.0.guard.get()
-            && owner.is_none_or(|owner| owner == cluster)
-            && !self.0.claimed.load(Relaxed)
-        {
-            guard.check(self, owner.is_some()).await?;
-        }
-        if owner.is_none() {
-            let text = Bytes::from(format!("{OWNER_TEXT}{cluster}\n"));
-            self.0.stats.count(Operation::Put, bucket.backend.create(OWNER, text).await)?;
-            owner = owner_of(bucket).await?;
-        }
-        let owner = owner.ok_or_else(|| StoreError::NotFound(OWNER.to_owned()))?;
-        self.0.claimed.store(owner == cluster, Relaxed);
-        if owner == cluster {
-            return Ok(());
-        }
-        Err(StoreError::PrefixInUse { location: bucket.location.to_string(), owner: owner.to_string() })
+    pub fn probe(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let (Some(bucket), Some(cluster)) = (self.own(), self.0.cluster) else {
+                let Some(bucket) = self.all_buckets().next() else { return Ok(()) };
+                return owner_of(bucket)
+                    .await?
+                    .map(drop)
+                    .ok_or_else(|| StoreError::NotFound(OWNER.to_owned()));
+            };
+            let mut owner = owner_of(bucket).await?;
+            if owner != Some(cluster) {
+                self.0.claimed.store(false, Relaxed);
+            }
+            if let Some(guard) = self.0.guard.get()
+                && owner.is_none_or(|owner| owner == cluster)
+                && !self.0.claimed.load(Relaxed)
+            {
+                guard.check(self, owner.is_some()).await?;
+            }
+            if owner.is_none() {
+                let text = Bytes::from(format!("{OWNER_TEXT}{cluster}\n"));
+                self.0.stats.count(Operation::Put, bucket.backend.create(OWNER, text).await)?;
+                owner = owner_of(bucket).await?;
+            }
+            let owner = owner.ok_or_else(|| StoreError::NotFound(OWNER.to_owned()))?;
+            self.0.claimed.store(owner == cluster, Relaxed);
+            if owner == cluster {
+                return Ok(());
+            }
+            Err(StoreError::PrefixInUse { location: bucket.location.to_string(), owner: owner.to_string() })
+        })
     }
 
     /// Starts the upload of a ledger. Nothing is sent until a part is full or the writer finishes.
@@ -209,36 +216,40 @@ impl Store {
     ///
     /// # Errors
     /// The store's error. The object may exist.
-    pub async fn put_manifest(
+    pub fn put_manifest(
         &self,
         partition: PartitionId,
         id: Uuid,
         body: Bytes,
-    ) -> Result<(), StoreError> {
-        let (bucket, _) = self.writable().await?;
-        let key = ObjectKey::Manifest { partition, id }.to_string();
-        bucket.put(&key, format::frame(MANIFEST_MAGIC, vec![body.clone()])).await?;
-        if format::unframe(MANIFEST_MAGIC, &key, &bucket.get(&key, None).await?.bytes)? == body {
-            Ok(())
-        } else {
-            Err(StoreError::corrupt(&key, "it differs from what was written"))
-        }
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            let (bucket, _) = self.writable().await?;
+            let key = ObjectKey::Manifest { partition, id }.to_string();
+            bucket.put(&key, format::frame(MANIFEST_MAGIC, vec![body.clone()])).await?;
+            if format::unframe(MANIFEST_MAGIC, &key, &bucket.get(&key, None).await?.bytes)? == body {
+                Ok(())
+            } else {
+                Err(StoreError::corrupt(&key, "it differs from what was written"))
+            }
+        })
     }
 
     /// Reads a manifest from the cluster's own prefix, or from one that it was restored from.
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Corrupt`].
-    pub async fn get_manifest(&self, partition: PartitionId, id: Uuid) -> Result<Bytes, StoreError> {
-        let key = ObjectKey::Manifest { partition, id }.to_string();
-        let buckets: Vec<&Bucket> = self.all_buckets().collect();
-        for bucket in buckets {
-            match bucket.get(&key, None).await {
-                Err(StoreError::NotFound(_)) => {}
-                fetched => return format::unframe(MANIFEST_MAGIC, &key, &fetched?.bytes),
+    pub fn get_manifest(&self, partition: PartitionId, id: Uuid) -> BoxFuture<'_, Result<Bytes, StoreError>> {
+        Box::pin(async move {
+            let key = ObjectKey::Manifest { partition, id }.to_string();
+            let buckets: Vec<&Bucket> = self.all_buckets().collect();
+            for bucket in buckets {
+                match bucket.get(&key, None).await {
+                    Err(StoreError::NotFound(_)) => {}
+                    fetched => return format::unframe(MANIFEST_MAGIC, &key, &fetched?.bytes),
+                }
             }
-        }
-        Err(StoreError::NotFound(key))
+            Err(StoreError::NotFound(key))
+        })
     }
 
     /// The ledgers and manifests of one partition or of all, in any order. Only the cluster's own prefix is listed.
@@ -257,35 +268,49 @@ impl Store {
     ///
     /// # Errors
     /// The store's error. Some objects may be deleted.
-    pub async fn delete(&self, keys: &[ObjectKey]) -> Result<(), StoreError> {
-        if keys.is_empty() || !self.is_writable() {
-            return Ok(());
-        }
-        let names: Vec<String> = keys.iter().map(ToString::to_string).collect();
-        self.writable().await?.0.delete(names).await
+    pub fn delete<'a>(&'a self, keys: &'a [ObjectKey]) -> BoxFuture<'a, Result<(), StoreError>> {
+        Box::pin(async move {
+            if keys.is_empty() || !self.is_writable() {
+                return Ok(());
+            }
+            let names: Vec<String> = keys.iter().map(ToString::to_string).collect();
+            self.writable().await?.0.delete(names).await
+        })
     }
 
     /// Describes a listed ledger from the object alone.
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Corrupt`].
-    pub async fn inspect(&self, key: ObjectKey, size: u64) -> Result<(ObjectInfo, ObjectRef), StoreError> {
-        let name = key.to_string();
-        let start =
-            size.checked_sub(TRAILER_LEN).ok_or_else(|| StoreError::corrupt(&name, "it is truncated"))?;
-        let trailer = self.bucket_of(key)?.get(&name, Some(start..size)).await?.bytes;
-        let object = ObjectRef::from_trailer(&name, size, &trailer)?;
-        Ok((self.footer(key, object).await?.info, object))
+    pub fn inspect(
+        &self,
+        key: ObjectKey,
+        size: u64,
+    ) -> BoxFuture<'_, Result<(ObjectInfo, ObjectRef), StoreError>> {
+        Box::pin(async move {
+            let name = key.to_string();
+            let start =
+                size.checked_sub(TRAILER_LEN).ok_or_else(|| StoreError::corrupt(&name, "it is truncated"))?;
+            let trailer = self.bucket_of(key)?.get(&name, Some(start..size)).await?.bytes;
+            let object = ObjectRef::from_trailer(&name, size, &trailer)?;
+            Ok((self.footer(key, object).await?.info, object))
+        })
     }
 
     /// Downloads bytes of an object in the cluster's own prefix, without a cache or a check. Benchmarks use it as their baseline.
     ///
     /// # Errors
     /// The store's error.
-    pub async fn download(&self, key: ObjectKey, range: std::ops::Range<u64>) -> Result<Bytes, StoreError> {
-        let name = key.to_string();
-        let bucket = self.own().ok_or_else(|| StoreError::NotFound(name.clone()))?;
-        Ok(bucket.get(&name, Some(range)).await?.bytes)
+    pub fn download(
+        &self,
+        key: ObjectKey,
+        range: std::ops::Range<u64>,
+    ) -> BoxFuture<'_, Result<Bytes, StoreError>> {
+        Box::pin(async move {
+            let name = key.to_string();
+            let bucket = self.own().ok_or_else(|| StoreError::NotFound(name.clone()))?;
+            Ok(bucket.get(&name, Some(range)).await?.bytes)
+        })
     }
 
     pub(crate) async fn footer(&self, key: ObjectKey, object: ObjectRef) -> Result<Footer, StoreError> {

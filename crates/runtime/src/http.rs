@@ -9,7 +9,7 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -52,25 +52,27 @@ pub async fn serve(
 ///
 /// # Errors
 /// The address cannot be bound.
-pub async fn serve_with(
-    sup: &Supervisor,
+pub fn serve_with<'a>(
+    sup: &'a Supervisor,
     listen: SocketAddr,
-    title: &str,
+    title: &'a str,
     health: Health,
     metrics: Metrics,
     routes: Router,
-) -> Result<SocketAddr, net::BindError> {
-    let listener = net::bind("http", listen).await?.with_tls(Protocol::Monitoring);
-    let addr = listener.local_addr();
-    let app = Router::new()
-        .route("/", get(index))
-        .route("/livez", get(livez))
-        .route("/readyz", get(readyz))
-        .route("/metrics", get(scrape))
-        .with_state(Pages { health, metrics, title: title.to_owned() })
-        .merge(routes);
-    sup.spawn("http", accept(listener, app, sup.token().clone()));
-    Ok(addr)
+) -> BoxFuture<'a, Result<SocketAddr, net::BindError>> {
+    Box::pin(async move {
+        let listener = net::bind("http", listen).await?.with_tls(Protocol::Monitoring);
+        let addr = listener.local_addr();
+        let app = Router::new()
+            .route("/", get(index))
+            .route("/livez", get(livez))
+            .route("/readyz", get(readyz))
+            .route("/metrics", get(scrape))
+            .with_state(Pages { health, metrics, title: title.to_owned() })
+            .merge(routes);
+        sup.spawn("http", accept(listener, app, sup.token().clone()));
+        Ok(addr)
+    })
 }
 
 /// Serves until `stop`, then finishes the requests in progress. `axum::serve` would not bound the time for a request's headers.

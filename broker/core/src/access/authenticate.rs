@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_auth::{AuthError, credential, jwt::Verifier};
 use tidemill_meta_client::MetaClient;
 use tidemill_runtime::net::tls::{ClientCertificate, Mode, Peer, ServerTls};
@@ -121,17 +122,24 @@ impl Access {
     ///
     /// # Errors
     /// `AUTHENTICATION_EXPIRED` if the user no longer exists.
-    pub async fn forwarded(&self, name: &str) -> Result<Principal, RequestError> {
-        if self.mode == AuthMode::Off || name == SYSTEM {
-            return Ok(Principal::SYSTEM);
-        }
-        if let Some(known) =
-            [&self.anonymous, &self.broker, &self.operator].into_iter().find(|p| p.name() == name)
-        {
-            return Ok(known.clone());
-        }
-        let gone = || RequestError::new(ErrorCode::AuthenticationExpired, "the user no longer exists");
-        Ok(self.accounts.find(Key::Name(name)).await?.ok_or_else(gone)?.principal(Method::Forwarded, None))
+    pub fn forwarded<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Principal, RequestError>> {
+        Box::pin(async move {
+            if self.mode == AuthMode::Off || name == SYSTEM {
+                return Ok(Principal::SYSTEM);
+            }
+            if let Some(known) =
+                [&self.anonymous, &self.broker, &self.operator].into_iter().find(|p| p.name() == name)
+            {
+                return Ok(known.clone());
+            }
+            let gone = || RequestError::new(ErrorCode::AuthenticationExpired, "the user no longer exists");
+            Ok(self
+                .accounts
+                .find(Key::Name(name))
+                .await?
+                .ok_or_else(gone)?
+                .principal(Method::Forwarded, None))
+        })
     }
 
     /// Authenticates a caller. Credentials take precedence over its certificate. `ctx` describes it in the audit log.
@@ -139,16 +147,18 @@ impl Access {
     /// # Errors
     /// `UNAUTHENTICATED`; `PERMISSION_DENIED` for a valid identity that no user has; or a retryable error if the credentials
     /// cannot be checked now.
-    pub async fn authenticate(
-        &self,
-        ctx: &RequestContext,
-        peer: &Peer,
-        credentials: Credentials<'_>,
-    ) -> Result<Principal, RequestError> {
-        if let Some(principal) = self.without_credentials(peer) {
-            return Ok(principal);
-        }
-        self.verify(peer, credentials).await.map_err(|error| self.refuse(ctx, error))
+    pub fn authenticate<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        peer: &'a Peer,
+        credentials: Credentials<'a>,
+    ) -> BoxFuture<'a, Result<Principal, RequestError>> {
+        Box::pin(async move {
+            if let Some(principal) = self.without_credentials(peer) {
+                return Ok(principal);
+            }
+            self.verify(peer, credentials).await.map_err(|error| self.refuse(ctx, error))
+        })
     }
 
     /// Writes a failed authentication to the audit log, and returns its error.

@@ -1,5 +1,6 @@
 //! Authenticates users by SCRAM-SHA-512. An unknown user looks like a wrong password.
 
+use futures::future::BoxFuture;
 use tidemill_auth::scram::{self, ClientFirst, Exchange};
 use tidemill_runtime::net::tls::Peer;
 
@@ -22,28 +23,30 @@ impl Broker {
     ///
     /// # Errors
     /// `UNAUTHENTICATED` for a malformed message or a connection in plain text, or a retryable error.
-    pub async fn start_scram(
-        &self,
-        peer: &Peer,
-        message: &[u8],
-    ) -> Result<(ScramExchange, Vec<u8>), RequestError> {
-        Access::client(peer)?;
-        let (first, accounts) = (ClientFirst::parse(message)?, &self.access.accounts);
-        let mut user = accounts.find(Key::Name(first.user)).await?;
-        // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
-        if user.is_some() && accounts.refresh().await.is_ok() {
-            user = accounts.find(Key::Name(first.user)).await?;
-        }
-        let user = user.filter(|user| user.record.credential.is_some());
-        let keys = match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in)
-        {
-            (Some(credential), _) => credential.scram.0.clone(),
-            // Both values are the same on every broker and after a restart.
-            (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
-            (None, None) => scram::decoy(self.cluster_id().0.as_bytes(), first.user)?,
-        };
-        let (exchange, challenge) = first.challenge(keys)?;
-        Ok((ScramExchange { exchange, user }, challenge))
+    pub fn start_scram<'a>(
+        &'a self,
+        peer: &'a Peer,
+        message: &'a [u8],
+    ) -> BoxFuture<'a, Result<(ScramExchange, Vec<u8>), RequestError>> {
+        Box::pin(async move {
+            Access::client(peer)?;
+            let (first, accounts) = (ClientFirst::parse(message)?, &self.access.accounts);
+            let mut user = accounts.find(Key::Name(first.user)).await?;
+            // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
+            if user.is_some() && accounts.refresh().await.is_ok() {
+                user = accounts.find(Key::Name(first.user)).await?;
+            }
+            let user = user.filter(|user| user.record.credential.is_some());
+            let keys =
+                match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in) {
+                    (Some(credential), _) => credential.scram.0.clone(),
+                    // Both values are the same on every broker and after a restart.
+                    (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
+                    (None, None) => scram::decoy(self.cluster_id().0.as_bytes(), first.user)?,
+                };
+            let (exchange, challenge) = first.challenge(keys)?;
+            Ok((ScramExchange { exchange, user }, challenge))
+        })
     }
 }
 

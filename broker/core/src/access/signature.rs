@@ -4,6 +4,7 @@
 
 use std::time::SystemTime;
 
+use futures::future::BoxFuture;
 pub use tidemill_auth::sigv4::{Fault as SignatureFault, Head as SignedHead};
 use tidemill_auth::sigv4::{Refusal, Signature};
 use tidemill_runtime::net::tls::Peer;
@@ -69,29 +70,31 @@ impl Access {
     ///
     /// # Errors
     /// `UNAUTHENTICATED`.
-    pub async fn verify_signature(
-        &self,
-        ctx: &RequestContext,
-        pending: PendingSignature<'_>,
-        body: &[u8],
-    ) -> Result<Principal, SignatureError> {
-        let PendingSignature { signature, mut found } = pending;
-        let verify = |found: &Found| {
-            let credential = found.record.credential.as_ref().ok_or_else(unknown_key)?;
-            signature.verify(&credential.sqs_secret_key.0, body)
-        };
-        let mut result = verify(&found);
-        // The key may be newer than this broker's copy of the user.
-        if result.is_err()
-            && Box::pin(self.accounts.refresh()).await.is_ok()
-            && let Ok(Some(current)) = self.accounts.find(Key::Name(signature.access_key)).await
-            && current.record.credential != found.record.credential
-        {
-            result = verify(&current);
-            found = current;
-        }
-        result.map_err(|refusal| self.refuse_signature(ctx, refusal))?;
-        Ok(found.principal(Method::SigV4, None))
+    pub fn verify_signature<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        pending: PendingSignature<'a>,
+        body: &'a [u8],
+    ) -> BoxFuture<'a, Result<Principal, SignatureError>> {
+        Box::pin(async move {
+            let PendingSignature { signature, mut found } = pending;
+            let verify = |found: &Found| {
+                let credential = found.record.credential.as_ref().ok_or_else(unknown_key)?;
+                signature.verify(&credential.sqs_secret_key.0, body)
+            };
+            let mut result = verify(&found);
+            // The key may be newer than this broker's copy of the user.
+            if result.is_err()
+                && Box::pin(self.accounts.refresh()).await.is_ok()
+                && let Ok(Some(current)) = self.accounts.find(Key::Name(signature.access_key)).await
+                && current.record.credential != found.record.credential
+            {
+                result = verify(&current);
+                found = current;
+            }
+            result.map_err(|refusal| self.refuse_signature(ctx, refusal))?;
+            Ok(found.principal(Method::SigV4, None))
+        })
     }
 
     fn refuse_signature(&self, ctx: &RequestContext, refusal: Refusal) -> SignatureError {

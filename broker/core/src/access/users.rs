@@ -1,6 +1,7 @@
 //! Creates, changes, lists and deletes users. A change reads the record, computes the new one, and stores it if the version is
 //! still the same.
 
+use futures::future::BoxFuture;
 use tidemill_auth::credential;
 use tidemill_types::{
     Claim, ErrorCode,
@@ -120,54 +121,58 @@ impl Broker {
     ///
     /// # Errors
     /// `USER_EXISTS` or `UNKNOWN_USER` if `precondition` fails; `USER_CLAIMED`; `INVALID_ARGUMENT`.
-    pub async fn apply_user(
-        &self,
-        ctx: &RequestContext,
-        spec: &UserSpec,
+    pub fn apply_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: &'a UserSpec,
         action: CredentialAction,
-        precondition: Precondition<'_>,
-    ) -> Result<AppliedUser, RequestError> {
-        self.admit_user_change(ctx, &spec.name)?;
-        let token = (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
-        let generated = token.as_ref().map(|token| credential::derive(&token.0)).transpose()?;
-        let new_key = Secret(credential::random()?);
-        let change = |current: Option<&UserRecord>| {
-            match (current, precondition) {
-                (None, Precondition::Present | Precondition::Unchanged(_)) => {
-                    return Err(unknown_user(&spec.name));
+        precondition: Precondition<'a>,
+    ) -> BoxFuture<'a, Result<AppliedUser, RequestError>> {
+        Box::pin(async move {
+            self.admit_user_change(ctx, &spec.name)?;
+            let token =
+                (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
+            let generated = token.as_ref().map(|token| credential::derive(&token.0)).transpose()?;
+            let new_key = Secret(credential::random()?);
+            let change = |current: Option<&UserRecord>| {
+                match (current, precondition) {
+                    (None, Precondition::Present | Precondition::Unchanged(_)) => {
+                        return Err(unknown_user(&spec.name));
+                    }
+                    (Some(user), Precondition::Unchanged(expected))
+                        if UserInfo::from(user.clone()) != *expected =>
+                    {
+                        let why = format!("user \"{}\" has changed since it was read: try again", spec.name);
+                        return Err(RequestError::new(ErrorCode::WrongState, why));
+                    }
+                    (Some(_), Precondition::Absent) => {
+                        let why = format!("user \"{}\" already exists", spec.name);
+                        return Err(RequestError::new(ErrorCode::UserExists, why));
+                    }
+                    (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
+                    (None, _) => {}
                 }
-                (Some(user), Precondition::Unchanged(expected))
-                    if UserInfo::from(user.clone()) != *expected =>
-                {
-                    let why = format!("user \"{}\" has changed since it was read: try again", spec.name);
-                    return Err(RequestError::new(ErrorCode::WrongState, why));
-                }
-                (Some(_), Precondition::Absent) => {
-                    let why = format!("user \"{}\" already exists", spec.name);
-                    return Err(RequestError::new(ErrorCode::UserExists, why));
-                }
-                (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
-                (None, _) => {}
-            }
-            let kept =
-                current.and_then(|user| user.credential.clone()).filter(|_| action == CredentialAction::Keep);
-            Ok(UserRecord {
-                name: spec.name.clone(),
-                version: current.map_or(0, |user| user.version),
-                identities: sorted(spec.identities.clone()),
-                grants: sorted(spec.grants.clone()),
-                quotas: spec.quotas,
-                credential: generated.clone().or(kept),
-                signing_key: current.map_or(&new_key, |user| &user.signing_key).clone(),
-                claim: spec.claim.clone(),
+                let kept = current
+                    .and_then(|user| user.credential.clone())
+                    .filter(|_| action == CredentialAction::Keep);
+                Ok(UserRecord {
+                    name: spec.name.clone(),
+                    version: current.map_or(0, |user| user.version),
+                    identities: sorted(spec.identities.clone()),
+                    grants: sorted(spec.grants.clone()),
+                    quotas: spec.quotas,
+                    credential: generated.clone().or(kept),
+                    signing_key: current.map_or(&new_key, |user| &user.signing_key).clone(),
+                    claim: spec.claim.clone(),
+                })
+            };
+            let (before, after) = self.change_user(ctx, &spec.name, change).await?;
+            Ok(AppliedUser {
+                created: before.is_none(),
+                changed: before.as_ref() != Some(&after),
+                user: after.into(),
+                secrets: token.zip(generated.map(|stored| stored.sqs_secret_key)),
             })
-        };
-        let (before, after) = self.change_user(ctx, &spec.name, change).await?;
-        Ok(AppliedUser {
-            created: before.is_none(),
-            changed: before.as_ref() != Some(&after),
-            user: after.into(),
-            secrets: token.zip(generated.map(|stored| stored.sqs_secret_key)),
         })
     }
 
@@ -195,59 +200,66 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_USER`, `USER_CLAIMED`.
-    pub async fn delete_user(
-        &self,
-        ctx: &RequestContext,
-        name: &UserName,
-        owner: Option<&str>,
-    ) -> Result<(), RequestError> {
-        self.admit_user_change(ctx, name)?;
-        for _ in 0..ATTEMPTS {
-            let user = self.stored_user(ctx, name).await?.ok_or_else(|| unknown_user(name))?;
-            check_owner(&user, owner)?;
-            if self
-                .store_user(ctx, ControlAction::DeleteUser { name: user.name, version: user.version })
-                .await?
-            {
-                return Ok(());
+    pub fn delete_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        owner: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_user_change(ctx, name)?;
+            for _ in 0..ATTEMPTS {
+                let user = self.stored_user(ctx, name).await?.ok_or_else(|| unknown_user(name))?;
+                check_owner(&user, owner)?;
+                if self
+                    .store_user(ctx, ControlAction::DeleteUser { name: user.name, version: user.version })
+                    .await?
+                {
+                    return Ok(());
+                }
             }
-        }
-        Err(overtaken(name))
+            Err(overtaken(name))
+        })
     }
 
     /// One user.
     ///
     /// # Errors
     /// `UNKNOWN_USER`.
-    pub async fn describe_user(
-        &self,
-        ctx: &RequestContext,
-        name: &UserName,
-    ) -> Result<UserInfo, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
-        if let Some(built_in) = self.access.accounts.built_in.as_ref().filter(|user| user.name == *name) {
-            return Ok(built_in.clone().into());
-        }
-        self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
+    pub fn describe_user<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+    ) -> BoxFuture<'a, Result<UserInfo, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
+            if let Some(built_in) = self.access.accounts.built_in.as_ref().filter(|user| user.name == *name) {
+                return Ok(built_in.clone().into());
+            }
+            self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
+        })
     }
 
     /// One page of users in order of name, and whether more follow.
     ///
     /// # Errors
     /// The quorum is unreachable.
-    pub async fn list_users(
-        &self,
-        ctx: &RequestContext,
+    pub fn list_users<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         after: Option<UserName>,
-    ) -> Result<(Vec<UserInfo>, bool), RequestError> {
-        authorize(ctx, Permission::Describe, Resource::User("*"))?;
-        let action = "list the users";
-        match self.control_query(ctx, action, ControlQuery::Users { after, unless_version: None }).await? {
-            (ControlAnswer::Users(page), _) => {
-                Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
+    ) -> BoxFuture<'a, Result<(Vec<UserInfo>, bool), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::User("*"))?;
+            let action = "list the users";
+            match self.control_query(ctx, action, ControlQuery::Users { after, unless_version: None }).await?
+            {
+                (ControlAnswer::Users(page), _) => {
+                    Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
+                }
+                _ => Err(RequestError::unexpected_response(action)),
             }
-            _ => Err(RequestError::unexpected_response(action)),
-        }
+        })
     }
 
     fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use futures::future::join_all;
+use futures::{future::BoxFuture, future::join_all};
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_types::{
     BookieState, ErrorCode, LedgerRecord, Member, MemberId, MemberRole,
@@ -28,84 +28,97 @@ impl Broker {
     ///
     /// # Errors
     /// The caller may not describe the cluster.
-    pub async fn bookie_disks(
-        &self,
-        ctx: &RequestContext,
-    ) -> Result<Vec<(MemberId, DiskSpace)>, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-        let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
-        let bookies: Vec<MemberId> =
-            self.mirror.table().members().filter(|m| is_live_bookie(m)).map(|m| m.id).collect();
-        let deadline = ctx.deadline.at_most(DISK_TIMEOUT);
-        let requests = bookies.into_iter().map(|id| async move {
-            let space = deadline.bound(self.logs.ledgers.disk_space(id)).await.ok().flatten()?;
-            Some((id, space))
-        });
-        Ok(join_all(requests).await.into_iter().flatten().collect())
+    pub fn bookie_disks<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<(MemberId, DiskSpace)>, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
+            let bookies: Vec<MemberId> =
+                self.mirror.table().members().filter(|m| is_live_bookie(m)).map(|m| m.id).collect();
+            let deadline = ctx.deadline.at_most(DISK_TIMEOUT);
+            let requests = bookies.into_iter().map(|id| async move {
+                let space = deadline.bound(self.logs.ledgers.disk_space(id)).await.ok().flatten()?;
+                Some((id, space))
+            });
+            Ok(join_all(requests).await.into_iter().flatten().collect())
+        })
     }
 
     /// Returns what still depends on a bookie, which is given by UUID or name.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE`, or the name is ambiguous.
-    pub async fn describe_bookie(
-        &self,
-        ctx: &RequestContext,
-        bookie: &str,
-    ) -> Result<BookieUsage, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-        let bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
-        self.usage(ctx, bookie).await
+    pub fn describe_bookie<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        bookie: &'a str,
+    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            let bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
+            self.usage(ctx, bookie).await
+        })
     }
 
     /// Starts to drain a bookie, or cancels that with `undo`. Owners roll its open ledgers, and the auditor moves the rest.
     ///
     /// # Errors
     /// Like [`Self::describe_bookie`], or `WRONG_STATE`.
-    pub async fn drain_bookie(
-        &self,
-        ctx: &RequestContext,
-        bookie: &str,
+    pub fn drain_bookie<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        bookie: &'a str,
         undo: bool,
-    ) -> Result<BookieUsage, RequestError> {
-        use BookieState::{Draining, Limbo, Lost, Retired, Ro, Rw};
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let mut bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
-        let target = match (bookie.state, undo) {
-            (Draining, false) | (Rw | Ro | Limbo, true) => None,
-            (Rw | Ro, false) => Some(Draining),
-            (Draining, true) => Some(Rw),
-            (Limbo, false) => return Err(wrong_state(&bookie, "it is in limbo; drain it after its repair")),
-            (state @ (Lost | Retired), _) => {
-                return Err(wrong_state(&bookie, format_args!("it is {state:?}: there is nothing to drain")));
+    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+        Box::pin(async move {
+            use BookieState::{Draining, Limbo, Lost, Retired, Ro, Rw};
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let mut bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
+            let target = match (bookie.state, undo) {
+                (Draining, false) | (Rw | Ro | Limbo, true) => None,
+                (Rw | Ro, false) => Some(Draining),
+                (Draining, true) => Some(Rw),
+                (Limbo, false) => {
+                    return Err(wrong_state(&bookie, "it is in limbo; drain it after its repair"));
+                }
+                (state @ (Lost | Retired), _) => {
+                    return Err(wrong_state(
+                        &bookie,
+                        format_args!("it is {state:?}: there is nothing to drain"),
+                    ));
+                }
+            };
+            if let Some(state) = target {
+                self.set_state(ctx, &mut bookie, state).await?.map_err(|r| wrong_state(&bookie, r))?;
             }
-        };
-        if let Some(state) = target {
-            self.set_state(ctx, &mut bookie, state).await?.map_err(|r| wrong_state(&bookie, r))?;
-        }
-        self.usage(ctx, bookie).await
+            self.usage(ctx, bookie).await
+        })
     }
 
     /// Declares that a bookie's data is lost, so that its replicas are re-created elsewhere.
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE` or `WRONG_STATE`.
-    pub async fn mark_bookie_lost(
-        &self,
-        ctx: &RequestContext,
-        uuid: &str,
-    ) -> Result<BookieUsage, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
-        match bookie.state {
-            BookieState::Lost => {}
-            BookieState::Retired => return Err(wrong_state(&bookie, "it is already retired")),
-            _ => self
-                .set_state(ctx, &mut bookie, BookieState::Lost)
-                .await?
-                .map_err(|r| wrong_state(&bookie, r))?,
-        }
-        self.usage(ctx, bookie).await
+    pub fn mark_bookie_lost<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        uuid: &'a str,
+    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
+            match bookie.state {
+                BookieState::Lost => {}
+                BookieState::Retired => return Err(wrong_state(&bookie, "it is already retired")),
+                _ => self
+                    .set_state(ctx, &mut bookie, BookieState::Lost)
+                    .await?
+                    .map_err(|r| wrong_state(&bookie, r))?,
+            }
+            self.usage(ctx, bookie).await
+        })
     }
 
     /// Retires a draining or lost bookie permanently. While a ledger refers to it the quorum declines, and the result shows
@@ -113,24 +126,30 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_BOOKIE` or `WRONG_STATE`.
-    pub async fn retire_bookie(&self, ctx: &RequestContext, uuid: &str) -> Result<BookieUsage, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
-        match bookie.state {
-            BookieState::Retired => {}
-            BookieState::Draining | BookieState::Lost => {
-                if let Err(why) = self.set_state(ctx, &mut bookie, BookieState::Retired).await? {
-                    tracing::debug!(bookie = bookie.name, %why, "the bookie cannot be retired yet");
+    pub fn retire_bookie<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        uuid: &'a str,
+    ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
+            match bookie.state {
+                BookieState::Retired => {}
+                BookieState::Draining | BookieState::Lost => {
+                    if let Err(why) = self.set_state(ctx, &mut bookie, BookieState::Retired).await? {
+                        tracing::debug!(bookie = bookie.name, %why, "the bookie cannot be retired yet");
+                    }
+                }
+                state => {
+                    return Err(wrong_state(
+                        &bookie,
+                        format_args!("it is {state:?}; drain it or declare it lost first"),
+                    ));
                 }
             }
-            state => {
-                return Err(wrong_state(
-                    &bookie,
-                    format_args!("it is {state:?}; drain it or declare it lost first"),
-                ));
-            }
-        }
-        self.usage(ctx, bookie).await
+            self.usage(ctx, bookie).await
+        })
     }
 
     async fn bookie_by_uuid(&self, ctx: &RequestContext, uuid: &str) -> Result<Member, RequestError> {

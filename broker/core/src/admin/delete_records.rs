@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::FetchError;
 use tidemill_types::{Epoch, ErrorCode, Offset};
 
@@ -23,53 +24,55 @@ impl Broker {
     ///
     /// # Errors
     /// `OFFSET_OUT_OF_RANGE`, `UNSUPPORTED` for a topic that is only compacted, or the partition has no owner.
-    pub async fn delete_records(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn delete_records<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         partition: u32,
         before: Option<Offset>,
-    ) -> Result<Truncated, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Topic(topic)).await?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-        let topic = self.topic(topic)?;
-        let id = topic.partition(partition)?;
-        if !topic.deletes {
-            let why = "its cleanup.policy is compact, which keeps the last record of each key";
-            let allowed = "a topic whose cleanup.policy includes delete";
-            return Err(RequestError::field(ErrorCode::Unsupported, "topic", why, allowed));
-        }
-        if let Some(offset) = before.filter(|o| o.0 < 0) {
-            return Err(RequestError::invalid(
-                "before",
-                offset,
-                "0 or above, or -1 for all acknowledged records",
-            ));
-        }
-        if let Some(owner) = self.forward_to(ctx, id) {
-            return self.peers.delete_records(ctx, &owner, &topic.name, partition, before).await;
-        }
-        let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
-        let before = before.unwrap_or_else(|| log.high_watermark());
-        let moved = ctx
-            .deadline
-            .bound(log.delete_records(before))
-            .await
-            .map_err(|_| RequestError::deadline_unknown())?;
-        let log_start = moved.map_err(|e| match e {
-            FetchError::NotOwner => self.not_here(&topic, id),
-            FetchError::OutOfRange { log_start, high_watermark, .. } => {
-                let why = format!("offset {before} is beyond the end of {}", name_of(&topic, id));
-                RequestError::field(
-                    ErrorCode::OffsetOutOfRange,
-                    "before",
-                    &why,
-                    &format!("-1, or 0 to {high_watermark}"),
-                )
-                .with_log(log_start, high_watermark)
+    ) -> BoxFuture<'a, Result<Truncated, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Topic(topic)).await?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+            let topic = self.topic(topic)?;
+            let id = topic.partition(partition)?;
+            if !topic.deletes {
+                let why = "its cleanup.policy is compact, which keeps the last record of each key";
+                let allowed = "a topic whose cleanup.policy includes delete";
+                return Err(RequestError::field(ErrorCode::Unsupported, "topic", why, allowed));
             }
-            e => RequestError::new(e.code(), format!("delete records of {}: {e}", name_of(&topic, id))),
-        })?;
-        Ok(Truncated { log_start, high_watermark: log.high_watermark() })
+            if let Some(offset) = before.filter(|o| o.0 < 0) {
+                return Err(RequestError::invalid(
+                    "before",
+                    offset,
+                    "0 or above, or -1 for all acknowledged records",
+                ));
+            }
+            if let Some(owner) = self.forward_to(ctx, id) {
+                return self.peers.delete_records(ctx, &owner, &topic.name, partition, before).await;
+            }
+            let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
+            let before = before.unwrap_or_else(|| log.high_watermark());
+            let moved = ctx
+                .deadline
+                .bound(log.delete_records(before))
+                .await
+                .map_err(|_| RequestError::deadline_unknown())?;
+            let log_start = moved.map_err(|e| match e {
+                FetchError::NotOwner => self.not_here(&topic, id),
+                FetchError::OutOfRange { log_start, high_watermark, .. } => {
+                    let why = format!("offset {before} is beyond the end of {}", name_of(&topic, id));
+                    RequestError::field(
+                        ErrorCode::OffsetOutOfRange,
+                        "before",
+                        &why,
+                        &format!("-1, or 0 to {high_watermark}"),
+                    )
+                    .with_log(log_start, high_watermark)
+                }
+                e => RequestError::new(e.code(), format!("delete records of {}: {e}", name_of(&topic, id))),
+            })?;
+            Ok(Truncated { log_start, high_watermark: log.high_watermark() })
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! Closes a ledger that has lost more replicas than its ack quorum tolerates.
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::{ForceCloseError, LostRecords, force_close, forecast_loss};
 use tidemill_types::{
     ErrorCode, LedgerId,
@@ -19,34 +20,37 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` without `accept_loss` or `dry_run`, `UNKNOWN_LEDGER`, or the ledger can still be recovered.
-    pub async fn force_close_ledger(
-        &self,
-        ctx: &RequestContext,
+    pub fn force_close_ledger<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         id: LedgerId,
         accept_loss: bool,
         dry_run: bool,
-    ) -> Result<(LedgerInfo, Vec<LostRecords>), RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        if !accept_loss && !dry_run {
-            return Err(RequestError::invalid("accept_loss", false, "true, or dry_run"));
-        }
-        let record = self.ledger(ctx, id).await?;
-        let Answer::Partition(Some(view)) = self.read(ctx, Query::Partition(record.partition)).await? else {
-            return Err(RequestError::new(
-                ErrorCode::UnknownLedger,
-                format!("ledger {id} belongs to no partition"),
-            ));
-        };
-        let failed =
-            |e: ForceCloseError| RequestError::new(e.code(), format!("force-close ledger {id}: {e}"));
-        let (record, lost) = if dry_run {
-            let lost = ctx.deadline.bound(forecast_loss(&self.logs, &view, id)).await;
-            (record, lost.map_err(|_| RequestError::deadline())?.map_err(failed)?)
-        } else {
-            tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
-            let closed = ctx.deadline.bound(force_close(&self.logs, &view, id)).await;
-            closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed)?
-        };
-        Ok((self.ledger_info(record), lost))
+    ) -> BoxFuture<'a, Result<(LedgerInfo, Vec<LostRecords>), RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            if !accept_loss && !dry_run {
+                return Err(RequestError::invalid("accept_loss", false, "true, or dry_run"));
+            }
+            let record = self.ledger(ctx, id).await?;
+            let Answer::Partition(Some(view)) = self.read(ctx, Query::Partition(record.partition)).await?
+            else {
+                return Err(RequestError::new(
+                    ErrorCode::UnknownLedger,
+                    format!("ledger {id} belongs to no partition"),
+                ));
+            };
+            let failed =
+                |e: ForceCloseError| RequestError::new(e.code(), format!("force-close ledger {id}: {e}"));
+            let (record, lost) = if dry_run {
+                let lost = ctx.deadline.bound(forecast_loss(&self.logs, &view, id)).await;
+                (record, lost.map_err(|_| RequestError::deadline())?.map_err(failed)?)
+            } else {
+                tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
+                let closed = ctx.deadline.bound(force_close(&self.logs, &view, id)).await;
+                closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed)?
+            };
+            Ok((self.ledger_info(record), lost))
+        })
     }
 }

@@ -1,5 +1,6 @@
 //! Lists ledgers.
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode, LedgerId, LedgerRecord,
     meta::{Answer, Query},
@@ -22,50 +23,52 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `UNKNOWN_TOPIC`, `UNKNOWN_LEDGER`, or the quorum is unavailable.
-    pub async fn list_ledgers(
-        &self,
-        ctx: &RequestContext,
-        query: &LedgerQuery,
-    ) -> Result<Vec<LedgerInfo>, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-        if query.limit > limits::MAX_LEDGERS {
-            return Err(RequestError::invalid(
-                "limit",
-                query.limit,
-                &format!("0 to {}", limits::MAX_LEDGERS),
-            ));
-        }
-        if query.partition.is_some() && query.topic.is_none() {
-            let why = "a partition is named without a topic";
-            return Err(RequestError::field(
-                ErrorCode::InvalidArgument,
-                "partition",
-                why,
-                "topic and partition, or neither",
-            ));
-        }
-        if let Some(id) = query.ledger {
-            let record = self.ledger(ctx, id).await?;
-            let replicas = ctx.deadline.bound(self.logs.ledgers.holdings(&record)).await;
-            let replicas = replicas.map_err(|_| RequestError::deadline())?;
-            return Ok(vec![LedgerInfo { replicas, ..self.ledger_info(record) }]);
-        }
-        let topic = query.topic.as_deref().map(|name| self.any_topic(name)).transpose()?;
-        if let (Some(topic), Some(index)) = (&topic, query.partition) {
-            topic.partition(index)?;
-        }
-        let limit = if query.limit == 0 { limits::DEFAULT_LEDGERS } else { query.limit };
-        let mut found = Vec::new();
-        let visit = |r: LedgerRecord| {
-            if topic.as_ref().is_none_or(|t| t.id == r.partition.topic)
-                && query.partition.is_none_or(|index| index == r.partition.index)
-            {
-                found.push(self.ledger_info(r));
+    pub fn list_ledgers<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        query: &'a LedgerQuery,
+    ) -> BoxFuture<'a, Result<Vec<LedgerInfo>, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            if query.limit > limits::MAX_LEDGERS {
+                return Err(RequestError::invalid(
+                    "limit",
+                    query.limit,
+                    &format!("0 to {}", limits::MAX_LEDGERS),
+                ));
             }
-            found.len() < limit as usize
-        };
-        self.scan_ledgers(ctx, query.after, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
-        Ok(found)
+            if query.partition.is_some() && query.topic.is_none() {
+                let why = "a partition is named without a topic";
+                return Err(RequestError::field(
+                    ErrorCode::InvalidArgument,
+                    "partition",
+                    why,
+                    "topic and partition, or neither",
+                ));
+            }
+            if let Some(id) = query.ledger {
+                let record = self.ledger(ctx, id).await?;
+                let replicas = ctx.deadline.bound(self.logs.ledgers.holdings(&record)).await;
+                let replicas = replicas.map_err(|_| RequestError::deadline())?;
+                return Ok(vec![LedgerInfo { replicas, ..self.ledger_info(record) }]);
+            }
+            let topic = query.topic.as_deref().map(|name| self.any_topic(name)).transpose()?;
+            if let (Some(topic), Some(index)) = (&topic, query.partition) {
+                topic.partition(index)?;
+            }
+            let limit = if query.limit == 0 { limits::DEFAULT_LEDGERS } else { query.limit };
+            let mut found = Vec::new();
+            let visit = |r: LedgerRecord| {
+                if topic.as_ref().is_none_or(|t| t.id == r.partition.topic)
+                    && query.partition.is_none_or(|index| index == r.partition.index)
+                {
+                    found.push(self.ledger_info(r));
+                }
+                found.len() < limit as usize
+            };
+            self.scan_ledgers(ctx, query.after, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
+            Ok(found)
+        })
     }
 
     pub(super) async fn ledger(

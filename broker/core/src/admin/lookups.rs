@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     Offset, PartitionId, TopicConfig, TopicControl, TopicName, TopicRecord,
     meta::{ControlAnswer, ControlQuery, MAX_BATCH},
@@ -26,27 +27,32 @@ impl Broker {
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn current_topics(
-        &self,
-        ctx: &RequestContext,
-        names: &[TopicName],
-    ) -> Result<Vec<(TopicRecord, Option<TopicControl>)>, RequestError> {
-        require_caller(ctx)?;
-        let names: Vec<_> =
-            names.iter().filter(|name| may_describe(ctx, Resource::Topic(name.as_str()))).cloned().collect();
-        let (action, mut found) = ("look up topics", Vec::new());
-        for chunk in names.chunks(MAX_BATCH) {
-            match self.control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec())).await? {
-                (ControlAnswer::Topics(topics), _) => found.extend(topics),
-                _ => return Err(RequestError::unexpected_response(action)),
+    pub fn current_topics<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        names: &'a [TopicName],
+    ) -> BoxFuture<'a, Result<Vec<(TopicRecord, Option<TopicControl>)>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let names: Vec<_> = names
+                .iter()
+                .filter(|name| may_describe(ctx, Resource::Topic(name.as_str())))
+                .cloned()
+                .collect();
+            let (action, mut found) = ("look up topics", Vec::new());
+            for chunk in names.chunks(MAX_BATCH) {
+                match self.control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec())).await? {
+                    (ControlAnswer::Topics(topics), _) => found.extend(topics),
+                    _ => return Err(RequestError::unexpected_response(action)),
+                }
             }
-        }
-        let is_known = || found.iter().all(|(topic, _)| self.mirror.table().topic(topic.id).is_some());
-        if self.wait_until(ctx.deadline.at_most(MIRROR_TIMEOUT), is_known).await {
-            Ok(found)
-        } else {
-            Err(RequestError::not_ready("its view of the topics is behind the quorum"))
-        }
+            let is_known = || found.iter().all(|(topic, _)| self.mirror.table().topic(topic.id).is_some());
+            if self.wait_until(ctx.deadline.at_most(MIRROR_TIMEOUT), is_known).await {
+                Ok(found)
+            } else {
+                Err(RequestError::not_ready("its view of the topics is behind the quorum"))
+            }
+        })
     }
 
     /// The id of a partition of a user topic.
@@ -85,42 +91,47 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::list_transactions`], or `NOT_READY` while a coordinator is missing.
-    pub async fn coordinated_transactions(
-        &self,
-        ctx: &RequestContext,
-    ) -> Result<Vec<TransactionDescription>, RequestError> {
-        let list = self.list_transactions(ctx).await?;
-        if !list.missing.is_empty() {
-            return Err(RequestError::not_ready("a transaction coordinator is loading"));
-        }
-        let own = self.mirror.table().member(self.member).map(|member| address(&member.endpoint));
-        Ok(list.transactions.into_iter().filter(|t| own.as_ref() == Some(&t.coordinator)).collect())
+    pub fn coordinated_transactions<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<TransactionDescription>, RequestError>> {
+        Box::pin(async move {
+            let list = self.list_transactions(ctx).await?;
+            if !list.missing.is_empty() {
+                return Err(RequestError::not_ready("a transaction coordinator is loading"));
+            }
+            let own = self.mirror.table().member(self.member).map(|member| address(&member.endpoint));
+            Ok(list.transactions.into_iter().filter(|t| own.as_ref() == Some(&t.coordinator)).collect())
+        })
     }
 
     /// The topic, index and bytes on bookies of each user partition that this broker owns, counting one replica.
     ///
     /// # Errors
     /// The deadline passed.
-    pub async fn partition_sizes(
-        &self,
-        ctx: &RequestContext,
-    ) -> Result<Vec<(String, u32, u64)>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let mut sizes = Vec::new();
-        for log in self.owned.logs() {
-            let id = log.id();
-            let Some(topic) = self.live_topic_name(id.topic).filter(|name| self.client_topic(name).is_ok())
-            else {
-                continue;
-            };
-            // A partition that is moving is left out.
-            if let Ok(status) =
-                ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?
-            {
-                sizes.push((topic, id.index, status.local_bytes));
+    pub fn partition_sizes<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<(String, u32, u64)>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let mut sizes = Vec::new();
+            for log in self.owned.logs() {
+                let id = log.id();
+                let Some(topic) =
+                    self.live_topic_name(id.topic).filter(|name| self.client_topic(name).is_ok())
+                else {
+                    continue;
+                };
+                // A partition that is moving is left out.
+                if let Ok(status) =
+                    ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?
+                {
+                    sizes.push((topic, id.index, status.local_bytes));
+                }
             }
-        }
-        sizes.sort();
-        Ok(sizes)
+            sizes.sort();
+            Ok(sizes)
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
 
 use super::describe::partition_info;
@@ -23,49 +24,51 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, `UNKNOWN_PARTITION`, or the quorum is unavailable.
-    pub async fn describe_partition(
-        &self,
-        ctx: &RequestContext,
-        name: &str,
+    pub fn describe_partition<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
         partition: u32,
-    ) -> Result<PartitionDescription, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Topic(name)).await?;
-        let topic = self.any_topic(name)?;
-        let id = topic.partition(partition)?;
-        let mut remote = None;
-        if let Some(owner) = self.forward_to(ctx, id) {
-            let ctx = ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
-            remote = self.peers.owner_status(&ctx, &owner, name, partition).await.ok();
-        }
-        let view =
-            ctx.deadline.bound(self.client.partition(id)).await.map_err(|_| RequestError::deadline())?;
-        let view = view.map_err(|e| RequestError::quorum("read the partition", &e))?;
-        let view = view.ok_or_else(|| RequestError::unknown_topic(name))?;
-        let status = remote.unwrap_or_else(|| {
-            let deleted = self.mirror.table().is_tombstone(id.topic);
-            let (state, log) = match self.owned.get(id) {
-                Some(Held::Log(log)) => (Some(log.state()), Some(log)),
-                Some(Held::Opening(_)) => (Some(LogState::Recovering), None),
-                Some(Held::Released(_)) | None => (None, None),
-            };
-            OwnerStatus {
-                state,
-                log_start: view.partition.log_start,
-                high_watermark: log.as_ref().map(|l| l.high_watermark()),
-                deleted,
-                compaction: log.and_then(|l| l.describe().compaction),
+    ) -> BoxFuture<'a, Result<PartitionDescription, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Describe, Resource::Topic(name)).await?;
+            let topic = self.any_topic(name)?;
+            let id = topic.partition(partition)?;
+            let mut remote = None;
+            if let Some(owner) = self.forward_to(ctx, id) {
+                let ctx = ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
+                remote = self.peers.owner_status(&ctx, &owner, name, partition).await.ok();
             }
-        });
-        let chain = view.ledgers.into_iter().zip(&view.partition.chain);
-        let chain = chain.map(|(record, link)| LedgerInfo {
-            base_offset: Some(link.base_offset),
-            ..self.ledger_info(record)
-        });
-        let chain = chain.collect();
-        Ok(PartitionDescription {
-            partition: partition_info(&view.partition, &self.mirror.table()),
-            status,
-            chain,
+            let view =
+                ctx.deadline.bound(self.client.partition(id)).await.map_err(|_| RequestError::deadline())?;
+            let view = view.map_err(|e| RequestError::quorum("read the partition", &e))?;
+            let view = view.ok_or_else(|| RequestError::unknown_topic(name))?;
+            let status = remote.unwrap_or_else(|| {
+                let deleted = self.mirror.table().is_tombstone(id.topic);
+                let (state, log) = match self.owned.get(id) {
+                    Some(Held::Log(log)) => (Some(log.state()), Some(log)),
+                    Some(Held::Opening(_)) => (Some(LogState::Recovering), None),
+                    Some(Held::Released(_)) | None => (None, None),
+                };
+                OwnerStatus {
+                    state,
+                    log_start: view.partition.log_start,
+                    high_watermark: log.as_ref().map(|l| l.high_watermark()),
+                    deleted,
+                    compaction: log.and_then(|l| l.describe().compaction),
+                }
+            });
+            let chain = view.ledgers.into_iter().zip(&view.partition.chain);
+            let chain = chain.map(|(record, link)| LedgerInfo {
+                base_offset: Some(link.base_offset),
+                ..self.ledger_info(record)
+            });
+            let chain = chain.collect();
+            Ok(PartitionDescription {
+                partition: partition_info(&view.partition, &self.mirror.table()),
+                status,
+                chain,
+            })
         })
     }
 }

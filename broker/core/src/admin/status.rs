@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use futures::future::BoxFuture;
 use tidemill_meta_client::MetaStatus;
 use tidemill_types::{
     LedgerRecord, Member, MemberId,
@@ -23,45 +24,50 @@ impl Broker {
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn cluster_status(&self, ctx: &RequestContext) -> Result<ClusterStatus, RequestError> {
-        self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-        let Answer::Cluster(info) = self.read(ctx, Query::Cluster).await? else {
-            return Err(RequestError::unexpected_response("read the cluster"));
-        };
-        let mut load: HashMap<MemberId, u64> = HashMap::new();
-        let mut under_replicated = 0;
-        let visit = |r: LedgerRecord| {
-            under_replicated += u64::from(r.unchecked || r.fragments.iter().any(|f| !f.under.is_empty()));
-            for bookie in r.fragments.iter().flat_map(|f| &f.ensemble).collect::<BTreeSet<_>>() {
-                *load.entry(*bookie).or_default() += 1;
+    pub fn cluster_status<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<ClusterStatus, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            let Answer::Cluster(info) = self.read(ctx, Query::Cluster).await? else {
+                return Err(RequestError::unexpected_response("read the cluster"));
+            };
+            let mut load: HashMap<MemberId, u64> = HashMap::new();
+            let mut under_replicated = 0;
+            let visit = |r: LedgerRecord| {
+                under_replicated += u64::from(r.unchecked || r.fragments.iter().any(|f| !f.under.is_empty()));
+                for bookie in r.fragments.iter().flat_map(|f| &f.ensemble).collect::<BTreeSet<_>>() {
+                    *load.entry(*bookie).or_default() += 1;
+                }
+                true
+            };
+            self.scan_ledgers(ctx, None, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
+            let reports = self.quorum_status(ctx).await?.members;
+            let table = self.mirror.table();
+            let mut partitions_without_owner = 0;
+            for p in table.partitions() {
+                match live_owner(p, &table) {
+                    Some(owner) => *load.entry(owner.id).or_default() += 1,
+                    None => partitions_without_owner += 1,
+                }
             }
-            true
-        };
-        self.scan_ledgers(ctx, None, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
-        let reports = self.quorum_status(ctx).await?.members;
-        let table = self.mirror.table();
-        let mut partitions_without_owner = 0;
-        for p in table.partitions() {
-            match live_owner(p, &table) {
-                Some(owner) => *load.entry(owner.id).or_default() += 1,
-                None => partitions_without_owner += 1,
-            }
-        }
-        let (topics, partitions, ledgers) = info.counts;
-        Ok(ClusterStatus {
-            cluster: self.cluster,
-            members: table
-                .members()
-                .map(|m| (Member::clone(m), load.get(&m.id).copied().unwrap_or(0)))
-                .collect(),
-            topics,
-            partitions,
-            ledgers,
-            under_replicated,
-            partitions_without_owner,
-            quorum_time_ms: info.wall_ms,
-            repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair),
-            quorum: quorum(&reports),
+            let (topics, partitions, ledgers) = info.counts;
+            Ok(ClusterStatus {
+                cluster: self.cluster,
+                members: table
+                    .members()
+                    .map(|m| (Member::clone(m), load.get(&m.id).copied().unwrap_or(0)))
+                    .collect(),
+                topics,
+                partitions,
+                ledgers,
+                under_replicated,
+                partitions_without_owner,
+                quorum_time_ms: info.wall_ms,
+                repair: reports.iter().find_map(|(_, s)| s.as_ref()?.repair),
+                quorum: quorum(&reports),
+            })
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
 use tidemill_types::{
     ErrorCode, TopicConfig, TopicName, TopicRecord,
@@ -30,84 +31,100 @@ impl Broker {
     ///
     /// # Errors
     /// `TOPIC_EXISTS`, or an invalid name, partition count or configuration.
-    pub async fn create_topic(
-        &self,
-        ctx: &RequestContext,
-        name: &str,
+    pub fn create_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
         partitions: u32,
-        config: &HashMap<String, String>,
+        config: &'a HashMap<String, String>,
         if_not_exists: bool,
-    ) -> Result<TopicInfo, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
-        let (name, config) = self.validate_topic(name, partitions, config)?;
-        if ctx.deadline.passed() {
-            return Err(RequestError::deadline_not_written());
-        }
-        let action = format!("create topic {name}");
-        let command = Command::CreateTopic { name: name.clone(), partitions, config: config.clone() };
-        let topic = match self.propose(ctx, &action, command).await {
-            Ok(Reply::Topic(topic)) => topic,
-            Ok(_) => return Err(RequestError::unexpected_response(&action)),
-            Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
-                let existing = self.current_topic(ctx, &name).await?;
-                existing.filter(|t| t.partitions == partitions && t.config == config).ok_or_else(|| {
-                    let why =
-                        format!("topic {name} exists with a different partition count or configuration");
-                    RequestError::new(e.code(), why)
-                })?
+    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            let (name, config) = self.validate_topic(name, partitions, config)?;
+            if ctx.deadline.passed() {
+                return Err(RequestError::deadline_not_written());
             }
-            Err(e) => return Err(e),
-        };
-        Ok(self.when_served(ctx, &topic).await)
+            let action = format!("create topic {name}");
+            let command = Command::CreateTopic { name: name.clone(), partitions, config: config.clone() };
+            let topic = match self.propose(ctx, &action, command).await {
+                Ok(Reply::Topic(topic)) => topic,
+                Ok(_) => return Err(RequestError::unexpected_response(&action)),
+                Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
+                    let existing = self.current_topic(ctx, &name).await?;
+                    existing.filter(|t| t.partitions == partitions && t.config == config).ok_or_else(
+                        || {
+                            let why = format!(
+                                "topic {name} exists with a different partition count or configuration"
+                            );
+                            RequestError::new(e.code(), why)
+                        },
+                    )?
+                }
+                Err(e) => return Err(e),
+            };
+            Ok(self.when_served(ctx, &topic).await)
+        })
     }
 
     /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or an invalid partition count or configuration.
-    pub async fn alter_topic(
-        &self,
-        ctx: &RequestContext,
-        name: &str,
+    pub fn alter_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
         partitions: Option<u32>,
-        changes: &HashMap<String, String>,
-    ) -> Result<TopicInfo, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
-        let action = format!("alter topic {name}");
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let old = self.existing_user_topic(ctx, name).await?;
-            if let Some(n) = partitions.filter(|n| !(old.partitions..=MAX_PARTITIONS).contains(n)) {
-                let allowed =
-                    format!("{} to {MAX_PARTITIONS}, because partitions cannot be removed", old.partitions);
-                return Err(RequestError::invalid("partitions", n, &allowed));
+        changes: &'a HashMap<String, String>,
+    ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            let action = format!("alter topic {name}");
+            let mut attempts = 0;
+            loop {
+                attempts += 1;
+                let old = self.existing_user_topic(ctx, name).await?;
+                if let Some(n) = partitions.filter(|n| !(old.partitions..=MAX_PARTITIONS).contains(n)) {
+                    let allowed = format!(
+                        "{} to {MAX_PARTITIONS}, because partitions cannot be removed",
+                        old.partitions
+                    );
+                    return Err(RequestError::invalid("partitions", n, &allowed));
+                }
+                let config = topic_config::apply(old.config, changes, &self.config)?;
+                // The version guards the keys that the request does not name.
+                let config = (!changes.is_empty()).then_some(config);
+                let command =
+                    Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
+                match self.propose(ctx, &action, command).await {
+                    Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
+                    Ok(_) => return Err(RequestError::unexpected_response(&action)),
+                    Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
+                    Err(e) => return Err(e),
+                }
             }
-            let config = topic_config::apply(old.config, changes, &self.config)?;
-            // The version guards the keys that the request does not name.
-            let config = (!changes.is_empty()).then_some(config);
-            let command =
-                Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
-            match self.propose(ctx, &action, command).await {
-                Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
-                Ok(_) => return Err(RequestError::unexpected_response(&action)),
-                Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
-                Err(e) => return Err(e),
-            }
-        }
+        })
     }
 
     /// Deletes a topic and its data permanently.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or the topic is internal or claimed.
-    pub async fn delete_topic(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
-        let id = self.existing_user_topic(ctx, name).await?.id;
-        self.propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id }).await?;
-        // The client's next request to this broker should not see the topic.
-        self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || self.topic_id_of(name) != Some(id)).await;
-        Ok(())
+    pub fn delete_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            let id = self.existing_user_topic(ctx, name).await?.id;
+            self.propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id }).await?;
+            // The client's next request to this broker should not see the topic.
+            self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || self.topic_id_of(name) != Some(id))
+                .await;
+            Ok(())
+        })
     }
 
     /// Validates the definition of a user topic.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tidemill_metadata::State;
 use tidemill_offload::{Catalog, CatalogKey, StoreError};
 use tidemill_partition_log::tier;
@@ -58,17 +58,24 @@ impl Broker {
     /// # Errors
     /// `UNSUPPORTED` without a bucket, `FEATURE_LEVEL_TOO_LOW`, the store's error, or `NOT_READY` while a coordinator is unavailable
     /// or the output of a compaction is being uploaded.
-    pub async fn write_catalog(&self, ctx: &RequestContext) -> Result<CatalogKey, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let written =
-            ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, Allow::default())).await;
-        written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
-            CatalogError::Deferred(partition) => RequestError::new(
-                ErrorCode::NotReady,
-                format!("the catalog waits until the compacted ledgers of {partition} are uploaded"),
-            ),
-            CatalogError::Store(e) => RequestError::new(e.code(), format!("cannot write the catalog: {e}")),
-            CatalogError::Cluster(e) => e,
+    pub fn write_catalog<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<CatalogKey, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let written =
+                ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, Allow::default())).await;
+            written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
+                CatalogError::Deferred(partition) => RequestError::new(
+                    ErrorCode::NotReady,
+                    format!("the catalog waits until the compacted ledgers of {partition} are uploaded"),
+                ),
+                CatalogError::Store(e) => {
+                    RequestError::new(e.code(), format!("cannot write the catalog: {e}"))
+                }
+                CatalogError::Cluster(e) => e,
+            })
         })
     }
 

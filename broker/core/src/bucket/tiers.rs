@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::{FetchError, tier::OffloadError};
 use tidemill_types::Epoch;
 
@@ -21,47 +22,52 @@ impl Broker {
     /// # Errors
     /// The partition is unknown or has no owner. With `upload`: `UNSUPPORTED` if the topic is not offloaded, or
     /// `FEATURE_LEVEL_TOO_LOW`.
-    pub async fn partition_tiers(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn partition_tiers<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         partition: u32,
         upload: bool,
-    ) -> Result<PartitionTiers, RequestError> {
-        let permission = if upload { Permission::Manage } else { Permission::Describe };
-        self.admit_admin(ctx, permission, Resource::Topic(topic)).await?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-        let topic = self.topic(topic)?;
-        let id = topic.partition(partition)?;
-        if upload {
-            self.writable_bucket()?;
-        }
-        if let Some(owner) = self.forward_to(ctx, id) {
-            return self.peers.partition_tiers(ctx, &owner, &topic.name, partition, upload).await;
-        }
-        let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
-        let read_failed = |e: FetchError| self.read_error(&topic, id, &e);
-        let mut target = None;
-        if upload {
-            let started =
-                ctx.deadline.bound(log.offload_now()).await.map_err(|_| RequestError::deadline_unknown())?;
-            target = Some(started.map_err(|error| match error {
-                OffloadError::Partition(e) => read_failed(e),
-                e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
-            })?);
-        }
-        let status = ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?;
-        let status = status.map_err(read_failed)?;
-        Ok(PartitionTiers {
-            log_start: log.log_start(),
-            high_watermark: log.high_watermark(),
-            local_start: status.local_start,
-            offloaded_end: status.offloaded_end,
-            local_bytes: status.local_bytes,
-            offloaded_bytes: status.offloaded_bytes,
-            pending_bytes: status.pending_bytes,
-            error: status.error,
-            target,
+    ) -> BoxFuture<'a, Result<PartitionTiers, RequestError>> {
+        Box::pin(async move {
+            let permission = if upload { Permission::Manage } else { Permission::Describe };
+            self.admit_admin(ctx, permission, Resource::Topic(topic)).await?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+            let topic = self.topic(topic)?;
+            let id = topic.partition(partition)?;
+            if upload {
+                self.writable_bucket()?;
+            }
+            if let Some(owner) = self.forward_to(ctx, id) {
+                return self.peers.partition_tiers(ctx, &owner, &topic.name, partition, upload).await;
+            }
+            let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
+            let read_failed = |e: FetchError| self.read_error(&topic, id, &e);
+            let mut target = None;
+            if upload {
+                let started = ctx
+                    .deadline
+                    .bound(log.offload_now())
+                    .await
+                    .map_err(|_| RequestError::deadline_unknown())?;
+                target = Some(started.map_err(|error| match error {
+                    OffloadError::Partition(e) => read_failed(e),
+                    e => RequestError::new(e.code(), format!("{}: {e}", name_of(&topic, id))),
+                })?);
+            }
+            let status = ctx.deadline.bound(log.tier_status()).await.map_err(|_| RequestError::deadline())?;
+            let status = status.map_err(read_failed)?;
+            Ok(PartitionTiers {
+                log_start: log.log_start(),
+                high_watermark: log.high_watermark(),
+                local_start: status.local_start,
+                offloaded_end: status.offloaded_end,
+                local_bytes: status.local_bytes,
+                offloaded_bytes: status.offloaded_bytes,
+                pending_bytes: status.pending_bytes,
+                error: status.error,
+                target,
+            })
         })
     }
 }

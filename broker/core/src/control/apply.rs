@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_types::meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish};
 
 use super::{
@@ -26,47 +27,53 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
-    pub async fn apply_topics(
-        &self,
-        ctx: &RequestContext,
+    pub fn apply_topics<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         specs: Vec<TopicSpec>,
         dry_run: bool,
         wait_ms: u32,
-    ) -> Result<Vec<Result<AppliedTopic, RequestError>>, RequestError> {
-        check_names("topics", specs.iter().map(|t| t.name.as_str()))?;
-        if wait_ms > MAX_WAIT_MS {
-            return Err(RequestError::invalid("wait_ms", wait_ms, &format!("0 to {MAX_WAIT_MS}")));
-        }
-        if ctx.deadline.passed() {
-            return Err(RequestError::deadline_not_written());
-        }
-        let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
-        for (position, spec) in specs.into_iter().enumerate() {
-            match self.validate_spec(ctx, spec) {
-                Ok(spec) => valid.push((position, spec)),
-                Err(e) => results.push((position, Err(e))),
+    ) -> BoxFuture<'a, Result<Vec<Result<AppliedTopic, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            check_names("topics", specs.iter().map(|t| t.name.as_str()))?;
+            if wait_ms > MAX_WAIT_MS {
+                return Err(RequestError::invalid("wait_ms", wait_ms, &format!("0 to {MAX_WAIT_MS}")));
             }
-        }
-        for batch in batches(valid) {
-            let names: Vec<_> = batch.iter().map(|(position, spec)| (*position, spec.name.clone())).collect();
-            let command = ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
-            let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
-                ControlReply::Applied(each) if each.len() == names.len() => each,
-                _ => return Err(RequestError::unexpected_response(ACTION)),
-            };
-            for ((position, name), result) in names.into_iter().zip(each) {
-                match result {
-                    Ok(a) => applied.push((position, a)),
-                    Err(r) => results
-                        .push((position, Err(RequestError::rejected(&format!("apply topic {name}"), &r)))),
+            if ctx.deadline.passed() {
+                return Err(RequestError::deadline_not_written());
+            }
+            let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
+            for (position, spec) in specs.into_iter().enumerate() {
+                match self.validate_spec(ctx, spec) {
+                    Ok(spec) => valid.push((position, spec)),
+                    Err(e) => results.push((position, Err(e))),
                 }
             }
-        }
-        if !dry_run {
-            self.wait_for_applied(ctx, &applied, wait_ms).await;
-        }
-        results.extend(applied.iter().map(|(position, a)| (*position, Ok(self.applied_topic(a, dry_run)))));
-        Ok(in_request_order(results))
+            for batch in batches(valid) {
+                let names: Vec<_> =
+                    batch.iter().map(|(position, spec)| (*position, spec.name.clone())).collect();
+                let command = ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
+                let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
+                    ControlReply::Applied(each) if each.len() == names.len() => each,
+                    _ => return Err(RequestError::unexpected_response(ACTION)),
+                };
+                for ((position, name), result) in names.into_iter().zip(each) {
+                    match result {
+                        Ok(a) => applied.push((position, a)),
+                        Err(r) => results.push((
+                            position,
+                            Err(RequestError::rejected(&format!("apply topic {name}"), &r)),
+                        )),
+                    }
+                }
+            }
+            if !dry_run {
+                self.wait_for_applied(ctx, &applied, wait_ms).await;
+            }
+            results
+                .extend(applied.iter().map(|(position, a)| (*position, Ok(self.applied_topic(a, dry_run)))));
+            Ok(in_request_order(results))
+        })
     }
 
     fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {

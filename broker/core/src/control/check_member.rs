@@ -1,5 +1,6 @@
 //! Decides whether a member can be restarted or removed now (operator rule 11).
 
+use futures::future::BoxFuture;
 use tidemill_meta_client::MetaTable;
 use tidemill_types::{
     BookieState, Member, MemberId, MemberRole, Revision,
@@ -39,35 +40,37 @@ impl Broker {
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn check_member(
-        &self,
-        ctx: &RequestContext,
+    pub fn check_member<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         id: MemberId,
         action: Action,
-    ) -> Result<(Vec<Obstacle>, Revision), RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let what = "check a member";
-        let (ControlAnswer::BookieStanding(standing), revision) =
-            self.control_query(ctx, what, ControlQuery::BookieStanding(id)).await?
-        else {
-            return Err(RequestError::unexpected_response(what));
-        };
-        // The mirror must be at least as new as the ledgers that were counted.
-        ctx.deadline.bound(self.mirror.at_least(revision)).await.map_err(|_| RequestError::deadline())?;
-        let quorum = self.quorum_status(ctx).await?;
-        let mut reasons = Reasons::default();
-        let table = self.mirror.table();
-        match (table.member(id), standing) {
-            (Some(m), Some(s)) if m.role == MemberRole::Bookie => {
-                bookie(m, &s, action, &table, &mut reasons);
-                if action == Action::Restart {
-                    caught_up(&quorum, &table, &mut reasons);
+    ) -> BoxFuture<'a, Result<(Vec<Obstacle>, Revision), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let what = "check a member";
+            let (ControlAnswer::BookieStanding(standing), revision) =
+                self.control_query(ctx, what, ControlQuery::BookieStanding(id)).await?
+            else {
+                return Err(RequestError::unexpected_response(what));
+            };
+            // The mirror must be at least as new as the ledgers that were counted.
+            ctx.deadline.bound(self.mirror.at_least(revision)).await.map_err(|_| RequestError::deadline())?;
+            let quorum = self.quorum_status(ctx).await?;
+            let mut reasons = Reasons::default();
+            let table = self.mirror.table();
+            match (table.member(id), standing) {
+                (Some(m), Some(s)) if m.role == MemberRole::Bookie => {
+                    bookie(m, &s, action, &table, &mut reasons);
+                    if action == Action::Restart {
+                        caught_up(&quorum, &table, &mut reasons);
+                    }
                 }
+                (Some(m), _) if m.role == MemberRole::Broker => broker(m, action, &table, &mut reasons),
+                _ => meta(id, action, &quorum, &mut reasons),
             }
-            (Some(m), _) if m.role == MemberRole::Broker => broker(m, action, &table, &mut reasons),
-            _ => meta(id, action, &quorum, &mut reasons),
-        }
-        Ok((reasons.0, revision))
+            Ok((reasons.0, revision))
+        })
     }
 }
 

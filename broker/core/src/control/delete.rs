@@ -1,5 +1,6 @@
 //! Deletes topics so that they can be restored, and purges them.
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode,
     meta::{
@@ -25,82 +26,91 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
-    pub async fn delete_topics(
-        &self,
-        ctx: &RequestContext,
+    pub fn delete_topics<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         specs: Vec<DeletionSpec>,
         dry_run: bool,
-    ) -> Result<Vec<Result<DeletedTopic, RequestError>>, RequestError> {
-        check_names("topics", specs.iter().map(|t| t.name.as_str()))?;
-        if ctx.deadline.passed() {
-            return Err(RequestError::deadline_not_written());
-        }
-        let (mut results, mut valid) = (Vec::new(), Vec::new());
-        for (position, spec) in specs.into_iter().enumerate() {
-            let only_if_empty = spec.only_if_empty;
-            match self.validate_deletion(ctx, spec).await {
-                Ok(deletion) => valid.push((position, deletion, only_if_empty)),
-                Err(e) => results.push((position, Err(e))),
+    ) -> BoxFuture<'a, Result<Vec<Result<DeletedTopic, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            check_names("topics", specs.iter().map(|t| t.name.as_str()))?;
+            if ctx.deadline.passed() {
+                return Err(RequestError::deadline_not_written());
             }
-        }
-        if valid.is_empty() {
-            return Ok(in_request_order(results));
-        }
-        let command =
-            ControlAction::TombstoneTopics(valid.iter().map(|(_, deletion, _)| deletion.clone()).collect());
-        let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
-            ControlReply::Tombstoned(each) if each.len() == valid.len() => each,
-            _ => return Err(RequestError::unexpected_response(ACTION)),
-        };
-        if !dry_run {
-            let visible = || {
-                let table = self.mirror.table();
-                each.iter().all(|result| match result {
-                    Ok(TopicTombstoned::Tombstone { topic, .. }) => {
-                        table.is_tombstone(topic.id) || table.topic(topic.id).is_none()
-                    }
-                    _ => true,
-                })
-            };
-            self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await;
-        }
-        for ((position, deletion, only_if_empty), result) in valid.into_iter().zip(each) {
-            let result = match result {
-                Ok(done) if only_if_empty && !dry_run => {
-                    self.restore_unless_empty(ctx, &done).await.map(|()| done)
+            let (mut results, mut valid) = (Vec::new(), Vec::new());
+            for (position, spec) in specs.into_iter().enumerate() {
+                let only_if_empty = spec.only_if_empty;
+                match self.validate_deletion(ctx, spec).await {
+                    Ok(deletion) => valid.push((position, deletion, only_if_empty)),
+                    Err(e) => results.push((position, Err(e))),
                 }
-                Ok(done) => Ok(done),
-                Err(r) => Err(RequestError::rejected(&format!("delete topic {}", deletion.name), &r)),
+            }
+            if valid.is_empty() {
+                return Ok(in_request_order(results));
+            }
+            let command = ControlAction::TombstoneTopics(
+                valid.iter().map(|(_, deletion, _)| deletion.clone()).collect(),
+            );
+            let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
+                ControlReply::Tombstoned(each) if each.len() == valid.len() => each,
+                _ => return Err(RequestError::unexpected_response(ACTION)),
             };
-            results.push((position, result.map(|done| self.deleted_topic(done))));
-        }
-        Ok(in_request_order(results))
+            if !dry_run {
+                let visible = || {
+                    let table = self.mirror.table();
+                    each.iter().all(|result| match result {
+                        Ok(TopicTombstoned::Tombstone { topic, .. }) => {
+                            table.is_tombstone(topic.id) || table.topic(topic.id).is_none()
+                        }
+                        _ => true,
+                    })
+                };
+                self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await;
+            }
+            for ((position, deletion, only_if_empty), result) in valid.into_iter().zip(each) {
+                let result = match result {
+                    Ok(done) if only_if_empty && !dry_run => {
+                        self.restore_unless_empty(ctx, &done).await.map(|()| done)
+                    }
+                    Ok(done) => Ok(done),
+                    Err(r) => Err(RequestError::rejected(&format!("delete topic {}", deletion.name), &r)),
+                };
+                results.push((position, result.map(|done| self.deleted_topic(done))));
+            }
+            Ok(in_request_order(results))
+        })
     }
 
     /// Removes a deleted topic and its data now.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or `CONFLICT` if the topic is not deleted.
-    pub async fn purge_topic(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Manage, Resource::Topic(name))?;
-        let query = ControlQuery::TopicsNamed(vec![topic_name(name)?]);
-        let action = format!("purge topic {name}");
-        let (ControlAnswer::Topics(mut found), _) = self.control_query(ctx, &action, query).await? else {
-            return Err(RequestError::unexpected_response(&action));
-        };
-        let (_, control) = found.pop().ok_or_else(|| RequestError::unknown_topic(name))?;
-        let Some(control) = control.filter(|c| c.tombstone.is_some()) else {
-            return Err(RequestError::new(
-                ErrorCode::Conflict,
-                format!("{action}: it is not deleted; delete it first"),
-            ));
-        };
-        let tombstone = TombstoneRef { topic: control.topic, version: control.version, due: false };
-        let reply = self.control(ctx, &action, ControlAction::PurgeTopics(vec![tombstone])).await?;
-        let result = if let ControlReply::Each(mut each) = reply { each.pop() } else { None };
-        result
-            .ok_or_else(|| RequestError::unexpected_response(&action))?
-            .map_err(|r| RequestError::rejected(&action, &r))
+    pub fn purge_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Manage, Resource::Topic(name))?;
+            let query = ControlQuery::TopicsNamed(vec![topic_name(name)?]);
+            let action = format!("purge topic {name}");
+            let (ControlAnswer::Topics(mut found), _) = self.control_query(ctx, &action, query).await? else {
+                return Err(RequestError::unexpected_response(&action));
+            };
+            let (_, control) = found.pop().ok_or_else(|| RequestError::unknown_topic(name))?;
+            let Some(control) = control.filter(|c| c.tombstone.is_some()) else {
+                return Err(RequestError::new(
+                    ErrorCode::Conflict,
+                    format!("{action}: it is not deleted; delete it first"),
+                ));
+            };
+            let tombstone = TombstoneRef { topic: control.topic, version: control.version, due: false };
+            let reply = self.control(ctx, &action, ControlAction::PurgeTopics(vec![tombstone])).await?;
+            let result = if let ControlReply::Each(mut each) = reply { each.pop() } else { None };
+            result
+                .ok_or_else(|| RequestError::unexpected_response(&action))?
+                .map_err(|r| RequestError::rejected(&action, &r))
+        })
     }
 
     async fn validate_deletion(

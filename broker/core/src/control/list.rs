@@ -1,5 +1,6 @@
 //! Lists topics with their claims and tombstones.
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     TopicConfig,
     meta::{ControlAnswer, ControlQuery},
@@ -26,35 +27,42 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or the quorum is unavailable.
-    pub async fn list_topics(&self, ctx: &RequestContext, q: &TopicQuery) -> Result<TopicPage, RequestError> {
-        require_caller(ctx)?;
-        if q.limit > MAX_LIMIT {
-            return Err(RequestError::invalid("limit", q.limit, &format!("0 to {MAX_LIMIT}")));
-        }
-        let limit = if q.limit == 0 { DEFAULT_LIMIT } else { q.limit };
-        let query = if q.names.is_empty() {
-            ControlQuery::Topics { after: q.after, limit }
-        } else {
-            check_names("names", q.names.iter().map(String::as_str))?;
-            ControlQuery::TopicsNamed(q.names.iter().map(|n| topic_name(n)).collect::<Result<_, _>>()?)
-        };
-        let (ControlAnswer::Topics(found), revision) = self.control_query(ctx, ACTION, query).await? else {
-            return Err(RequestError::unexpected_response(ACTION));
-        };
-        let full = q.names.is_empty() && found.len() == limit as usize;
-        let table = self.mirror.table();
-        let topics = found
-            .iter()
-            .filter(|(t, _)| !t.name.is_internal() && may_describe(ctx, Resource::Topic(t.name.as_str())))
-            .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
-            .map(|(t, c)| self.topic_state(t, c.as_ref(), Some(&table)))
-            .collect();
-        Ok(TopicPage {
-            topics,
-            next_after: found.last().filter(|_| full).map(|(t, _)| t.id),
-            revision,
-            defaults: topic_config::effective(&TopicConfig::default(), &self.config),
-            max_copies: self.config.max_copies,
+    pub fn list_topics<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        q: &'a TopicQuery,
+    ) -> BoxFuture<'a, Result<TopicPage, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            if q.limit > MAX_LIMIT {
+                return Err(RequestError::invalid("limit", q.limit, &format!("0 to {MAX_LIMIT}")));
+            }
+            let limit = if q.limit == 0 { DEFAULT_LIMIT } else { q.limit };
+            let query = if q.names.is_empty() {
+                ControlQuery::Topics { after: q.after, limit }
+            } else {
+                check_names("names", q.names.iter().map(String::as_str))?;
+                ControlQuery::TopicsNamed(q.names.iter().map(|n| topic_name(n)).collect::<Result<_, _>>()?)
+            };
+            let (ControlAnswer::Topics(found), revision) = self.control_query(ctx, ACTION, query).await?
+            else {
+                return Err(RequestError::unexpected_response(ACTION));
+            };
+            let full = q.names.is_empty() && found.len() == limit as usize;
+            let table = self.mirror.table();
+            let topics = found
+                .iter()
+                .filter(|(t, _)| !t.name.is_internal() && may_describe(ctx, Resource::Topic(t.name.as_str())))
+                .filter(|(_, c)| !q.claimed_only || c.as_ref().is_some_and(|c| c.claim.is_some()))
+                .map(|(t, c)| self.topic_state(t, c.as_ref(), Some(&table)))
+                .collect();
+            Ok(TopicPage {
+                topics,
+                next_after: found.last().filter(|_| full).map(|(t, _)| t.id),
+                revision,
+                defaults: topic_config::effective(&TopicConfig::default(), &self.config),
+                max_copies: self.config.max_copies,
+            })
         })
     }
 }

@@ -1,5 +1,6 @@
 //! The members of the metadata quorum, and its feature level.
 
+use futures::future::BoxFuture;
 use tidemill_meta_client::{FeatureLevel, MemberChange};
 
 use crate::{
@@ -18,68 +19,85 @@ impl Broker {
     ///
     /// # Errors
     /// `DEADLINE_EXCEEDED`.
-    pub async fn quorum_status(&self, ctx: &RequestContext) -> Result<QuorumStatus, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let members =
-            ctx.deadline.bound(self.client.status_of_all()).await.map_err(|_| RequestError::deadline())?;
-        let mut members: Vec<_> =
-            members.into_iter().map(|(address, status)| (address, status.ok())).collect();
-        members.sort_by(|a, b| a.0.cmp(&b.0));
-        let newest = members.iter().filter_map(|(_, s)| s.as_ref()).max_by_key(|s| (s.term, s.applied));
-        let voters = newest.map(|s| s.voters.iter().map(|v| v.node).collect()).unwrap_or_default();
-        Ok(QuorumStatus { members, voters })
+    pub fn quorum_status<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<QuorumStatus, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let members = ctx
+                .deadline
+                .bound(self.client.status_of_all())
+                .await
+                .map_err(|_| RequestError::deadline())?;
+            let mut members: Vec<_> =
+                members.into_iter().map(|(address, status)| (address, status.ok())).collect();
+            members.sort_by(|a, b| a.0.cmp(&b.0));
+            let newest = members.iter().filter_map(|(_, s)| s.as_ref()).max_by_key(|s| (s.term, s.applied));
+            let voters = newest.map(|s| s.voters.iter().map(|v| v.node).collect()).unwrap_or_default();
+            Ok(QuorumStatus { members, voters })
+        })
     }
 
     /// Adds a member to the quorum, removes one, or changes the address of one.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum rejects the change.
-    pub async fn change_quorum(
-        &self,
-        ctx: &RequestContext,
-        change: &MemberChange,
-    ) -> Result<(), RequestError> {
-        if let MemberChange::Add(address) | MemberChange::Readdress { address, .. } = change {
-            let valid = address
-                .rsplit_once(':')
-                .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-            if !valid || address.len() > MAX_ADDRESS {
-                return Err(RequestError::invalid("address", quoted(address), "host:port"));
+    pub fn change_quorum<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        change: &'a MemberChange,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            if let MemberChange::Add(address) | MemberChange::Readdress { address, .. } = change {
+                let valid = address
+                    .rsplit_once(':')
+                    .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
+                if !valid || address.len() > MAX_ADDRESS {
+                    return Err(RequestError::invalid("address", quoted(address), "host:port"));
+                }
             }
-        }
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let changed = ctx.deadline.bound(self.client.change_members(change)).await;
-        changed
-            .map_err(|_| RequestError::deadline_unknown())?
-            .map_err(|e| RequestError::quorum("change the quorum", &e))?;
-        Ok(())
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let changed = ctx.deadline.bound(self.client.change_members(change)).await;
+            changed
+                .map_err(|_| RequestError::deadline_unknown())?
+                .map_err(|e| RequestError::quorum("change the quorum", &e))?;
+            Ok(())
+        })
     }
 
     /// Returns the cluster's feature level, and the highest one that all voters support.
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn feature_level(&self, ctx: &RequestContext) -> Result<FeatureLevel, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let level = ctx.deadline.bound(self.client.raise_feature_level(0, true)).await;
-        level
-            .map_err(|_| RequestError::deadline())?
-            .map_err(|e| RequestError::quorum("read the feature level", &e))
+    pub fn feature_level<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let level = ctx.deadline.bound(self.client.raise_feature_level(0, true)).await;
+            level
+                .map_err(|_| RequestError::deadline())?
+                .map_err(|e| RequestError::quorum("read the feature level", &e))
+        })
     }
 
     /// Raises the feature level to `level`, or to the highest possible one if that is 0. This cannot be undone.
     ///
     /// # Errors
     /// A voter does not support the level, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
-    pub async fn raise_feature_level(
-        &self,
-        ctx: &RequestContext,
+    pub fn raise_feature_level<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         level: u32,
-    ) -> Result<FeatureLevel, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-        let level = ctx.deadline.bound(self.client.raise_feature_level(level, false)).await;
-        level
-            .map_err(|_| RequestError::deadline_unknown())?
-            .map_err(|e| RequestError::quorum("raise the feature level", &e))
+    ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let level = ctx.deadline.bound(self.client.raise_feature_level(level, false)).await;
+            level
+                .map_err(|_| RequestError::deadline_unknown())?
+                .map_err(|e| RequestError::quorum("raise the feature level", &e))
+        })
     }
 }

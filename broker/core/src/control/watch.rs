@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_meta_client::TopicsEvent;
 use tidemill_types::{Revision, TopicId, meta::Change};
 use tokio::sync::{Semaphore, mpsc};
@@ -38,39 +39,41 @@ impl Broker {
     ///
     /// # Errors
     /// `OVERLOADED` if there are too many watches, or `STALE_OPERATOR_EPOCH`.
-    pub async fn watch_topics(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn watch_topics<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         from: Revision,
-    ) -> Result<ReceiverStream<(Event, Revision)>, RequestError> {
-        require_caller(ctx)?;
-        let sees_all = may_describe(ctx, Resource::Cluster);
-        if sees_all {
-            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-        }
-        // The other half is kept for the operator and administrators.
-        if !sees_all && STREAMS.available_permits() <= MAX_STREAMS / 2 {
-            return Err(RequestError::overloaded("this broker serves too many topic watches"));
-        }
-        // A removal names only an id. To know which ones concern it, a filtered watch starts with a reload.
-        let (at, shown) = if sees_all { (from, None) } else { (Revision(0), Some(BTreeSet::new())) };
-        let ctx = ctx.clone();
-        let Ok(permit) = STREAMS.clone().try_acquire_owned() else {
-            return Err(RequestError::overloaded(format!(
-                "this broker already serves {MAX_STREAMS} topic watches"
-            )));
-        };
-        let (tx, rx) = mpsc::channel(IN_FLIGHT);
-        let broker = self.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                Closed = Watcher { broker: &broker, ctx: &ctx, tx: &tx, at, shown }.run() => {}
-                () = broker.stopping.cancelled() => {}
-                () = tx.closed() => {}
+    ) -> BoxFuture<'a, Result<ReceiverStream<(Event, Revision)>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let sees_all = may_describe(ctx, Resource::Cluster);
+            if sees_all {
+                self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             }
-            drop(permit);
-        });
-        Ok(ReceiverStream::new(rx))
+            // The other half is kept for the operator and administrators.
+            if !sees_all && STREAMS.available_permits() <= MAX_STREAMS / 2 {
+                return Err(RequestError::overloaded("this broker serves too many topic watches"));
+            }
+            // A removal names only an id. To know which ones concern it, a filtered watch starts with a reload.
+            let (at, shown) = if sees_all { (from, None) } else { (Revision(0), Some(BTreeSet::new())) };
+            let ctx = ctx.clone();
+            let Ok(permit) = STREAMS.clone().try_acquire_owned() else {
+                return Err(RequestError::overloaded(format!(
+                    "this broker already serves {MAX_STREAMS} topic watches"
+                )));
+            };
+            let (tx, rx) = mpsc::channel(IN_FLIGHT);
+            let broker = self.clone();
+            tokio::spawn(async move {
+                tokio::select! {
+                    Closed = Watcher { broker: &broker, ctx: &ctx, tx: &tx, at, shown }.run() => {}
+                    () = broker.stopping.cancelled() => {}
+                    () = tx.closed() => {}
+                }
+                drop(permit);
+            });
+            Ok(ReceiverStream::new(rx))
+        })
     }
 }
 

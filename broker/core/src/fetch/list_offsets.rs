@@ -1,6 +1,6 @@
 //! Looks up the earliest offset, the latest one, or one by time.
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::OffsetSpec;
 
 use crate::{
@@ -20,14 +20,17 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` or `DEADLINE_EXCEEDED`.
-    pub async fn list_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn list_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         queries: Vec<OffsetQuery>,
-    ) -> Result<Vec<Result<FoundOffset, RequestError>>, RequestError> {
-        RequestError::check_count("partitions", queries.len(), 1, limits::MAX_LIST_OFFSETS)?;
-        let found = stream::iter(queries).map(|q| self.find_offset(ctx, q)).buffered(CONCURRENCY).collect();
-        ctx.deadline.bound(found).await.map_err(|_| RequestError::deadline())
+    ) -> BoxFuture<'a, Result<Vec<Result<FoundOffset, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            RequestError::check_count("partitions", queries.len(), 1, limits::MAX_LIST_OFFSETS)?;
+            let found =
+                stream::iter(queries).map(|q| self.find_offset(ctx, q)).buffered(CONCURRENCY).collect();
+            ctx.deadline.bound(found).await.map_err(|_| RequestError::deadline())
+        })
     }
 
     async fn find_offset(

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_record::Limits;
 
@@ -30,25 +30,25 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or `DEADLINE_EXCEEDED` before anything was read. An error of one partition is part of its result.
-    pub async fn fetch(
-        &self,
-        ctx: &RequestContext,
+    pub fn fetch<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: FetchRequest,
-    ) -> Result<FetchResponse, RequestError> {
-        self.fetch_with(ctx, request, None).await
+    ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
+        Box::pin(async move { self.fetch_with(ctx, request, None).await })
     }
 
     /// As [`Self::fetch`], but it first waits for the caller's quota of bytes out, and charges what it reads.
     ///
     /// # Errors
     /// As [`Self::fetch`], or `QUOTA_EXCEEDED`.
-    pub async fn fetch_paced(
-        &self,
-        ctx: &RequestContext,
+    pub fn fetch_paced<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: FetchRequest,
         patience: Patience,
-    ) -> Result<FetchResponse, RequestError> {
-        self.fetch_with(ctx, request, Some(patience)).await
+    ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
+        Box::pin(async move { self.fetch_with(ctx, request, Some(patience)).await })
     }
 
     async fn fetch_with(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_group::{Committed, Effects, Reset};
 use tidemill_types::{
     Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId,
@@ -27,19 +28,21 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC` before the first group exists, `UNKNOWN_PARTITION`, or the coordinator is unavailable.
-    pub async fn export_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn export_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         partition: u32,
-    ) -> Result<Vec<GroupOffsets>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Cluster)?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-        let topic = self.topic(OFFSETS_TOPIC)?;
-        let id = topic.partition(partition)?;
-        if let Some(owner) = self.forward_to(ctx, id) {
-            return self.peers.export_offsets(ctx, &owner, partition).await;
-        }
-        self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
+    ) -> BoxFuture<'a, Result<Vec<GroupOffsets>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+            let topic = self.topic(OFFSETS_TOPIC)?;
+            let id = topic.partition(partition)?;
+            if let Some(owner) = self.forward_to(ctx, id) {
+                return self.peers.export_offsets(ctx, &owner, partition).await;
+            }
+            self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
+        })
     }
 
     /// Stores a group's restored offsets, if this broker coordinates it. A group that already has offsets or members keeps them.

@@ -2,6 +2,7 @@
 //!
 //! The outer error of a result is about reaching the coordinator, and the inner one is the group's refusal.
 
+use futures::future::BoxFuture;
 use tidemill_group::{
     Assignment, Commit, CommitDone, Committed, Coordinator, Group, GroupError, Leave, Member, MemberId, Now,
     Outcome, Poll,
@@ -81,163 +82,202 @@ impl Broker {
     ///
     /// # Errors
     /// Another broker coordinates the group, or the coordinator moved.
-    pub async fn join_classic_group(
-        &self,
-        ctx: &RequestContext,
+    pub fn join_classic_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         join: ClassicJoin,
-    ) -> GroupResult<(Joined, Option<MemberId>)> {
-        let who = join.who.clone();
-        // Classic records need the same feature level as listeners.
-        self.listeners_advertised(ctx.deadline).await?;
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-        let replaced = match apply(&coordinator, ctx, |c, now| c.classic_join(join, now)).await? {
-            Ok(replaced) => replaced,
-            Err(refused) => return Ok(Err(refused)),
-        };
-        let key = (who.group.clone(), who.member.clone());
-        let joined = coordinator.park(key, move |m| m.groups.joined(&who)).await?;
-        Ok(joined.map(|joined| (joined, replaced)))
+    ) -> BoxFuture<'a, GroupResult<(Joined, Option<MemberId>)>> {
+        Box::pin(async move {
+            let who = join.who.clone();
+            // Classic records need the same feature level as listeners.
+            self.listeners_advertised(ctx.deadline).await?;
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+            let replaced = match apply(&coordinator, ctx, |c, now| c.classic_join(join, now)).await? {
+                Ok(replaced) => replaced,
+                Err(refused) => return Ok(Err(refused)),
+            };
+            let key = (who.group.clone(), who.member.clone());
+            let joined = coordinator.park(key, move |m| m.groups.joined(&who)).await?;
+            Ok(joined.map(|joined| (joined, replaced)))
+        })
     }
 
     /// Returns a member's assignment once the group's leader has sent it.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn sync_classic_group(&self, ctx: &RequestContext, sync: SyncRequest) -> GroupResult<Synced> {
-        let (who, generation) = (sync.who.clone(), sync.generation);
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-        if let Err(refused) = apply(&coordinator, ctx, |c, now| c.classic_sync(sync, now)).await? {
-            return Ok(Err(refused));
-        }
-        let key = (who.group.clone(), who.member.clone());
-        coordinator.park(key, move |m| m.groups.synced(&who, generation)).await
+    pub fn sync_classic_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        sync: SyncRequest,
+    ) -> BoxFuture<'a, GroupResult<Synced>> {
+        Box::pin(async move {
+            let (who, generation) = (sync.who.clone(), sync.generation);
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+            if let Err(refused) = apply(&coordinator, ctx, |c, now| c.classic_sync(sync, now)).await? {
+                return Ok(Err(refused));
+            }
+            let key = (who.group.clone(), who.member.clone());
+            coordinator.park(key, move |m| m.groups.synced(&who, generation)).await
+        })
     }
 
     /// Keeps a member's session alive.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn classic_heartbeat(
-        &self,
-        ctx: &RequestContext,
+    pub fn classic_heartbeat<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         who: Identity,
         generation: u64,
-    ) -> GroupResult<()> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-        apply(&coordinator, ctx, move |c, now| c.classic_heartbeat(&who, generation, now)).await
+    ) -> BoxFuture<'a, GroupResult<()>> {
+        Box::pin(async move {
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+            apply(&coordinator, ctx, move |c, now| c.classic_heartbeat(&who, generation, now)).await
+        })
     }
 
     /// Removes a member.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn leave_classic_group(&self, ctx: &RequestContext, who: Identity) -> GroupResult<()> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-        apply(&coordinator, ctx, |c, now| c.classic_leave(who, now)).await
+    pub fn leave_classic_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        who: Identity,
+    ) -> BoxFuture<'a, GroupResult<()>> {
+        Box::pin(async move {
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+            apply(&coordinator, ctx, |c, now| c.classic_leave(who, now)).await
+        })
     }
 
     /// Applies a heartbeat of a member that uses the consumer protocol.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn poll_group(&self, ctx: &RequestContext, mut poll: Poll) -> GroupResult<Assignment> {
-        authorize_subscription(ctx, &poll.group, poll.topics.as_ref(), poll.pattern.as_mut())?;
-        let coordinator = self.coordinator(&poll.group, ctx.deadline).await?;
-        let polled = apply(&coordinator, ctx, |c, now| c.poll(poll, now)).await?;
-        Ok(polled.map(|assignment| self.visible_assignment(ctx, assignment)))
+    pub fn poll_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        mut poll: Poll,
+    ) -> BoxFuture<'a, GroupResult<Assignment>> {
+        Box::pin(async move {
+            authorize_subscription(ctx, &poll.group, poll.topics.as_ref(), poll.pattern.as_mut())?;
+            let coordinator = self.coordinator(&poll.group, ctx.deadline).await?;
+            let polled = apply(&coordinator, ctx, |c, now| c.poll(poll, now)).await?;
+            Ok(polled.map(|assignment| self.visible_assignment(ctx, assignment)))
+        })
     }
 
     /// Removes a member that uses the consumer protocol, whose request has no epoch.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn leave_at_any_epoch(&self, ctx: &RequestContext, leave: Leave) -> GroupResult<()> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &leave.group).await?;
-        let leave = move |c: &mut Coordinator, now| {
-            let epoch =
-                c.group(&leave.group).and_then(|g| g.members.get(&leave.member)).map_or(0, |m| m.epoch);
-            c.leave(&Leave { epoch, ..leave }, now)
-        };
-        apply(&coordinator, ctx, leave).await
+    pub fn leave_at_any_epoch<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        leave: Leave,
+    ) -> BoxFuture<'a, GroupResult<()>> {
+        Box::pin(async move {
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &leave.group).await?;
+            let leave = move |c: &mut Coordinator, now| {
+                let epoch =
+                    c.group(&leave.group).and_then(|g| g.members.get(&leave.member)).map_or(0, |m| m.epoch);
+                c.leave(&Leave { epoch, ..leave }, now)
+            };
+            apply(&coordinator, ctx, leave).await
+        })
     }
 
     /// Commits offsets as a member, or without a generation for an empty group. An offset may be beyond its partition's end.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn commit_classic_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn commit_classic_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         who: Identity,
         generation: Option<u64>,
         offsets: Vec<(PartitionId, Committed)>,
-    ) -> GroupResult<Vec<Result<CommitDone, GroupError>>> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-        self.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
-        let commit = move |c: &mut Coordinator, now| match generation {
-            Some(generation) => c.classic_commit(who, generation, offsets, now),
-            None => c.commit(Commit { group: who.group, member: None, number: 0, offsets }, now),
-        };
-        apply(&coordinator, ctx, commit).await
+    ) -> BoxFuture<'a, GroupResult<Vec<Result<CommitDone, GroupError>>>> {
+        Box::pin(async move {
+            let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
+            self.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
+            let commit = move |c: &mut Coordinator, now| match generation {
+                Some(generation) => c.classic_commit(who, generation, offsets, now),
+                None => c.commit(Commit { group: who.group, member: None, number: 0, offsets }, now),
+            };
+            apply(&coordinator, ctx, commit).await
+        })
     }
 
     /// See [`Coordinator::delete_offsets`].
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn delete_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn delete_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         group: GroupName,
         partitions: Vec<PartitionId>,
-    ) -> GroupResult<Vec<bool>> {
-        let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
-        self.authorize_partitions(ctx, partitions.iter().copied())?;
-        apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
+    ) -> BoxFuture<'a, GroupResult<Vec<bool>>> {
+        Box::pin(async move {
+            let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
+            self.authorize_partitions(ctx, partitions.iter().copied())?;
+            apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
+        })
     }
 
     /// A group with its members, if it exists.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
-    pub async fn group_members(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<Option<(GroupStatus, Vec<(MemberId, Member)>)>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-        let read = |c: &Coordinator, name: &GroupName| {
-            c.describe(name)
-                .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
-        };
-        let mut found: Option<(GroupStatus, Vec<(MemberId, Member)>)> =
-            self.query_group(ctx, group, read).await?;
-        for (_, member) in found.iter_mut().flat_map(|(_, members)| members) {
-            self.redact_member(ctx, member);
-        }
-        Ok(found)
+    pub fn group_members<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Option<(GroupStatus, Vec<(MemberId, Member)>)>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+            let read = |c: &Coordinator, name: &GroupName| {
+                c.describe(name)
+                    .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
+            };
+            let mut found: Option<(GroupStatus, Vec<(MemberId, Member)>)> =
+                self.query_group(ctx, group, read).await?;
+            for (_, member) in found.iter_mut().flat_map(|(_, members)| members) {
+                self.redact_member(ctx, member);
+            }
+            Ok(found)
+        })
     }
 
     /// The groups that this broker coordinates.
     ///
     /// # Errors
     /// A coordinator is loading or moving.
-    pub async fn coordinated_groups(&self, ctx: &RequestContext) -> Result<Vec<GroupStatus>, RequestError> {
-        require_caller(ctx)?;
-        let read = |m: &GroupMachine| -> Vec<GroupStatus> {
-            m.groups
-                .states()
-                .filter_map(|(name, _)| Some(GroupStatus::of(name, m.groups.describe(name)?)))
-                .collect()
-        };
-        let coordinators = self.groups.coordinators.all();
-        let lists =
-            futures::future::try_join_all(coordinators.iter().map(|(_, c)| c.query(ctx.deadline, read)))
-                .await?;
-        Ok(lists
-            .into_iter()
-            .flatten()
-            .filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())))
-            .collect())
+    pub fn coordinated_groups<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<GroupStatus>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let read = |m: &GroupMachine| -> Vec<GroupStatus> {
+                m.groups
+                    .states()
+                    .filter_map(|(name, _)| Some(GroupStatus::of(name, m.groups.describe(name)?)))
+                    .collect()
+            };
+            let coordinators = self.groups.coordinators.all();
+            let lists =
+                futures::future::try_join_all(coordinators.iter().map(|(_, c)| c.query(ctx.deadline, read)))
+                    .await?;
+            Ok(lists
+                .into_iter()
+                .flatten()
+                .filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())))
+                .collect())
+        })
     }
 }

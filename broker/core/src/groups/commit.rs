@@ -1,5 +1,6 @@
 //! Commits offsets and reads them back.
 
+use futures::future::BoxFuture;
 use tidemill_group::{Commit, CommitDone, Committed, GroupError, MemberId};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
@@ -19,46 +20,50 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, the member is unknown or fenced, or another broker coordinates the group.
-    pub async fn commit_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn commit_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: CommitRequest,
-    ) -> Result<Vec<Result<CommitDone, RequestError>>, RequestError> {
-        let CommitRequest { group, member, number, offsets } = request;
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
-        // A broker that is not the coordinator says so before it asks any owner for end offsets.
-        self.coordinator(&group, ctx.deadline).await?;
-        let checked = self.check_offsets(ctx, &offsets).await;
-        let valid: Vec<_> = checked
-            .iter()
-            .zip(offsets)
-            .filter_map(|(id, (_, offset))| Some((*id.as_ref().ok()?, offset)))
-            .collect();
-        let mut results = Vec::new().into_iter();
-        if !valid.is_empty() {
-            let commit = Commit { group: group.clone(), member, number, offsets: valid };
-            results = self.update_group(ctx, &group, |c, now| c.commit(commit, now)).await?.into_iter();
-        }
-        let mut next = |_| match results.next() {
-            Some(result) => result.map_err(|e| group_error(&group, &e)),
-            None => Err(RequestError::internal("commit offsets", "the coordinator returned too few results")),
-        };
-        Ok(checked.into_iter().map(|id| id.and_then(&mut next)).collect())
+    ) -> BoxFuture<'a, Result<Vec<Result<CommitDone, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            let CommitRequest { group, member, number, offsets } = request;
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
+            // A broker that is not the coordinator says so before it asks any owner for end offsets.
+            self.coordinator(&group, ctx.deadline).await?;
+            let checked = self.check_offsets(ctx, &offsets).await;
+            let valid: Vec<_> = checked
+                .iter()
+                .zip(offsets)
+                .filter_map(|(id, (_, offset))| Some((*id.as_ref().ok()?, offset)))
+                .collect();
+            let mut results = Vec::new().into_iter();
+            if !valid.is_empty() {
+                let commit = Commit { group: group.clone(), member, number, offsets: valid };
+                results = self.update_group(ctx, &group, |c, now| c.commit(commit, now)).await?.into_iter();
+            }
+            let mut next = |_| match results.next() {
+                Some(result) => result.map_err(|e| group_error(&group, &e)),
+                None => {
+                    Err(RequestError::internal("commit offsets", "the coordinator returned too few results"))
+                }
+            };
+            Ok(checked.into_iter().map(|id| id.and_then(&mut next)).collect())
+        })
     }
 
     /// Returns a group's committed offsets for `partitions`, or all of them if that list is empty.
     ///
     /// # Errors
     /// Like [`Self::commit_offsets`].
-    pub async fn fetch_offsets(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn fetch_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         member: Option<(MemberId, u64)>,
         partitions: Vec<PartitionRef>,
-    ) -> Result<Vec<FetchedOffset>, RequestError> {
-        self.read_offsets(ctx, group, member, partitions, false).await
+    ) -> BoxFuture<'a, Result<Vec<FetchedOffset>, RequestError>> {
+        Box::pin(async move { self.read_offsets(ctx, group, member, partitions, false).await })
     }
 
     /// Like [`Self::fetch_offsets`], but never returns an offset that an unfinished transaction may still replace. A consumer
@@ -66,14 +71,14 @@ impl Broker {
     ///
     /// # Errors
     /// Also `UNSTABLE_OFFSETS`: for each such partition, or for the whole request if `partitions` is empty.
-    pub async fn fetch_stable_offsets(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn fetch_stable_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         member: Option<(MemberId, u64)>,
         partitions: Vec<PartitionRef>,
-    ) -> Result<Vec<FetchedOffset>, RequestError> {
-        self.read_offsets(ctx, group, member, partitions, true).await
+    ) -> BoxFuture<'a, Result<Vec<FetchedOffset>, RequestError>> {
+        Box::pin(async move { self.read_offsets(ctx, group, member, partitions, true).await })
     }
 
     async fn read_offsets(

@@ -1,5 +1,6 @@
 //! The configuration of a group, which is stored in the metadata quorum.
 
+use futures::future::BoxFuture;
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupName, GroupRecord, Version,
     meta::{Answer, Command, Query, Rejection, Reply},
@@ -18,47 +19,52 @@ impl Broker {
     ///
     /// # Errors
     /// `CONFLICT`, an invalid setting or a change of mode, or `UNKNOWN_GROUP` if there is nothing to remove.
-    pub async fn configure_group(
-        &self,
-        ctx: &RequestContext,
+    pub fn configure_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         name: GroupName,
         version: Option<Version>,
         config: Option<GroupConfig>,
-    ) -> Result<Version, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
-        if let Some(config) = &config {
-            self.check_group_config(ctx, &name, config).await?;
-        }
-        let action = format!("configure group {name}");
-        let command = match config {
-            Some(config) => Command::ConfigureGroup { name, version, config },
-            None => Command::RemoveGroup { name, version },
-        };
-        match self.try_propose(ctx, &action, command).await? {
-            Ok(Reply::Group(g)) => Ok(g.version),
-            Ok(Reply::Done) => Ok(Version(0)),
-            Ok(_) => Err(RequestError::unexpected_response(&action)),
-            Err(Rejection::NotFound { .. }) => {
-                Err(RequestError::new(ErrorCode::UnknownGroup, format!("{action}: it has no configuration")))
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+            if let Some(config) = &config {
+                self.check_group_config(ctx, &name, config).await?;
             }
-            Err(r) => Err(RequestError::rejected(&action, &r)),
-        }
+            let action = format!("configure group {name}");
+            let command = match config {
+                Some(config) => Command::ConfigureGroup { name, version, config },
+                None => Command::RemoveGroup { name, version },
+            };
+            match self.try_propose(ctx, &action, command).await? {
+                Ok(Reply::Group(g)) => Ok(g.version),
+                Ok(Reply::Done) => Ok(Version(0)),
+                Ok(_) => Err(RequestError::unexpected_response(&action)),
+                Err(Rejection::NotFound { .. }) => Err(RequestError::new(
+                    ErrorCode::UnknownGroup,
+                    format!("{action}: it has no configuration"),
+                )),
+                Err(r) => Err(RequestError::rejected(&action, &r)),
+            }
+        })
     }
 
     /// Returns a group's configuration, if it has one. The read is linearizable.
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn group_config(
-        &self,
-        ctx: &RequestContext,
-        name: &GroupName,
-    ) -> Result<Option<GroupRecord>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
-        match self.read(ctx, Query::Group(name.clone())).await? {
-            Answer::Group(record) => Ok(record),
-            _ => Err(RequestError::unexpected_response(&format!("read group {name}"))),
-        }
+    pub fn group_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Option<GroupRecord>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
+            match self.read(ctx, Query::Group(name.clone())).await? {
+                Answer::Group(record) => Ok(record),
+                _ => Err(RequestError::unexpected_response(&format!("read group {name}"))),
+            }
+        })
     }
 
     /// Applies `desired`, keeping the timeouts, the retention, the last reset and the settings of SQS where it leaves them unset.

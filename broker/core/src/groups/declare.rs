@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_group::{Declare, GroupError, Release, Released};
 use tidemill_types::{ErrorCode, GroupMode, GroupName, Version};
 
@@ -22,73 +23,84 @@ impl Broker {
     ///
     /// # Errors
     /// Another claim holds the group, or another broker coordinates it.
-    pub async fn declare_group(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn declare_group<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         spec: GroupSpec,
-    ) -> Result<(Version, bool), RequestError> {
-        let GroupSpec { group, claim, from_uid, topics, config } = spec;
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
-        for topic in &topics {
-            authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
-        }
-        self.check_group_config(ctx, &group, &config).await?;
-        let declare = Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
-        let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await?;
-        let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
-        let (version, configured) = self.merge_group_config(ctx, &group, config).await?;
-        self.fix_declared_start(ctx, &group, queue_start).await?;
-        Ok((version, declared || configured))
+    ) -> BoxFuture<'a, Result<(Version, bool), RequestError>> {
+        Box::pin(async move {
+            let GroupSpec { group, claim, from_uid, topics, config } = spec;
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            for topic in &topics {
+                authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
+            }
+            self.check_group_config(ctx, &group, &config).await?;
+            let declare =
+                Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
+            let declared = self.update_group(ctx, &group, move |c, now| c.declare(declare, now)).await?;
+            let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
+            let (version, configured) = self.merge_group_config(ctx, &group, config).await?;
+            self.fix_declared_start(ctx, &group, queue_start).await?;
+            Ok((version, declared || configured))
+        })
     }
 
     /// Releases the claim on a group, and deletes the group if `release` asks for that.
     ///
     /// # Errors
     /// The group is to be deleted and has members, or another broker coordinates it.
-    pub async fn release_group(
-        &self,
-        ctx: &RequestContext,
+    pub fn release_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         release: Release,
-    ) -> Result<Released, RequestError> {
-        let group = release.group.clone();
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
-        if release.uid.is_empty() {
-            return Err(RequestError::missing("claim_uid", "the uid that holds the claim"));
-        }
-        if release.delete {
-            let found = self.query_group(ctx, &group, |c, name| {
-                c.group(name).map(|g| (g.declared.claim.clone(), g.members.len()))
-            });
-            match found.await? {
-                Some((Some(claim), 0)) if claim.uid == release.uid => {
-                    self.remove_group_config(ctx, &group).await?;
-                }
-                Some((Some(claim), members)) if claim.uid == release.uid => {
-                    return Err(group_error(&group, &GroupError::NotEmpty { members }));
-                }
-                _ => {}
+    ) -> BoxFuture<'a, Result<Released, RequestError>> {
+        Box::pin(async move {
+            let group = release.group.clone();
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            if release.uid.is_empty() {
+                return Err(RequestError::missing("claim_uid", "the uid that holds the claim"));
             }
-        }
-        self.update_group(ctx, &group, move |c, _| c.release(&release)).await
+            if release.delete {
+                let found = self.query_group(ctx, &group, |c, name| {
+                    c.group(name).map(|g| (g.declared.claim.clone(), g.members.len()))
+                });
+                match found.await? {
+                    Some((Some(claim), 0)) if claim.uid == release.uid => {
+                        self.remove_group_config(ctx, &group).await?;
+                    }
+                    Some((Some(claim), members)) if claim.uid == release.uid => {
+                        return Err(group_error(&group, &GroupError::NotEmpty { members }));
+                    }
+                    _ => {}
+                }
+            }
+            self.update_group(ctx, &group, move |c, _| c.release(&release)).await
+        })
     }
 
     /// Deletes a group's offsets and then its configuration. It also deletes a group that has only a configuration left.
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, the group has members or a claim or is a queue with its own topic, or another broker coordinates it.
-    pub async fn delete_group(&self, ctx: &RequestContext, group: &GroupName) -> Result<(), RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
-        let name = group.clone();
-        let deleted = self.update_group(ctx, group, move |c, _| c.delete(&name)).await;
-        if deleted.as_ref().is_err_and(|e| e.code() != ErrorCode::UnknownGroup) {
-            return deleted;
-        }
-        match self.group_config(ctx, group).await? {
-            Some(record) => {
-                self.check_group_deletion(record)?;
-                self.remove_group_config(ctx, group).await
+    pub fn delete_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            let name = group.clone();
+            let deleted = self.update_group(ctx, group, move |c, _| c.delete(&name)).await;
+            if deleted.as_ref().is_err_and(|e| e.code() != ErrorCode::UnknownGroup) {
+                return deleted;
             }
-            None => deleted,
-        }
+            match self.group_config(ctx, group).await? {
+                Some(record) => {
+                    self.check_group_deletion(record)?;
+                    self.remove_group_config(ctx, group).await
+                }
+                None => deleted,
+            }
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::BoxFuture;
 use tidemill_group::{GroupError, GroupState, MemberId, Summary};
 use tidemill_types::{GroupName, PartitionId, StartAt};
 
@@ -19,41 +20,43 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_GROUP`, or another broker coordinates it.
-    pub async fn describe_group(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<GroupDescription, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-        let name = group.clone();
-        let read = move |m: &GroupMachine| {
-            let g = m.groups.describe(&name)?;
-            Some((g.state.clone(), g.is_settled(), g.assignor(), m.tracked_partitions(&name, &g.state)))
-        };
-        let found = self.coordinator(group, ctx.deadline).await?.query(ctx.deadline, read).await?;
-        let ((mut state, settled, assignor, mut tracked), start_at) = match found {
-            Some(found) => (found, self.start_of(group)),
-            // The mirror may lag, so only the quorum can say that there is no such group.
-            None => match self.group_config(ctx, group).await? {
-                Some(g) => {
-                    ((GroupState::default(), true, g.config.assignor, BTreeSet::new()), g.config.start_at)
-                }
-                None => return Err(group_error(group, &GroupError::UnknownGroup)),
-            },
-        };
-        self.redact_group(ctx, &mut state);
-        tracked.retain(|p| self.shows_topic(ctx, p.topic));
-        let summary = Summary {
-            name: group.clone(),
-            epoch: state.epoch,
-            members: state.members.len(),
-            settled,
-            offsets: state.offsets.len(),
-            assignor,
-            claim: state.declared.claim.clone(),
-        };
-        let partitions = self.progress(ctx, &state, tracked, start_at).await;
-        Ok(GroupDescription { listing: self.listing(summary), state, partitions })
+    pub fn describe_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<GroupDescription, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+            let name = group.clone();
+            let read = move |m: &GroupMachine| {
+                let g = m.groups.describe(&name)?;
+                Some((g.state.clone(), g.is_settled(), g.assignor(), m.tracked_partitions(&name, &g.state)))
+            };
+            let found = self.coordinator(group, ctx.deadline).await?.query(ctx.deadline, read).await?;
+            let ((mut state, settled, assignor, mut tracked), start_at) = match found {
+                Some(found) => (found, self.start_of(group)),
+                // The mirror may lag, so only the quorum can say that there is no such group.
+                None => match self.group_config(ctx, group).await? {
+                    Some(g) => {
+                        ((GroupState::default(), true, g.config.assignor, BTreeSet::new()), g.config.start_at)
+                    }
+                    None => return Err(group_error(group, &GroupError::UnknownGroup)),
+                },
+            };
+            self.redact_group(ctx, &mut state);
+            tracked.retain(|p| self.shows_topic(ctx, p.topic));
+            let summary = Summary {
+                name: group.clone(),
+                epoch: state.epoch,
+                members: state.members.len(),
+                settled,
+                offsets: state.offsets.len(),
+                assignor,
+                claim: state.declared.claim.clone(),
+            };
+            let partitions = self.progress(ctx, &state, tracked, start_at).await;
+            Ok(GroupDescription { listing: self.listing(summary), state, partitions })
+        })
     }
 
     async fn progress(

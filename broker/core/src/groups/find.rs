@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_group::{Coordinator, GroupError, Now, Outcome};
 use tidemill_types::{Epoch, GroupName, PartitionId};
 
@@ -29,23 +30,25 @@ impl Broker {
     ///
     /// # Errors
     /// `NO_OWNER` or `NOT_READY` while there is none.
-    pub async fn find_coordinator(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<CoordinatorInfo, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-        let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
-        let (topic, id) = self.offsets_partition(group, deadline).await?;
-        let find = || {
-            let table = self.mirror.table();
-            let partition = table.partition(id)?;
-            let owner = live_owner(partition, &table)?;
-            let (address, name) = (address(&owner.endpoint), owner.name.clone());
-            Some(CoordinatorInfo { address, name, partition: id.index, epoch: partition.epoch })
-        };
-        self.wait_until(deadline, || find().is_some()).await;
-        find().ok_or_else(|| RequestError::no_owner(&name_of(&topic, id)))
+    pub fn find_coordinator<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<CoordinatorInfo, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
+            let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
+            let (topic, id) = self.offsets_partition(group, deadline).await?;
+            let find = || {
+                let table = self.mirror.table();
+                let partition = table.partition(id)?;
+                let owner = live_owner(partition, &table)?;
+                let (address, name) = (address(&owner.endpoint), owner.name.clone());
+                Some(CoordinatorInfo { address, name, partition: id.index, epoch: partition.epoch })
+            };
+            self.wait_until(deadline, || find().is_some()).await;
+            find().ok_or_else(|| RequestError::no_owner(&name_of(&topic, id)))
+        })
     }
 
     /// The offsets topic, which is created if necessary, and the partition of it that holds a group.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures::future::join_all;
+use futures::{future::BoxFuture, future::join_all};
 use tidemill_group::Summary;
 use tidemill_types::{MemberRole, OFFSETS_TOPIC};
 
@@ -24,32 +24,38 @@ impl Broker {
     ///
     /// # Errors
     /// The request is not authorized.
-    pub async fn list_groups(&self, ctx: &RequestContext) -> Result<GroupList, RequestError> {
-        require_caller(ctx)?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-        // The offsets topic is created with the first group.
-        let Ok(topic) = self.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
-        let mut missing: BTreeSet<u32> = (0..topic.count.get()).collect();
-        let mut groups = Vec::new();
-        for (index, handle) in self.groups.coordinators.all() {
-            let Ok(own) = handle.query(ctx.deadline, |m| m.groups.list().collect::<Vec<_>>()).await else {
-                continue;
-            };
-            missing.remove(&index);
-            groups.extend(own.into_iter().map(|summary| self.listing(summary)));
-        }
-        let others = if ctx.forwarded { Vec::new() } else { self.other_brokers() };
-        for list in
-            join_all(others.iter().map(|o| self.peers.list_groups(ctx, o))).await.into_iter().flatten()
-        {
-            let lacks: BTreeSet<u32> = list.missing.into_iter().collect();
-            missing.retain(|index| lacks.contains(index));
-            groups.extend(list.groups);
-        }
-        groups.retain(|g| may_describe(ctx, Resource::Group(g.summary.name.as_str())));
-        groups.sort_by(|a, b| a.summary.name.cmp(&b.summary.name));
-        groups.dedup_by(|a, b| a.summary.name == b.summary.name);
-        Ok(GroupList { groups, missing: missing.into_iter().collect() })
+    pub fn list_groups<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<GroupList, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+            // The offsets topic is created with the first group.
+            let Ok(topic) = self.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
+            let mut missing: BTreeSet<u32> = (0..topic.count.get()).collect();
+            let mut groups = Vec::new();
+            for (index, handle) in self.groups.coordinators.all() {
+                let Ok(own) = handle.query(ctx.deadline, |m| m.groups.list().collect::<Vec<_>>()).await
+                else {
+                    continue;
+                };
+                missing.remove(&index);
+                groups.extend(own.into_iter().map(|summary| self.listing(summary)));
+            }
+            let others = if ctx.forwarded { Vec::new() } else { self.other_brokers() };
+            for list in
+                join_all(others.iter().map(|o| self.peers.list_groups(ctx, o))).await.into_iter().flatten()
+            {
+                let lacks: BTreeSet<u32> = list.missing.into_iter().collect();
+                missing.retain(|index| lacks.contains(index));
+                groups.extend(list.groups);
+            }
+            groups.retain(|g| may_describe(ctx, Resource::Group(g.summary.name.as_str())));
+            groups.sort_by(|a, b| a.summary.name.cmp(&b.summary.name));
+            groups.dedup_by(|a, b| a.summary.name == b.summary.name);
+            Ok(GroupList { groups, missing: missing.into_iter().collect() })
+        })
     }
 
     pub(crate) fn other_brokers(&self) -> Vec<String> {

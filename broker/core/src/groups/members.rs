@@ -1,5 +1,6 @@
 //! Group membership through single requests.
 
+use futures::future::BoxFuture;
 use tidemill_group::{Assignment, Heartbeat, Join, Leave};
 use tidemill_runtime::defaults;
 
@@ -46,32 +47,47 @@ impl Broker {
     ///
     /// # Errors
     /// The group rejects the member, or another broker coordinates it.
-    pub async fn join_group(&self, ctx: &RequestContext, join: Join) -> Result<Assignment, RequestError> {
-        let join = prepare_join(ctx, join)?;
-        let assignment = self.update_group(ctx, &join.group.clone(), |c, now| c.join(join, now)).await?;
-        Ok(self.visible_assignment(ctx, assignment))
+    pub fn join_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        join: Join,
+    ) -> BoxFuture<'a, Result<Assignment, RequestError>> {
+        Box::pin(async move {
+            let join = prepare_join(ctx, join)?;
+            let assignment = self.update_group(ctx, &join.group.clone(), |c, now| c.join(join, now)).await?;
+            Ok(self.visible_assignment(ctx, assignment))
+        })
     }
 
     /// Keeps a member's session alive, and returns its current assignment.
     ///
     /// # Errors
     /// The member is unknown or fenced, or another broker coordinates the group.
-    pub async fn heartbeat(
-        &self,
-        ctx: &RequestContext,
+    pub fn heartbeat<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         mut beat: Heartbeat,
-    ) -> Result<Assignment, RequestError> {
-        authorize_heartbeat(ctx, &mut beat)?;
-        let assignment = self.update_group(ctx, &beat.group.clone(), |c, now| c.heartbeat(beat, now)).await?;
-        Ok(self.visible_assignment(ctx, assignment))
+    ) -> BoxFuture<'a, Result<Assignment, RequestError>> {
+        Box::pin(async move {
+            authorize_heartbeat(ctx, &mut beat)?;
+            let assignment =
+                self.update_group(ctx, &beat.group.clone(), |c, now| c.heartbeat(beat, now)).await?;
+            Ok(self.visible_assignment(ctx, assignment))
+        })
     }
 
     /// Removes a member from its group.
     ///
     /// # Errors
     /// Like [`Self::heartbeat`].
-    pub async fn leave_group(&self, ctx: &RequestContext, leave: Leave) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(leave.group.as_str()))?;
-        self.update_group(ctx, &leave.group.clone(), move |c, now| c.leave(&leave, now)).await
+    pub fn leave_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        leave: Leave,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(leave.group.as_str()))?;
+            self.update_group(ctx, &leave.group.clone(), move |c, now| c.leave(&leave, now)).await
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::BoxFuture;
 use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
@@ -32,61 +33,63 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `UNKNOWN_GROUP`, the group has members, or another broker coordinates it.
-    pub async fn reset_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn reset_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         r: ResetRequest,
-    ) -> Result<ResetResult, RequestError> {
-        self.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
-        for topic in &r.topics {
-            authorize(ctx, Permission::Read, Resource::Topic(topic))?;
-        }
-        let id = r.once.as_ref().map(|(id, _)| id.clone());
-        let current = self.query_group(ctx, &r.group, move |c, name| {
-            let applied = id.is_some_and(|id| c.reset_done(name, &id));
-            c.group(name).map(|g| (applied, g.members.len(), g.offsets.clone()))
-        });
-        let current = current.await?;
-        let exists = current.is_some();
-        let (applied, members, before) = current.unwrap_or_default();
-        if applied {
-            return Ok(ResetResult { already: true, ..ResetResult::default() });
-        }
-        // A dry run fails too, because the members would make its plan obsolete.
-        if members > 0 && !r.evict {
-            return Err(group_error(&r.group, &GroupError::NotEmpty { members }));
-        }
-        let plan = self.plan_reset(ctx, &r, &before).await?;
-        if plan.is_empty() && r.once.is_none() {
-            if !exists {
-                return Err(group_error(&r.group, &GroupError::UnknownGroup));
+    ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
+            for topic in &r.topics {
+                authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             }
-            if !matches!(r.target, ResetTarget::Remove) {
-                let why = "no topic is named, and the group has committed nothing";
-                return Err(RequestError::field(
-                    ErrorCode::InvalidArgument,
-                    "topics",
-                    why,
-                    "the topics to reset",
-                ));
+            let id = r.once.as_ref().map(|(id, _)| id.clone());
+            let current = self.query_group(ctx, &r.group, move |c, name| {
+                let applied = id.is_some_and(|id| c.reset_done(name, &id));
+                c.group(name).map(|g| (applied, g.members.len(), g.offsets.clone()))
+            });
+            let current = current.await?;
+            let exists = current.is_some();
+            let (applied, members, before) = current.unwrap_or_default();
+            if applied {
+                return Ok(ResetResult { already: true, ..ResetResult::default() });
             }
-        }
-        let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
-            topic: self.live_topic_name(p.topic).unwrap_or_default(),
-            partition: p.index,
-            from: before.get(p).map(|c| c.offset),
-            to: new.as_ref().map(|c| c.offset),
-        };
-        let changes = plan.iter().map(change).collect();
-        let mut already = false;
-        if r.execute {
-            let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
-            let set = plan.into_iter().filter_map(|(p, c)| Some((p, c?))).collect();
-            let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
-            already = self.update_group(ctx, &r.group, move |c, now| c.reset(reset, now)).await?
-                == ResetOutcome::Already;
-        }
-        Ok(ResetResult { changes, executed: r.execute && !already, already })
+            // A dry run fails too, because the members would make its plan obsolete.
+            if members > 0 && !r.evict {
+                return Err(group_error(&r.group, &GroupError::NotEmpty { members }));
+            }
+            let plan = self.plan_reset(ctx, &r, &before).await?;
+            if plan.is_empty() && r.once.is_none() {
+                if !exists {
+                    return Err(group_error(&r.group, &GroupError::UnknownGroup));
+                }
+                if !matches!(r.target, ResetTarget::Remove) {
+                    let why = "no topic is named, and the group has committed nothing";
+                    return Err(RequestError::field(
+                        ErrorCode::InvalidArgument,
+                        "topics",
+                        why,
+                        "the topics to reset",
+                    ));
+                }
+            }
+            let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
+                topic: self.live_topic_name(p.topic).unwrap_or_default(),
+                partition: p.index,
+                from: before.get(p).map(|c| c.offset),
+                to: new.as_ref().map(|c| c.offset),
+            };
+            let changes = plan.iter().map(change).collect();
+            let mut already = false;
+            if r.execute {
+                let forget = plan.iter().filter(|(_, c)| c.is_none()).map(|(p, _)| *p).collect();
+                let set = plan.into_iter().filter_map(|(p, c)| Some((p, c?))).collect();
+                let reset = Reset { group: r.group.clone(), once: r.once, set, forget, evict: r.evict };
+                already = self.update_group(ctx, &r.group, move |c, now| c.reset(reset, now)).await?
+                    == ResetOutcome::Already;
+            }
+            Ok(ResetResult { changes, executed: r.execute && !already, already })
+        })
     }
 
     async fn plan_reset(

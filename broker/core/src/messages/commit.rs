@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_types::ErrorCode;
 
 use super::{forward, token::Token};
@@ -18,42 +19,45 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` for a token that this cluster did not issue; a retryable error if the coordinator stays unavailable.
-    pub async fn commit_token(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        token: &[u8],
-    ) -> Result<Vec<RefusedPartition>, RequestError> {
-        let token = Token::accept(token, self.cluster, &ctx.principal)?;
-        authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
-        let ctx = forward::with_retry_deadline(ctx);
-        let mut retry = forward::BACKOFF.start();
-        let results = loop {
-            let error = match forward::commit(self, &ctx, &token).await {
-                Ok(results) => {
-                    if let Some(denied) =
-                        results.iter().flatten().find(|e| e.code() == ErrorCode::PermissionDenied)
-                    {
-                        return Err(denied.clone());
+    pub fn commit_token<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        token: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<RefusedPartition>, RequestError>> {
+        Box::pin(async move {
+            let token = Token::accept(token, self.cluster, &ctx.principal)?;
+            authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
+            let ctx = forward::with_retry_deadline(ctx);
+            let mut retry = forward::BACKOFF.start();
+            let results = loop {
+                let error = match forward::commit(self, &ctx, &token).await {
+                    Ok(results) => {
+                        if let Some(denied) =
+                            results.iter().flatten().find(|e| e.code() == ErrorCode::PermissionDenied)
+                        {
+                            return Err(denied.clone());
+                        }
+                        let retryable = results.iter().flatten().find(|e| e.code().retryable()).cloned();
+                        let Some(error) = retryable else { break results };
+                        error
                     }
-                    let retryable = results.iter().flatten().find(|e| e.code().retryable()).cloned();
-                    let Some(error) = retryable else { break results };
-                    error
+                    Err(e) if forward::ends_membership(&e) => break vec![Some(e); token.offsets.len()],
+                    Err(e) if e.code().retryable() => e,
+                    Err(e) => return Err(e),
+                };
+                let delay = retry.next_delay();
+                if self.stopping.is_cancelled() || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay
+                {
+                    return Err(error);
                 }
-                Err(e) if forward::ends_membership(&e) => break vec![Some(e); token.offsets.len()],
-                Err(e) if e.code().retryable() => e,
-                Err(e) => return Err(e),
+                tokio::time::sleep(delay).await;
             };
-            let delay = retry.next_delay();
-            if self.stopping.is_cancelled() || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay {
-                return Err(error);
-            }
-            tokio::time::sleep(delay).await;
-        };
-        let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {
-            let topic = self.live_topic_name(id.topic).unwrap_or_default();
-            Some(RefusedPartition { topic, partition: id.index, error: stale(&error?) })
-        });
-        Ok(refused.collect())
+            let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {
+                let topic = self.live_topic_name(id.topic).unwrap_or_default();
+                Some(RefusedPartition { topic, partition: id.index, error: stale(&error?) })
+            });
+            Ok(refused.collect())
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_group::Committed;
 use tidemill_types::ErrorCode;
 
@@ -21,47 +22,50 @@ impl Broker {
     /// As [`Broker::end_transaction`]. `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
     /// If the group refuses the offsets, or the stream has lost a partition with uncommitted records, the transaction is
     /// aborted, because another member processes the same records.
-    pub async fn end_transaction_with_token(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn end_transaction_with_token<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         end: EndTransaction,
-        token: &[u8],
-    ) -> Result<Producer, RequestError> {
-        authorize(ctx, Permission::Write, Resource::Transaction(end.id.as_str()))?;
-        let token = Token::accept(token, self.cluster, &ctx.principal)?;
-        if token.incomplete {
-            let why = "its stream has lost a partition whose records were delivered and not committed";
-            let allowed = "a token of a new stream, after aborting the transaction";
-            let refusal = RequestError::field(ErrorCode::FencedMember, "token", why, allowed);
-            return self.abort_instead(ctx, end, refusal).await;
-        }
-        let named = forward::name_all(self, ctx, token.offsets.iter().map(|(id, _)| *id).collect()).await?;
-        // A deleted topic has no offsets to commit.
-        let offsets: Vec<_> = named
-            .into_iter()
-            .zip(&token.offsets)
-            .filter_map(|(partition, (_, offset))| {
-                Some((partition?, Committed { offset: offset.0, ..Committed::default() }))
-            })
-            .collect();
-        if offsets.is_empty() {
-            return self.end_transaction(ctx, end).await;
-        }
-        let member = Some((token.member.as_str().into(), token.epoch));
-        let offsets = TransactionOffsets {
-            id: end.id.clone(),
-            producer: end.producer,
-            group: token.group,
-            member,
-            member_optional: false,
-            offsets,
-            flow: Flow::Implicit,
-        };
-        match self.commit_transaction_offsets(ctx, offsets).await {
-            Ok(()) => self.end_transaction(ctx, end).await,
-            Err(e) if e.code().retryable() => Err(e),
-            Err(refusal) => self.abort_instead(ctx, end, refusal).await,
-        }
+        token: &'a [u8],
+    ) -> BoxFuture<'a, Result<Producer, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Transaction(end.id.as_str()))?;
+            let token = Token::accept(token, self.cluster, &ctx.principal)?;
+            if token.incomplete {
+                let why = "its stream has lost a partition whose records were delivered and not committed";
+                let allowed = "a token of a new stream, after aborting the transaction";
+                let refusal = RequestError::field(ErrorCode::FencedMember, "token", why, allowed);
+                return self.abort_instead(ctx, end, refusal).await;
+            }
+            let named =
+                forward::name_all(self, ctx, token.offsets.iter().map(|(id, _)| *id).collect()).await?;
+            // A deleted topic has no offsets to commit.
+            let offsets: Vec<_> = named
+                .into_iter()
+                .zip(&token.offsets)
+                .filter_map(|(partition, (_, offset))| {
+                    Some((partition?, Committed { offset: offset.0, ..Committed::default() }))
+                })
+                .collect();
+            if offsets.is_empty() {
+                return self.end_transaction(ctx, end).await;
+            }
+            let member = Some((token.member.as_str().into(), token.epoch));
+            let offsets = TransactionOffsets {
+                id: end.id.clone(),
+                producer: end.producer,
+                group: token.group,
+                member,
+                member_optional: false,
+                offsets,
+                flow: Flow::Implicit,
+            };
+            match self.commit_transaction_offsets(ctx, offsets).await {
+                Ok(()) => self.end_transaction(ctx, end).await,
+                Err(e) if e.code().retryable() => Err(e),
+                Err(refusal) => self.abort_instead(ctx, end, refusal).await,
+            }
+        })
     }
 
     /// Aborts a transaction whose offsets cannot be committed, and returns `refusal`.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
 use tidemill_types::Epoch;
 
@@ -22,37 +23,41 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or the quorum is unavailable.
-    pub async fn init_producer(
-        &self,
-        ctx: &RequestContext,
+    pub fn init_producer<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         previous: Option<ProducerId>,
-    ) -> Result<ProducerId, RequestError> {
-        authorize_producer(ctx)?;
-        if let Some(next) = previous.map(ids::next_epoch).transpose()?.flatten() {
-            return Ok(next);
-        }
-        let id = ctx.deadline.bound(self.producer_ids.next(&self.client)).await;
-        Ok(ProducerId { id: id.map_err(|_| RequestError::deadline())??, epoch: 0 })
+    ) -> BoxFuture<'a, Result<ProducerId, RequestError>> {
+        Box::pin(async move {
+            authorize_producer(ctx)?;
+            if let Some(next) = previous.map(ids::next_epoch).transpose()?.flatten() {
+                return Ok(next);
+            }
+            let id = ctx.deadline.bound(self.producer_ids.next(&self.client)).await;
+            Ok(ProducerId { id: id.map_err(|_| RequestError::deadline())??, epoch: 0 })
+        })
     }
 
     /// Returns whether a batch was written, and the partition's ownership epoch.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, or this broker does not serve the partition.
-    pub async fn producer_outcome(
-        &self,
-        ctx: &RequestContext,
-        query: &OutcomeQuery,
-    ) -> Result<(BatchOutcome, Epoch), RequestError> {
-        authorize(ctx, Permission::Write, Resource::Topic(&query.topic))?;
-        let deadline = ctx.deadline.at_most(OUTCOME_TIMEOUT);
-        let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
-        let id = topic.partition(query.partition)?;
-        let batch = sequenced(query)?;
-        let log = self.ready_log(&topic, id, query.epoch, deadline).await?;
-        let found = deadline.bound(log.batch_outcome(batch, query.close)).await;
-        let found = found.map_err(|_| RequestError::deadline())?;
-        Ok((found.map_err(|e| self.read_error(&topic, id, &e))?, log.epoch()))
+    pub fn producer_outcome<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        query: &'a OutcomeQuery,
+    ) -> BoxFuture<'a, Result<(BatchOutcome, Epoch), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Topic(&query.topic))?;
+            let deadline = ctx.deadline.at_most(OUTCOME_TIMEOUT);
+            let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
+            let id = topic.partition(query.partition)?;
+            let batch = sequenced(query)?;
+            let log = self.ready_log(&topic, id, query.epoch, deadline).await?;
+            let found = deadline.bound(log.batch_outcome(batch, query.close)).await;
+            let found = found.map_err(|_| RequestError::deadline())?;
+            Ok((found.map_err(|e| self.read_error(&topic, id, &e))?, log.epoch()))
+        })
     }
 }
 

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::{LogState, ProduceHandle, producers::ExpiredProducer};
 use tidemill_record::partition_for_key;
 use tidemill_types::{Epoch, PartitionId};
@@ -42,12 +43,14 @@ impl Broker {
     /// # Errors
     /// `OUTCOME_UNKNOWN`, and `DEADLINE_EXCEEDED` with an unknown outcome, mean that the write may still succeed. After any
     /// other error, this request has written nothing.
-    pub async fn produce(
-        &self,
-        ctx: &RequestContext,
+    pub fn produce<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: ProduceRequest,
-    ) -> Result<Produced, RequestError> {
-        self.finish_produce(self.submit_produce(ctx, request, Flow::Implicit).await?).await
+    ) -> BoxFuture<'a, Result<Produced, RequestError>> {
+        Box::pin(async move {
+            self.finish_produce(self.submit_produce(ctx, request, Flow::Implicit).await?).await
+        })
     }
 
     /// The first half of [`Self::produce`]. It returns once the write has its place in the partition's order, so that a
@@ -56,27 +59,29 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::produce`]. Nothing was written.
-    pub async fn submit_produce(
-        &self,
-        ctx: &RequestContext,
+    pub fn submit_produce<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: ProduceRequest,
         flow: Flow,
-    ) -> Result<PendingWrite, RequestError> {
-        self.write(ctx, request, flow).await.inspect_err(|_| self.count_append(None))
+    ) -> BoxFuture<'a, Result<PendingWrite, RequestError>> {
+        Box::pin(async move { self.write(ctx, request, flow).await.inspect_err(|_| self.count_append(None)) })
     }
 
     /// Waits until a submitted write is durable.
     ///
     /// # Errors
     /// As [`Self::produce`].
-    pub async fn finish_produce(&self, write: PendingWrite) -> Result<Produced, RequestError> {
-        let PendingWrite { handle, topic, id, epoch, usage, deadline, in_flight: _in_flight, .. } = write;
-        let outcome = match deadline.bound(handle).await {
-            Ok(outcome) => outcome.map_err(|e| self.append_error(&topic, id, &e)),
-            Err(_) => Err(RequestError::deadline_unknown()),
-        };
-        self.count_append(outcome.as_ref().ok().map(|outcome| (usage, outcome)));
-        Ok(Produced { partition: id.index, epoch, records: usage.records, outcome: outcome? })
+    pub fn finish_produce(&self, write: PendingWrite) -> BoxFuture<'_, Result<Produced, RequestError>> {
+        Box::pin(async move {
+            let PendingWrite { handle, topic, id, epoch, usage, deadline, in_flight: _in_flight, .. } = write;
+            let outcome = match deadline.bound(handle).await {
+                Ok(outcome) => outcome.map_err(|e| self.append_error(&topic, id, &e)),
+                Err(_) => Err(RequestError::deadline_unknown()),
+            };
+            self.count_append(outcome.as_ref().ok().map(|outcome| (usage, outcome)));
+            Ok(Produced { partition: id.index, epoch, records: usage.records, outcome: outcome? })
+        })
     }
 
     async fn write(

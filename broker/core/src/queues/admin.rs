@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, SETTINGS_LEVEL, Settings,
@@ -57,82 +58,89 @@ impl Broker {
     ///
     /// # Errors
     /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, or an invalid name or setting.
-    pub async fn create_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn create_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         spec: QueueSpec,
-    ) -> Result<QueueInfo, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
-        let name = group_name(&spec.name)?;
-        let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
-        let (settings, start_at) = (spec.settings.clone(), spec.start_at);
-        let config = GroupConfig { mode, settings, start_at, ..GroupConfig::default() };
-        let options = definition::validate(&name, &config)?;
-        authorize_config(ctx, &name, None, &config)?;
-        let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
-        if options.topics.is_empty() {
-            authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
-            self.validate_topic(&spec.name, partitions, &topic_config)?;
-        } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
-            let (why, allowed) =
-                ("the queue reads existing topics", "no partitions and no topic configuration");
-            return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
-        }
-        forward::refresh_metadata(self, ctx).await?;
-        let old = self.mirror.table().group(&name).cloned();
-        match &old {
-            Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
-            Some(old) if old.config.mode != mode || old.config.settings != config.settings => {
-                return Err(exists(&name, "it exists with other settings"));
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
+            let name = group_name(&spec.name)?;
+            let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
+            let (settings, start_at) = (spec.settings.clone(), spec.start_at);
+            let config = GroupConfig { mode, settings, start_at, ..GroupConfig::default() };
+            let options = definition::validate(&name, &config)?;
+            authorize_config(ctx, &name, None, &config)?;
+            let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
+            if options.topics.is_empty() {
+                authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
+                self.validate_topic(&spec.name, partitions, &topic_config)?;
+            } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
+                let (why, allowed) =
+                    ("the queue reads existing topics", "no partitions and no topic configuration");
+                return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
             }
-            Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
-            Some(_) => {}
-            None if self.name_usage(ctx, &name).await? != (false, false) => {
-                return Err(exists(&name, "a consumer group has this name"));
+            forward::refresh_metadata(self, ctx).await?;
+            let old = self.mirror.table().group(&name).cloned();
+            match &old {
+                Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
+                Some(old) if old.config.mode != mode || old.config.settings != config.settings => {
+                    return Err(exists(&name, "it exists with other settings"));
+                }
+                Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
+                Some(_) => {}
+                None if self.name_usage(ctx, &name).await? != (false, false) => {
+                    return Err(exists(&name, "a consumer group has this name"));
+                }
+                None => {}
             }
-            None => {}
-        }
-        self.check_queue_level(ctx, &config).await?;
-        options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
-        if let Some(dead) =
-            options.dead_letter_topic.as_ref().filter(|dead| self.any_topic(dead.as_str()).is_err())
-            && spec.create_dead_letter_queue
-        {
-            let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
-            let dead = QueueSpec {
-                name,
-                fifo: spec.fifo,
-                topic_config,
-                if_not_exists: true,
-                ..QueueSpec::default()
-            };
-            self.create_boxed(ctx, dead).await?;
-        }
-        self.check_dead_letter_topic(&options)?;
-        if options.topics.is_empty() {
-            match Box::pin(self.create_topic(ctx, &spec.name, partitions, &topic_config, false)).await {
-                Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
-                _ => {}
-            }
-        }
-        if old.is_none() {
-            match Box::pin(self.configure_group(ctx, name.clone(), Some(Version(0)), Some(config.clone())))
-                .await
+            self.check_queue_level(ctx, &config).await?;
+            options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
+            if let Some(dead) =
+                options.dead_letter_topic.as_ref().filter(|dead| self.any_topic(dead.as_str()).is_err())
+                && spec.create_dead_letter_queue
             {
-                Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
-                // Another request was faster.
-                Err(e) => match self.group_config(ctx, &name).await? {
-                    Some(other) if spec.if_not_exists && other.config == config => {}
-                    Some(_) => return Err(exists(&name, "it exists")),
-                    None => return Err(e),
-                },
-                Ok(_) => {}
+                let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
+                let dead = QueueSpec {
+                    name,
+                    fifo: spec.fifo,
+                    topic_config,
+                    if_not_exists: true,
+                    ..QueueSpec::default()
+                };
+                self.create_boxed(ctx, dead).await?;
             }
-        }
-        forward::refresh_metadata(self, ctx).await?;
-        let queue = self.definition(&name)?;
-        self.fix_start(ctx, &queue).await?;
-        Ok(queue.info(self))
+            self.check_dead_letter_topic(&options)?;
+            if options.topics.is_empty() {
+                match Box::pin(self.create_topic(ctx, &spec.name, partitions, &topic_config, false)).await {
+                    Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
+                    _ => {}
+                }
+            }
+            if old.is_none() {
+                match Box::pin(self.configure_group(
+                    ctx,
+                    name.clone(),
+                    Some(Version(0)),
+                    Some(config.clone()),
+                ))
+                .await
+                {
+                    Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
+                    // Another request was faster.
+                    Err(e) => match self.group_config(ctx, &name).await? {
+                        Some(other) if spec.if_not_exists && other.config == config => {}
+                        Some(_) => return Err(exists(&name, "it exists")),
+                        None => return Err(e),
+                    },
+                    Ok(_) => {}
+                }
+            }
+            forward::refresh_metadata(self, ctx).await?;
+            let queue = self.definition(&name)?;
+            self.fix_start(ctx, &queue).await?;
+            Ok(queue.info(self))
+        })
     }
 
     fn create_boxed<'a>(
@@ -148,87 +156,106 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, or an invalid setting.
-    pub async fn configure_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-        changes: &[(String, Option<String>)],
-    ) -> Result<QueueInfo, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
-        RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
-        let (name, mut attempts) = (group_name(name)?, 0);
-        loop {
-            attempts += 1;
-            forward::refresh_metadata(self, ctx).await?;
-            let old = self.definition(&name)?;
-            let mut config = old.record.config.clone();
-            for (key, value) in changes {
-                config.settings.set(key, value.clone());
-            }
-            let options = definition::validate(&name, &config)?;
-            authorize_config(ctx, &name, Some(&old.record.config), &config)?;
-            if options.dead_letter_topic != old.options.dead_letter_topic {
-                self.check_dead_letter_topic(&options)?;
-            }
-            if options.topics != old.options.topics {
-                topic_names(&name, &options).try_for_each(|topic| self.check_topic(keys::TOPICS, topic))?;
-            }
-            match Box::pin(self.configure_group(ctx, name.clone(), Some(old.record.version), Some(config)))
+    pub fn configure_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
+            let (name, mut attempts) = (group_name(name)?, 0);
+            loop {
+                attempts += 1;
+                forward::refresh_metadata(self, ctx).await?;
+                let old = self.definition(&name)?;
+                let mut config = old.record.config.clone();
+                for (key, value) in changes {
+                    config.settings.set(key, value.clone());
+                }
+                let options = definition::validate(&name, &config)?;
+                authorize_config(ctx, &name, Some(&old.record.config), &config)?;
+                if options.dead_letter_topic != old.options.dead_letter_topic {
+                    self.check_dead_letter_topic(&options)?;
+                }
+                if options.topics != old.options.topics {
+                    topic_names(&name, &options)
+                        .try_for_each(|topic| self.check_topic(keys::TOPICS, topic))?;
+                }
+                match Box::pin(self.configure_group(
+                    ctx,
+                    name.clone(),
+                    Some(old.record.version),
+                    Some(config),
+                ))
                 .await
-            {
-                Ok(_) => break,
-                Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
-                Err(e) => return Err(e),
+                {
+                    Ok(_) => break,
+                    Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
+                    Err(e) => return Err(e),
+                }
             }
-        }
-        forward::refresh_metadata(self, ctx).await?;
-        let queue = self.definition(&name)?;
-        self.fix_start(ctx, &queue).await?;
-        Ok(queue.info(self))
+            forward::refresh_metadata(self, ctx).await?;
+            let queue = self.definition(&name)?;
+            self.fix_start(ctx, &queue).await?;
+            Ok(queue.info(self))
+        })
     }
 
     /// A queue's definition from this broker's view of the metadata, which may lag by a moment.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, after the quorum has confirmed it.
-    pub async fn queue_info(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<QueueInfo, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(name))?;
-        Ok(self.find_queue(ctx, name).await?.info(self))
+    pub fn queue_info<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name))?;
+            Ok(self.find_queue(ctx, name).await?.info(self))
+        })
     }
 
     /// All queues in order of name.
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn list_queues(self: &Arc<Self>, ctx: &RequestContext) -> Result<Vec<QueueInfo>, RequestError> {
-        require_caller(ctx)?;
-        forward::refresh_metadata(self, ctx).await?;
-        let visible =
-            self.queue_records().into_iter().filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())));
-        Ok(visible.map(|record| Definition::of(self, record).info(self)).collect())
+    pub fn list_queues<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<QueueInfo>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            forward::refresh_metadata(self, ctx).await?;
+            let visible = self
+                .queue_records()
+                .into_iter()
+                .filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())));
+            Ok(visible.map(|record| Definition::of(self, record).info(self)).collect())
+        })
     }
 
     /// A queue's current definition and counts.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
-    pub async fn describe_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<(QueueInfo, QueueStats), RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(name))?;
-        let name = group_name(name)?;
-        forward::refresh_metadata(self, ctx).await?;
-        let queue = self.definition(&name)?;
-        match self.call_queue(ctx, &name, QueueOperation::Describe).await? {
-            Response::Stats(stats) => Ok((queue.info(self), stats)),
-            _ => Err(wire::unexpected()),
-        }
+    pub fn describe_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(QueueInfo, QueueStats), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name))?;
+            let name = group_name(name)?;
+            forward::refresh_metadata(self, ctx).await?;
+            let queue = self.definition(&name)?;
+            match self.call_queue(ctx, &name, QueueOperation::Describe).await? {
+                Response::Stats(stats) => Ok((queue.info(self), stats)),
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Removes all messages that were sent before the call, including leased ones, and returns their number. Other queues
@@ -237,18 +264,20 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `DISK_FULL`, or the coordinator or a partition did not respond in time.
-    pub async fn purge_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<u64, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
-        let queue = self.find_queue(ctx, name).await?;
-        authorize_sources(ctx, queue.name(), &queue.record.config)?;
-        match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
-            Response::Count(count) => Ok(count),
-            _ => Err(wire::unexpected()),
-        }
+    pub fn purge_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            let queue = self.find_queue(ctx, name).await?;
+            authorize_sources(ctx, queue.name(), &queue.record.config)?;
+            match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
+                Response::Count(count) => Ok(count),
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Moves up to `max` waiting messages of the queue `name` to the queue `destination`, or else each to the queue that
@@ -256,35 +285,37 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`. After `OUTCOME_UNKNOWN` some messages may have moved or still move; none is lost or duplicated.
-    pub async fn redrive_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-        destination: Option<&str>,
+    pub fn redrive_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        destination: Option<&'a str>,
         max: Option<u64>,
-    ) -> Result<u64, RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
-        let queue = self.find_queue(ctx, name).await?;
-        authorize_sources(ctx, queue.name(), &queue.record.config)?;
-        let mut redrive_to = None;
-        if let Some(destination) = destination {
-            if destination == name {
-                return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            let queue = self.find_queue(ctx, name).await?;
+            authorize_sources(ctx, queue.name(), &queue.record.config)?;
+            let mut redrive_to = None;
+            if let Some(destination) = destination {
+                if destination == name {
+                    return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
+                }
+                authorize(ctx, Permission::Describe, Resource::Group(destination))?;
+                let destination = self.find_queue(ctx, destination).await?;
+                authorize_or_manage(
+                    ctx,
+                    Permission::Write,
+                    Resource::Topic(&self.first_topic(&destination)?.name),
+                )?;
+                redrive_to = Some(destination.name().clone());
             }
-            authorize(ctx, Permission::Describe, Resource::Group(destination))?;
-            let destination = self.find_queue(ctx, destination).await?;
-            authorize_or_manage(
-                ctx,
-                Permission::Write,
-                Resource::Topic(&self.first_topic(&destination)?.name),
-            )?;
-            redrive_to = Some(destination.name().clone());
-        }
-        let redrive = QueueOperation::Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
-        match self.call_queue(ctx, queue.name(), redrive).await? {
-            Response::Count(count) => Ok(count),
-            _ => Err(wire::unexpected()),
-        }
+            let redrive = QueueOperation::Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
+            match self.call_queue(ctx, queue.name(), redrive).await? {
+                Response::Count(count) => Ok(count),
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Deletes a queue. Its topic is deleted too if it has the queue's name, deletes on acknowledgement, and is neither
@@ -292,36 +323,39 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, or `GROUP_CLAIMED` if a ConsumerGroup resource manages it.
-    pub async fn delete_queue(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        name: &str,
-    ) -> Result<(), RequestError> {
-        self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
-        let name = group_name(name)?;
-        forward::refresh_metadata(self, ctx).await?;
-        let queue = self.definition(&name)?;
-        if self.name_usage(ctx, &name).await?.0 {
-            let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
-            return Err(RequestError::new(ErrorCode::GroupClaimed, why));
-        }
-        // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
-        if self.has_own_topic(&queue) {
-            match Box::pin(self.delete_topic(ctx, name.as_str())).await {
-                Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
-                    return Err(e);
-                }
-                _ => {}
+    pub fn delete_queue<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            let name = group_name(name)?;
+            forward::refresh_metadata(self, ctx).await?;
+            let queue = self.definition(&name)?;
+            if self.name_usage(ctx, &name).await?.0 {
+                let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
+                return Err(RequestError::new(ErrorCode::GroupClaimed, why));
             }
-        }
-        let removed = Box::pin(self.configure_group(ctx, name.clone(), None, None)).await;
-        removed.map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
-        forward::refresh_metadata(self, ctx).await?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
-        if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
-            tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
-        }
-        Ok(())
+            // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
+            if self.has_own_topic(&queue) {
+                match Box::pin(self.delete_topic(ctx, name.as_str())).await {
+                    Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
+                        return Err(e);
+                    }
+                    _ => {}
+                }
+            }
+            let removed = Box::pin(self.configure_group(ctx, name.clone(), None, None)).await;
+            removed
+                .map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
+            forward::refresh_metadata(self, ctx).await?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
+            if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
+                tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
+            }
+            Ok(())
+        })
     }
 
     /// Whether the queue's topic is deleted with it, unless a resource manages that.

@@ -29,17 +29,20 @@ impl Broker {
     ///
     /// # Errors
     /// The request is malformed, this broker is not responsible for it, or the operation failed.
-    pub async fn serve_queue_request(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        request: &[u8],
-    ) -> Result<Bytes, RequestError> {
-        require_broker(ctx)?;
-        let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
-        let ctx = ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
-        let current = ctx.deadline.at_most(ATTEMPT).bound(self.mirror.at_least(Revision(revision))).await;
-        current.map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
-        wire::encode(&self.execute_operation(&ctx, operation).await?)
+    pub fn serve_queue_request<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        request: &'a [u8],
+    ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
+        Box::pin(async move {
+            require_broker(ctx)?;
+            let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
+            let ctx =
+                ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
+            let current = ctx.deadline.at_most(ATTEMPT).bound(self.mirror.at_least(Revision(revision))).await;
+            current.map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
+            wire::encode(&self.execute_operation(&ctx, operation).await?)
+        })
     }
 
     /// Runs the operation until it succeeds, fails for good, or the deadline passes. `operation` creates each attempt.

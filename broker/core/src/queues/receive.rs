@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
 use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
@@ -113,83 +114,90 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, also if the queue is deleted during the wait; an invalid request; or no coordinator responded in time.
-    pub async fn receive_messages(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn receive_messages<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         request: ReceiveRequest,
-    ) -> Result<Received, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
-        for (field, value, max) in [
-            ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
-            ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
-        ] {
-            if value > max {
-                return Err(RequestError::invalid(
-                    field,
-                    value,
-                    &format!("1 to {max}, or 0 for the default"),
-                ));
+    ) -> BoxFuture<'a, Result<Received, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+            for (field, value, max) in [
+                ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
+                ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
+            ] {
+                if value > max {
+                    return Err(RequestError::invalid(
+                        field,
+                        value,
+                        &format!("1 to {max}, or 0 for the default"),
+                    ));
+                }
             }
-        }
-        bounded_ms("wait", Some(request.wait), MAX_FETCH_WAIT_MS.into())?;
-        let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
-        request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
-        let queue = self.find_queue(ctx, &request.queue).await?;
-        authorize_reader(ctx, &queue)?;
-        let topic = match queue.topics.first() {
-            Some(topic) => topic.id,
-            None => self.first_topic(&queue)?.id,
-        };
-        let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
-        let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
-        // One user's attempt must not find the leases of another's.
-        let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.unique_id());
-        if ctx.principal.is_user() {
-            attempt_id = format!("{} {attempt_id}", ctx.principal.name());
-        }
-        let receive = Receive {
-            topic,
-            max_messages: request.max_messages.max(1),
-            max_bytes: if request.max_bytes == 0 { DEFAULT_BYTES } else { request.max_bytes },
-            wait_ms: 0,
-            lease_ms,
-            // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
-            attempt: stable_hash(attempt_id.as_bytes()),
-        };
-        let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
-        let attempt = || {
-            let wait_ms = millis(until.saturating_duration_since(Instant::now()));
-            Operation::Queue(queue.name().clone(), QueueOperation::Receive(Receive { wait_ms, ..receive }))
-        };
-        tokio::select! {
-            biased;
-            response = self.call_responsible(&ctx, attempt) => match response? {
-                Response::Received(received) => hand_over(&ctx, queue.name(), received),
-                _ => Err(wire::unexpected()),
-            },
-            () = self.stopping.cancelled() => Err(RequestError::stopping()),
-        }
+            bounded_ms("wait", Some(request.wait), MAX_FETCH_WAIT_MS.into())?;
+            let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
+            request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
+            let queue = self.find_queue(ctx, &request.queue).await?;
+            authorize_reader(ctx, &queue)?;
+            let topic = match queue.topics.first() {
+                Some(topic) => topic.id,
+                None => self.first_topic(&queue)?.id,
+            };
+            let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
+            let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
+            // One user's attempt must not find the leases of another's.
+            let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.unique_id());
+            if ctx.principal.is_user() {
+                attempt_id = format!("{} {attempt_id}", ctx.principal.name());
+            }
+            let receive = Receive {
+                topic,
+                max_messages: request.max_messages.max(1),
+                max_bytes: if request.max_bytes == 0 { DEFAULT_BYTES } else { request.max_bytes },
+                wait_ms: 0,
+                lease_ms,
+                // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
+                attempt: stable_hash(attempt_id.as_bytes()),
+            };
+            let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
+            let attempt = || {
+                let wait_ms = millis(until.saturating_duration_since(Instant::now()));
+                Operation::Queue(
+                    queue.name().clone(),
+                    QueueOperation::Receive(Receive { wait_ms, ..receive }),
+                )
+            };
+            tokio::select! {
+                biased;
+                response = self.call_responsible(&ctx, attempt) => match response? {
+                    Response::Received(received) => hand_over(&ctx, queue.name(), received),
+                    _ => Err(wire::unexpected()),
+                },
+                () = self.stopping.cancelled() => Err(RequestError::stopping()),
+            }
+        })
     }
 
     /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out, and charges what it receives.
     ///
     /// # Errors
     /// As [`Self::receive_messages`], or `QUOTA_EXCEEDED`.
-    pub async fn receive_paced(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn receive_paced<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         mut request: ReceiveRequest,
         patience: Patience,
-    ) -> Result<Received, RequestError> {
-        let mut turn = ReadTurn::wait(ctx, patience).await?;
-        request.max_bytes = match request.max_bytes {
-            0 => ctx.principal.read_limit(DEFAULT_BYTES),
-            valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
-            invalid => invalid,
-        };
-        let received = turn.long_poll(self.receive_messages(ctx, request)).await?;
-        ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
-        Ok(received)
+    ) -> BoxFuture<'a, Result<Received, RequestError>> {
+        Box::pin(async move {
+            let mut turn = ReadTurn::wait(ctx, patience).await?;
+            request.max_bytes = match request.max_bytes {
+                0 => ctx.principal.read_limit(DEFAULT_BYTES),
+                valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
+                invalid => invalid,
+            };
+            let received = turn.long_poll(self.receive_messages(ctx, request)).await?;
+            ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
+            Ok(received)
+        })
     }
 
     /// Acknowledges, releases, rejects or extends messages, and returns one result for each once it is durable.
@@ -197,46 +205,51 @@ impl Broker {
     /// # Errors
     /// `UNKNOWN_QUEUE`, an invalid request, or no coordinator responded in time. An item fails with `INVALID_RECEIPT` or
     /// `RECEIPT_EXPIRED`.
-    pub async fn settle_messages(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn settle_messages<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         request: SettleRequest,
-    ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
-        RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
-        let queue = self.find_queue(ctx, &request.queue).await?;
-        authorize_reader(ctx, &queue)?;
-        let receipts = Receipts::of(self.cluster, queue.name());
-        let (mut items, mut results) = (Vec::new(), Vec::new());
-        for (i, (text, settlement)) in request.items.into_iter().enumerate() {
-            let action = action(i, settlement)?;
-            let own = receipt::unbound(&ctx.principal, queue.name(), &text);
-            results.push(
-                own.and_then(|own| receipts.decode(own))
-                    .map(|receipt| items.push((receipt, action)))
-                    .ok_or_else(|| {
-                        let whose = if own.is_none() { " that this user has received" } else { "" };
-                        let why =
-                            format!("{} is not a receipt of queue {}{whose}", quoted(&text), queue.name());
-                        RequestError::field(
-                            ErrorCode::InvalidReceipt,
-                            "receipt",
-                            &why,
-                            "a receipt exactly as it was received",
-                        )
-                    }),
-            );
-        }
-        if items.is_empty() {
-            return Ok(results);
-        }
-        let settle = QueueOperation::Settle { items, sqs_rules: request.sqs_rules };
-        let Response::Settled(settled) = self.call_queue(ctx, queue.name(), settle).await? else {
-            return Err(wire::unexpected());
-        };
-        let mut settled = settled.into_iter();
-        let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
-        Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
+    ) -> BoxFuture<'a, Result<Vec<Result<(), RequestError>>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+            RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
+            let queue = self.find_queue(ctx, &request.queue).await?;
+            authorize_reader(ctx, &queue)?;
+            let receipts = Receipts::of(self.cluster, queue.name());
+            let (mut items, mut results) = (Vec::new(), Vec::new());
+            for (i, (text, settlement)) in request.items.into_iter().enumerate() {
+                let action = action(i, settlement)?;
+                let own = receipt::unbound(&ctx.principal, queue.name(), &text);
+                results.push(
+                    own.and_then(|own| receipts.decode(own))
+                        .map(|receipt| items.push((receipt, action)))
+                        .ok_or_else(|| {
+                            let whose = if own.is_none() { " that this user has received" } else { "" };
+                            let why = format!(
+                                "{} is not a receipt of queue {}{whose}",
+                                quoted(&text),
+                                queue.name()
+                            );
+                            RequestError::field(
+                                ErrorCode::InvalidReceipt,
+                                "receipt",
+                                &why,
+                                "a receipt exactly as it was received",
+                            )
+                        }),
+                );
+            }
+            if items.is_empty() {
+                return Ok(results);
+            }
+            let settle = QueueOperation::Settle { items, sqs_rules: request.sqs_rules };
+            let Response::Settled(settled) = self.call_queue(ctx, queue.name(), settle).await? else {
+                return Err(wire::unexpected());
+            };
+            let mut settled = settled.into_iter();
+            let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
+            Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
+        })
     }
 
     /// Up to `max` of the oldest messages that are not settled, about 3 MiB at most. Nothing is leased or counted, and the
@@ -244,25 +257,27 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `max` is not from 1 to 1000, or no coordinator responded in time.
-    pub async fn peek_messages(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        queue: &str,
+    pub fn peek_messages<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        queue: &'a str,
         max: u32,
-    ) -> Result<Vec<ReceivedMessage>, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(queue))?;
-        if !(1..=MAX_PEEK).contains(&max) {
-            return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
-        }
-        let queue = self.find_queue(ctx, queue).await?;
-        authorize_reader(ctx, &queue)?;
-        match self.call_queue(ctx, queue.name(), QueueOperation::Peek(max)).await? {
-            Response::Received(received) => {
-                authorize_messages(ctx, &received)?;
-                Ok(received.messages)
+    ) -> BoxFuture<'a, Result<Vec<ReceivedMessage>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(queue))?;
+            if !(1..=MAX_PEEK).contains(&max) {
+                return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
             }
-            _ => Err(wire::unexpected()),
-        }
+            let queue = self.find_queue(ctx, queue).await?;
+            authorize_reader(ctx, &queue)?;
+            match self.call_queue(ctx, queue.name(), QueueOperation::Peek(max)).await? {
+                Response::Received(received) => {
+                    authorize_messages(ctx, &received)?;
+                    Ok(received.messages)
+                }
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Text that no other request in the cluster has.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::future::join_all;
+use futures::{future::BoxFuture, future::join_all};
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
 use tidemill_record::{BatchBuilder, BatchError, HEADER_BYTES, Limits, partition_for_key};
@@ -142,62 +142,66 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`; a message is invalid, and nothing was stored; or every message failed.
-    pub async fn send_messages(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        queue: &str,
+    pub fn send_messages<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        queue: &'a str,
         messages: Vec<OutgoingMessage>,
-    ) -> Result<Vec<Result<SentMessage, RequestError>>, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Group(queue))?;
-        RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
-        let queue = self.find_queue(ctx, queue).await?;
-        let topic = self.first_topic(&queue)?;
-        authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
-        let now_ms = self.clock.realtime_ms();
-        let built = messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
-        let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
-        let mut window_ms = None;
-        if let Some(first) = has_id.iter().position(|has| *has) {
-            window_ms =
-                Some(self.queue_window(&topic, queue.is_fifo(), &queue.options).ok_or_else(|| {
-                    let allowed = format!(
-                        "a queue with {} or a topic with {DEDUP_WINDOW}",
-                        tidemill_queue::keys::DEDUP_WINDOW
-                    );
-                    let field = format!("messages[{first}].dedup_id");
-                    RequestError::field(
-                        ErrorCode::InvalidArgument,
-                        &field,
-                        "there is no deduplication window",
-                        &allowed,
-                    )
-                })?);
-            // The others get a key too, so that the request can be retried as a whole.
-            let request = self.unique_id();
-            for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
-                record.headers.push(dedup_key(1, request.as_bytes(), &(i as u64).to_be_bytes()));
+    ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(queue))?;
+            RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
+            let queue = self.find_queue(ctx, queue).await?;
+            let topic = self.first_topic(&queue)?;
+            authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+            let now_ms = self.clock.realtime_ms();
+            let built =
+                messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
+            let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
+            let mut window_ms = None;
+            if let Some(first) = has_id.iter().position(|has| *has) {
+                window_ms =
+                    Some(self.queue_window(&topic, queue.is_fifo(), &queue.options).ok_or_else(|| {
+                        let allowed = format!(
+                            "a queue with {} or a topic with {DEDUP_WINDOW}",
+                            tidemill_queue::keys::DEDUP_WINDOW
+                        );
+                        let field = format!("messages[{first}].dedup_id");
+                        RequestError::field(
+                            ErrorCode::InvalidArgument,
+                            &field,
+                            "there is no deduplication window",
+                            &allowed,
+                        )
+                    })?);
+                // The others get a key too, so that the request can be retried as a whole.
+                let request = self.unique_id();
+                for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
+                    record.headers.push(dedup_key(1, request.as_bytes(), &(i as u64).to_be_bytes()));
+                }
             }
-        }
-        records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
-        records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
-        self.fix_start(ctx, &queue).await?;
-        let placed = match window_ms {
-            Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
-            None => {
-                let lost =
-                    || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
-                let place = |p: Published| {
-                    (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
-                };
-                Box::pin(self.publish(ctx, &topic.name, records)).await?.into_iter().map(place).collect()
-            }
-        };
-        let sent = |((partition, result), has_id): (Placed, bool)| {
-            let (offset, duplicate) = result?;
-            let id = headers::id_at(self.cluster, PartitionId { topic: topic.id, index: partition }, offset);
-            Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
-        };
-        Ok(placed.into_iter().zip(has_id).map(sent).collect())
+            records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
+            records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
+            self.fix_start(ctx, &queue).await?;
+            let placed = match window_ms {
+                Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
+                None => {
+                    let lost =
+                        || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
+                    let place = |p: Published| {
+                        (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
+                    };
+                    Box::pin(self.publish(ctx, &topic.name, records)).await?.into_iter().map(place).collect()
+                }
+            };
+            let sent = |((partition, result), has_id): (Placed, bool)| {
+                let (offset, duplicate) = result?;
+                let id =
+                    headers::id_at(self.cluster, PartitionId { topic: topic.id, index: partition }, offset);
+                Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
+            };
+            Ok(placed.into_iter().zip(has_id).map(sent).collect())
+        })
     }
 
     /// [`Self::publish`], except that repeating the request with the same `key` within the topic's deduplication window
@@ -205,36 +209,38 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::publish`]; `UNSUPPORTED` if the topic has no deduplication window.
-    pub async fn publish_once(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        topic: &str,
-        key: &str,
+    pub fn publish_once<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        key: &'a str,
         mut records: Vec<Record>,
-    ) -> Result<Vec<Published>, RequestError> {
-        authorize(ctx, Permission::Write, Resource::Topic(topic))?;
-        user_topic_name("topic", topic)?;
-        check_id("idempotency_key", key)?;
-        RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
-        let topic = forward::existing_topic(self, ctx, "topic", topic).await?;
-        let mut window_ms = self.topic_window(&topic).or_else(|| self.longest_window(&topic));
-        if window_ms.is_none() {
-            forward::refresh_metadata(self, ctx).await?;
-            window_ms = self.longest_window(&topic);
-        }
-        let window_ms = window_ms.ok_or_else(|| {
-            let (why, allowed) =
-                ("the topic has no deduplication window", format!("a topic with {DEDUP_WINDOW}"));
-            RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
-        })?;
-        for (i, record) in records.iter_mut().enumerate() {
-            record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
-        }
-        publish::validate(&topic, &mut records, self.clock.realtime_ms())?;
-        let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
-        let published =
-            |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
-        Ok(placed.into_iter().map(published).collect())
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+            user_topic_name("topic", topic)?;
+            check_id("idempotency_key", key)?;
+            RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
+            let topic = forward::existing_topic(self, ctx, "topic", topic).await?;
+            let mut window_ms = self.topic_window(&topic).or_else(|| self.longest_window(&topic));
+            if window_ms.is_none() {
+                forward::refresh_metadata(self, ctx).await?;
+                window_ms = self.longest_window(&topic);
+            }
+            let window_ms = window_ms.ok_or_else(|| {
+                let (why, allowed) =
+                    ("the topic has no deduplication window", format!("a topic with {DEDUP_WINDOW}"));
+                RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
+            })?;
+            for (i, record) in records.iter_mut().enumerate() {
+                record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
+            }
+            publish::validate(&topic, &mut records, self.clock.realtime_ms())?;
+            let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
+            let published =
+                |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
+            Ok(placed.into_iter().map(published).collect())
+        })
     }
 
     /// The topic that `send` writes to.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::{future::BoxFuture, future::join_all};
 use serde::de::DeserializeOwned;
 use tidemill_partition_log::PartitionLog;
 use tidemill_transaction::Participant;
@@ -39,85 +39,93 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`, `PRODUCER_FENCED`, or a retryable error.
-    pub async fn init_transactions(
-        &self,
-        ctx: &RequestContext,
+    pub fn init_transactions<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: InitTransactions,
-    ) -> Result<Producer, RequestError> {
-        authorize(ctx, Permission::Write, Resource::Transaction(request.id.as_str()))?;
-        let topic = topic::get_or_create(self, &with_retry_deadline(ctx)).await?;
-        ask(self, ctx, topic::partition_of_id(&topic, &request.id), Operation::Init(request)).await
+    ) -> BoxFuture<'a, Result<Producer, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Transaction(request.id.as_str()))?;
+            let topic = topic::get_or_create(self, &with_retry_deadline(ctx)).await?;
+            ask(self, ctx, topic::partition_of_id(&topic, &request.id), Operation::Init(request)).await
+        })
     }
 
     /// Adds all partitions to the producer's transaction, or none. The implicit flow does not need it.
     ///
     /// # Errors
     /// A partition does not exist, or as [`Self::end_transaction`].
-    pub async fn add_partitions_to_transaction(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
+    pub fn add_partitions_to_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
         producer: Producer,
-        partitions: &[PartitionRef],
-    ) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
-        RequestError::check_count("partitions", partitions.len(), 1, MAX_GROUP_PARTITIONS)?;
-        let mut participants = Vec::with_capacity(partitions.len());
-        for p in partitions {
-            authorize(ctx, Permission::Write, Resource::Topic(&p.topic))?;
-            user_topic_name("topic", &p.topic)?;
-            let topic = existing_topic(self, ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
-            participants.push(Participant::Partition(topic.partition(p.partition)?));
-        }
-        let add = Operation::Add(id.clone(), producer, participants);
-        self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+        partitions: &'a [PartitionRef],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
+            RequestError::check_count("partitions", partitions.len(), 1, MAX_GROUP_PARTITIONS)?;
+            let mut participants = Vec::with_capacity(partitions.len());
+            for p in partitions {
+                authorize(ctx, Permission::Write, Resource::Topic(&p.topic))?;
+                user_topic_name("topic", &p.topic)?;
+                let topic = existing_topic(self, ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
+                participants.push(Participant::Partition(topic.partition(p.partition)?));
+            }
+            let add = Operation::Add(id.clone(), producer, participants);
+            self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+        })
     }
 
     /// Adds a group to the producer's transaction. The implicit flow does not need it.
     ///
     /// # Errors
     /// As [`Self::end_transaction`].
-    pub async fn add_group_to_transaction(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
+    pub fn add_group_to_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
         producer: Producer,
-        group: &GroupName,
-    ) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        let add = Operation::Add(id.clone(), producer, vec![Participant::Group(group.clone())]);
-        self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            let add = Operation::Add(id.clone(), producer, vec![Participant::Group(group.clone())]);
+            self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+        })
     }
 
     /// Stages offsets, all or none. They become the group's committed offsets if the transaction commits.
     ///
     /// # Errors
     /// As [`Self::commit_offsets`] and [`Self::end_transaction`].
-    pub async fn commit_transaction_offsets(
-        &self,
-        ctx: &RequestContext,
+    pub fn commit_transaction_offsets<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: TransactionOffsets,
-    ) -> Result<(), RequestError> {
-        let TransactionOffsets { id, producer, group, member, member_optional, offsets, flow } = request;
-        authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
-        let ctx = &with_retry_deadline(ctx);
-        for (partition, _) in &offsets {
-            authorize(ctx, Permission::Read, Resource::Topic(&partition.topic))?;
-            existing_topic(self, ctx, "topic", &partition.topic).await?;
-        }
-        let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
-        let ids = loop {
-            match self.check_offsets(ctx, &offsets).await.into_iter().collect::<Result<Vec<_>, _>>() {
-                Err(e) if e.code().retryable() && retry.pause().await => {}
-                checked => break checked?,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let TransactionOffsets { id, producer, group, member, member_optional, offsets, flow } = request;
+            authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
+            let ctx = &with_retry_deadline(ctx);
+            for (partition, _) in &offsets {
+                authorize(ctx, Permission::Read, Resource::Topic(&partition.topic))?;
+                existing_topic(self, ctx, "topic", &partition.topic).await?;
             }
-        };
-        let (_, partition) = self.offsets_partition(&group, ctx.deadline).await?;
-        let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
-        let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
-        Box::pin(call(self, ctx, partition, Request::Stage(stage))).await
+            let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
+            let ids = loop {
+                match self.check_offsets(ctx, &offsets).await.into_iter().collect::<Result<Vec<_>, _>>() {
+                    Err(e) if e.code().retryable() && retry.pause().await => {}
+                    checked => break checked?,
+                }
+            };
+            let (_, partition) = self.offsets_partition(&group, ctx.deadline).await?;
+            let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
+            let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
+            Box::pin(call(self, ctx, partition, Request::Stage(stage))).await
+        })
     }
 
     /// Commits or aborts a transaction, and returns the producer for the next one. Success is final.
@@ -125,113 +133,132 @@ impl Broker {
     /// # Errors
     /// `UNKNOWN_TRANSACTION`, `PRODUCER_FENCED`, `TRANSACTION_ABORTED`, `INVALID_TRANSACTION_STATE`, or a retryable error. After
     /// `OUTCOME_UNKNOWN`, repeat the request or call [`Self::transaction_outcome`].
-    pub async fn end_transaction(
-        &self,
-        ctx: &RequestContext,
+    pub fn end_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: EndTransaction,
-    ) -> Result<Producer, RequestError> {
-        let id = request.id.clone();
-        self.ask_coordinator(ctx, Permission::Write, &id, Operation::End(request)).await
+    ) -> BoxFuture<'a, Result<Producer, RequestError>> {
+        Box::pin(async move {
+            let id = request.id.clone();
+            self.ask_coordinator(ctx, Permission::Write, &id, Operation::End(request)).await
+        })
     }
 
     /// What became of the transaction of `producer`, even if that producer is fenced.
     ///
     /// # Errors
     /// `UNKNOWN_TRANSACTION`, or a retryable error.
-    pub async fn transaction_outcome(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
+    pub fn transaction_outcome<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
         producer: Producer,
-    ) -> Result<TransactionOutcome, RequestError> {
-        self.ask_coordinator(ctx, Permission::Describe, id, Operation::Outcome(id.clone(), producer)).await
+    ) -> BoxFuture<'a, Result<TransactionOutcome, RequestError>> {
+        Box::pin(async move {
+            self.ask_coordinator(ctx, Permission::Describe, id, Operation::Outcome(id.clone(), producer))
+                .await
+        })
     }
 
     /// A transactional id with its unfinished transaction.
     ///
     /// # Errors
     /// `UNKNOWN_TRANSACTION`, or a retryable error.
-    pub async fn describe_transaction(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
-    ) -> Result<TransactionDescription, RequestError> {
-        let mut found: TransactionDescription =
-            self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await?;
-        found.partitions.retain(|(topic, _)| may_describe(ctx, Resource::Topic(topic)));
-        found.groups.retain(|group| may_describe(ctx, Resource::Group(group.as_str())));
-        Ok(found)
+    pub fn describe_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
+    ) -> BoxFuture<'a, Result<TransactionDescription, RequestError>> {
+        Box::pin(async move {
+            let mut found: TransactionDescription =
+                self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await?;
+            found.partitions.retain(|(topic, _)| may_describe(ctx, Resource::Topic(topic)));
+            found.groups.retain(|group| may_describe(ctx, Resource::Group(group.as_str())));
+            Ok(found)
+        })
     }
 
     /// Aborts the id's open transaction as a timeout would, and returns whether there was one.
     ///
     /// # Errors
     /// `UNKNOWN_TRANSACTION`, or a retryable error.
-    pub async fn abort_transaction(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
-    ) -> Result<bool, RequestError> {
-        self.ask_coordinator(ctx, Permission::Manage, id, Operation::Abort(id.clone())).await
+    pub fn abort_transaction<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            self.ask_coordinator(ctx, Permission::Manage, id, Operation::Abort(id.clone())).await
+        })
     }
 
     /// Lists all transactional ids. Coordinators that do not respond are named in [`TransactionList::missing`].
     ///
     /// # Errors
     /// The request is not authorized, or the quorum is unavailable.
-    pub async fn list_transactions(&self, ctx: &RequestContext) -> Result<TransactionList, RequestError> {
-        require_caller(ctx)?;
-        let ctx = &with_retry_deadline(&ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT)));
-        match topic::existing(self, ctx).await {
-            Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
-            found => found?,
-        };
-        let (request, others) = (wire::encode(&Request::List)?, self.other_brokers());
-        let remote = join_all(others.iter().map(|other| self.peers.transaction(ctx, other, request.clone())));
-        let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
-        let mut all = all?;
-        for response in remote.into_iter().flatten() {
-            let list: TransactionList = wire::decode(&response)?;
-            all.missing.retain(|index| list.missing.contains(index));
-            all.transactions.extend(list.transactions);
-        }
-        all.transactions.retain(|t| may_describe(ctx, Resource::Transaction(t.id.as_str())));
-        all.transactions.sort_by(|a, b| a.id.cmp(&b.id));
-        all.transactions.dedup_by(|a, b| a.id == b.id);
-        Ok(all)
+    pub fn list_transactions<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<TransactionList, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let ctx = &with_retry_deadline(&ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT)));
+            match topic::existing(self, ctx).await {
+                Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
+                found => found?,
+            };
+            let (request, others) = (wire::encode(&Request::List)?, self.other_brokers());
+            let remote =
+                join_all(others.iter().map(|other| self.peers.transaction(ctx, other, request.clone())));
+            let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
+            let mut all = all?;
+            for response in remote.into_iter().flatten() {
+                let list: TransactionList = wire::decode(&response)?;
+                all.missing.retain(|index| list.missing.contains(index));
+                all.transactions.extend(list.transactions);
+            }
+            all.transactions.retain(|t| may_describe(ctx, Resource::Transaction(t.id.as_str())));
+            all.transactions.sort_by(|a, b| a.id.cmp(&b.id));
+            all.transactions.dedup_by(|a, b| a.id == b.id);
+            Ok(all)
+        })
     }
 
     /// The idempotent and transactional producers of a partition: at most 10,000, those with an open transaction first.
     ///
     /// # Errors
     /// The partition does not exist, or a retryable error.
-    pub async fn describe_producers(
-        &self,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn describe_producers<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         partition: u32,
-    ) -> Result<Vec<ProducerDescription>, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Topic(topic))?;
-        let id = existing_topic(self, ctx, "topic", topic).await?.partition(partition)?;
-        Box::pin(call(self, ctx, id, Request::Producers(id))).await
+    ) -> BoxFuture<'a, Result<Vec<ProducerDescription>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Topic(topic))?;
+            let id = existing_topic(self, ctx, "topic", topic).await?.partition(partition)?;
+            Box::pin(call(self, ctx, id, Request::Producers(id))).await
+        })
     }
 
     /// Returns the broker that coordinates a transactional id.
     ///
     /// # Errors
     /// `FEATURE_LEVEL_TOO_LOW`; `NO_OWNER` or `NOT_READY` while there is none.
-    pub async fn find_transaction_coordinator(
-        &self,
-        ctx: &RequestContext,
-        id: &TransactionalId,
-    ) -> Result<CoordinatorInfo, RequestError> {
-        authorize(ctx, Permission::Describe, Resource::Transaction(id.as_str()))?;
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT));
-        let topic = topic::get_or_create(self, ctx).await?;
-        let partition = topic::partition_of_id(&topic, id);
-        self.wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some()).await;
-        self.transaction_coordinator_of(partition)
-            .ok_or_else(|| RequestError::no_owner(&name_of(&topic, partition)))
+    pub fn find_transaction_coordinator<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        id: &'a TransactionalId,
+    ) -> BoxFuture<'a, Result<CoordinatorInfo, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Transaction(id.as_str()))?;
+            let ctx = &ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT));
+            let topic = topic::get_or_create(self, ctx).await?;
+            let partition = topic::partition_of_id(&topic, id);
+            self.wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some()).await;
+            self.transaction_coordinator_of(partition)
+                .ok_or_else(|| RequestError::no_owner(&name_of(&topic, partition)))
+        })
     }
 
     pub(super) fn transaction_coordinator_of(&self, id: PartitionId) -> Option<CoordinatorInfo> {

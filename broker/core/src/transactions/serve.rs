@@ -55,13 +55,15 @@ impl Broker {
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` if the request is malformed, or the error of its operation.
-    pub async fn serve_transaction_request(
-        &self,
-        ctx: &RequestContext,
+    pub fn serve_transaction_request<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
         request: Bytes,
-    ) -> Result<Bytes, RequestError> {
-        require_broker(ctx)?;
-        self.serve_transaction(ctx, decode(&request)?).await
+    ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
+        Box::pin(async move {
+            require_broker(ctx)?;
+            self.serve_transaction(ctx, decode(&request)?).await
+        })
     }
 
     pub(super) fn serve_transaction<'a>(

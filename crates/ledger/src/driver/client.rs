@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use tidemill_types::{BookieId, ClusterId, Entry, EntryId, LedgerId, LedgerRecord};
 use tokio_util::sync::DropGuard;
 
@@ -104,25 +104,30 @@ impl LedgerClient {
     ///
     /// # Errors
     /// [`RecoverError`]: nothing was decided, try again.
-    pub async fn recover(&self, ledger: LedgerId) -> Result<Recovered, RecoverError> {
-        recover::recover(&self.shared, ledger, None).await
+    pub fn recover(&self, ledger: LedgerId) -> BoxFuture<'_, Result<Recovered, RecoverError>> {
+        Box::pin(async move { recover::recover(&self.shared, ledger, None).await })
     }
 
     /// As [`LedgerClient::recover`], for a ledger whose record was just read: one read less in a take-over of many.
     ///
     /// # Errors
     /// As [`LedgerClient::recover`].
-    pub async fn recover_known(&self, record: LedgerRecord) -> Result<Recovered, RecoverError> {
-        recover::recover(&self.shared, record.id, Some(record)).await
+    pub fn recover_known(&self, record: LedgerRecord) -> BoxFuture<'_, Result<Recovered, RecoverError>> {
+        Box::pin(async move { recover::recover(&self.shared, record.id, Some(record)).await })
     }
 
     /// Recovers many ledgers; fences go to each bookie in few calls. Answers in the order of `ledgers`.
-    pub async fn recover_many(&self, ledgers: &[LedgerId]) -> Vec<Result<Recovered, RecoverError>> {
-        futures::stream::iter(ledgers.to_vec())
-            .map(|l| recover::recover(&self.shared, l, None))
-            .buffered(RECOVERIES)
-            .collect()
-            .await
+    pub fn recover_many<'a>(
+        &'a self,
+        ledgers: &'a [LedgerId],
+    ) -> BoxFuture<'a, Vec<Result<Recovered, RecoverError>>> {
+        Box::pin(async move {
+            futures::stream::iter(ledgers.to_vec())
+                .map(|l| recover::recover(&self.shared, l, None))
+                .buffered(RECOVERIES)
+                .collect()
+                .await
+        })
     }
 
     /// What is left of a ledger of which more copies are lost than its ack quorum allows (1.6). With `fence` its members are fenced
@@ -130,8 +135,12 @@ impl LedgerClient {
     ///
     /// # Errors
     /// [`Refusal`]: it is not to be closed by force.
-    pub async fn remains(&self, record: &LedgerRecord, fence: bool) -> Result<Remains, Refusal> {
-        forced::survey(&self.shared, record, fence).await
+    pub fn remains<'a>(
+        &'a self,
+        record: &'a LedgerRecord,
+        fence: bool,
+    ) -> BoxFuture<'a, Result<Remains, Refusal>> {
+        Box::pin(async move { forced::survey(&self.shared, record, fence).await })
     }
 
     /// Writes entries that tell of a loss into a CLOSED ledger, in the places of entries that nobody has. Only after its record
@@ -139,19 +148,25 @@ impl LedgerClient {
     ///
     /// # Errors
     /// [`RecoverError`]: the same entries may be written again.
-    pub async fn write_losses(&self, record: &LedgerRecord, entries: &[Entry]) -> Result<(), RecoverError> {
-        forced::write(&self.shared, record, entries).await
+    pub fn write_losses<'a>(
+        &'a self,
+        record: &'a LedgerRecord,
+        entries: &'a [Entry],
+    ) -> BoxFuture<'a, Result<(), RecoverError>> {
+        Box::pin(async move { forced::write(&self.shared, record, entries).await })
     }
 
     /// What each member holds of the ledger, as it says itself.
-    pub async fn holdings(&self, record: &LedgerRecord) -> Vec<(BookieId, Holds)> {
-        members::holdings(&self.shared, record).await
+    pub fn holdings<'a>(&'a self, record: &'a LedgerRecord) -> BoxFuture<'a, Vec<(BookieId, Holds)>> {
+        Box::pin(async move { members::holdings(&self.shared, record).await })
     }
 
     /// A bookie's disk space, or `None` if the request fails. The caller sets the timeout.
-    pub async fn disk_space(&self, bookie: BookieId) -> Option<DiskSpace> {
-        let target = self.shared.target(bookie)?;
-        self.shared.transport.disk_space(target).await
+    pub fn disk_space(&self, bookie: BookieId) -> BoxFuture<'_, Option<DiskSpace>> {
+        Box::pin(async move {
+            let target = self.shared.target(bookie)?;
+            self.shared.transport.disk_space(target).await
+        })
     }
 
     /// A reader of a CLOSED ledger (up to its last entry); of another one it reads nothing.
@@ -171,35 +186,37 @@ impl LedgerClient {
     ///
     /// # Errors
     /// Fewer than QC answered.
-    pub async fn read_lac(&self, record: &LedgerRecord) -> Result<EntryId, LacUnknown> {
-        let Some(f) = record.last_fragment() else { return Err(LacUnknown) };
-        let mut core = LacRead::new(f.ensemble.len(), record.ack_quorum);
-        let timeout = self.shared.config.add_timeout;
-        let mut calls: futures::stream::FuturesUnordered<_> = f
-            .ensemble
-            .iter()
-            .enumerate()
-            .map(|(n, b)| {
-                let call = self
-                    .shared
-                    .target(*b)
-                    .map(|t| self.shared.transport.read_lac(t, record.id, None, Duration::ZERO));
-                async move {
-                    let answer = match call {
-                        None => FenceAnswer::Unknown(Unknown::Closed),
-                        Some(c) => tokio::time::timeout(timeout, c)
-                            .await
-                            .unwrap_or(FenceAnswer::Unknown(Unknown::TimedOut)),
-                    };
-                    (n, answer)
+    pub fn read_lac<'a>(&'a self, record: &'a LedgerRecord) -> BoxFuture<'a, Result<EntryId, LacUnknown>> {
+        Box::pin(async move {
+            let Some(f) = record.last_fragment() else { return Err(LacUnknown) };
+            let mut core = LacRead::new(f.ensemble.len(), record.ack_quorum);
+            let timeout = self.shared.config.add_timeout;
+            let mut calls: futures::stream::FuturesUnordered<_> = f
+                .ensemble
+                .iter()
+                .enumerate()
+                .map(|(n, b)| {
+                    let call = self
+                        .shared
+                        .target(*b)
+                        .map(|t| self.shared.transport.read_lac(t, record.id, None, Duration::ZERO));
+                    async move {
+                        let answer = match call {
+                            None => FenceAnswer::Unknown(Unknown::Closed),
+                            Some(c) => tokio::time::timeout(timeout, c)
+                                .await
+                                .unwrap_or(FenceAnswer::Unknown(Unknown::TimedOut)),
+                        };
+                        (n, answer)
+                    }
+                })
+                .collect();
+            while let Some((n, answer)) = calls.next().await {
+                if let Some(lac) = core.answer(n, answer)? {
+                    return Ok(lac);
                 }
-            })
-            .collect();
-        while let Some((n, answer)) = calls.next().await {
-            if let Some(lac) = core.answer(n, answer)? {
-                return Ok(lac);
             }
-        }
-        Err(LacUnknown)
+            Err(LacUnknown)
+        })
     }
 }

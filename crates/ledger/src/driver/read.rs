@@ -86,11 +86,13 @@ impl LedgerReader {
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn read(&self, entry: EntryId) -> Result<Entry, ReadError> {
-        let want = Want { from: entry, to: entry, max_bytes: 1, header_only: false };
-        let ledger = self.record.id;
-        let mut run = self.run(want, move |items| entries(ledger, want, items)).await?;
-        run.pop().ok_or(ReadError::Unknown { ledger, entry })
+    pub fn read(&self, entry: EntryId) -> BoxFuture<'_, Result<Entry, ReadError>> {
+        Box::pin(async move {
+            let want = Want { from: entry, to: entry, max_bytes: 1, header_only: false };
+            let ledger = self.record.id;
+            let mut run = self.run(want, move |items| entries(ledger, want, items)).await?;
+            run.pop().ok_or(ReadError::Unknown { ledger, entry })
+        })
     }
 
     /// At least one entry from `from` on, in order without holes, at most up to `to` and about `max_bytes`
@@ -98,37 +100,43 @@ impl LedgerReader {
     ///
     /// # Errors
     /// [`ReadError`] about the first entry.
-    pub async fn read_range(
+    pub fn read_range(
         &self,
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> Result<Vec<Entry>, ReadError> {
-        let max_bytes = u32::try_from(max_bytes.clamp(1, MAX_READ)).unwrap_or(u32::MAX);
-        let want = Want { from, to: to.max(from), max_bytes, header_only: false };
-        let ledger = self.record.id;
-        self.run(want, move |items| entries(ledger, want, items)).await
+    ) -> BoxFuture<'_, Result<Vec<Entry>, ReadError>> {
+        Box::pin(async move {
+            let max_bytes = u32::try_from(max_bytes.clamp(1, MAX_READ)).unwrap_or(u32::MAX);
+            let want = Want { from, to: to.max(from), max_bytes, header_only: false };
+            let ledger = self.record.id;
+            self.run(want, move |items| entries(ledger, want, items)).await
+        })
     }
 
     /// Header and envelope alone.
     ///
     /// # Errors
     /// [`ReadError`].
-    pub async fn read_head(&self, entry: EntryId) -> Result<EntryHead, ReadError> {
-        let want = Want { from: entry, to: entry, max_bytes: 1, header_only: true };
-        let ledger = self.record.id;
-        let mut run = self.run(want, move |items| heads(ledger, want, items)).await?;
-        run.pop().ok_or(ReadError::Unknown { ledger, entry })
+    pub fn read_head(&self, entry: EntryId) -> BoxFuture<'_, Result<EntryHead, ReadError>> {
+        Box::pin(async move {
+            let want = Want { from: entry, to: entry, max_bytes: 1, header_only: true };
+            let ledger = self.record.id;
+            let mut run = self.run(want, move |items| heads(ledger, want, items)).await?;
+            run.pop().ok_or(ReadError::Unknown { ledger, entry })
+        })
     }
 
     /// Heads of consecutive entries from `from` on, at least one, at most up to `to`.
     ///
     /// # Errors
     /// [`ReadError`] about the first entry.
-    pub async fn read_heads(&self, from: EntryId, to: EntryId) -> Result<Vec<EntryHead>, ReadError> {
-        let want = Want { from, to: to.max(from), max_bytes: 1 << 20, header_only: true };
-        let ledger = self.record.id;
-        self.run(want, move |items| heads(ledger, want, items)).await
+    pub fn read_heads(&self, from: EntryId, to: EntryId) -> BoxFuture<'_, Result<Vec<EntryHead>, ReadError>> {
+        Box::pin(async move {
+            let want = Want { from, to: to.max(from), max_bytes: 1 << 20, header_only: true };
+            let ledger = self.record.id;
+            self.run(want, move |items| heads(ledger, want, items)).await
+        })
     }
 
     /// The first entry for which `at_or_after` answers `Some(true)`, by header-only reads; the answers must be monotonic

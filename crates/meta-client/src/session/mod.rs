@@ -16,6 +16,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::{
     BookieState, ClusterId, LanePosition, LedgerId, MemberId, RequestId, SessionId,
@@ -188,30 +189,34 @@ impl Session {
     ///
     /// # Errors
     /// As [`MetaClient::propose`].
-    pub async fn propose(&self, command: Command) -> Result<Result<Reply, Rejection>, MetaError> {
-        if self.is_lost().is_some() {
-            return Err(MetaError::SessionExpired);
-        }
-        let Some(client) = self.inner.client.upgrade() else {
-            return Err(MetaError::Unavailable { why: "the client has shut down".to_owned() });
-        };
-        let request = RequestId(self.inner.requests.fetch_add(1, Ordering::Relaxed));
-        let request = Request { session: self.id(), request, command };
-        let result = crate::propose::propose(&client, &request).await;
-        if matches!(result, Err(MetaError::SessionExpired)) {
-            self.end(Lost::Expired);
-        }
-        result
+    pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Result<Reply, Rejection>, MetaError>> {
+        Box::pin(async move {
+            if self.is_lost().is_some() {
+                return Err(MetaError::SessionExpired);
+            }
+            let Some(client) = self.inner.client.upgrade() else {
+                return Err(MetaError::Unavailable { why: "the client has shut down".to_owned() });
+            };
+            let request = RequestId(self.inner.requests.fetch_add(1, Ordering::Relaxed));
+            let request = Request { session: self.id(), request, command };
+            let result = crate::propose::propose(&client, &request).await;
+            if matches!(result, Err(MetaError::SessionExpired)) {
+                self.end(Lost::Expired);
+            }
+            result
+        })
     }
 
     /// Ends the session in order: what it owns is released at once instead of after the TTL.
     ///
     /// # Errors
     /// As [`MetaClient::propose`]; the session is over here in any case.
-    pub async fn close(&self) -> Result<(), MetaError> {
-        let result = self.propose(Command::CloseSession).await;
-        self.end(Lost::Closed);
-        result.map(|_| ())
+    pub fn close(&self) -> BoxFuture<'_, Result<(), MetaError>> {
+        Box::pin(async move {
+            let result = self.propose(Command::CloseSession).await;
+            self.end(Lost::Closed);
+            result.map(|_| ())
+        })
     }
 
     /// From now on it is invalid and lost; the first reason stays.

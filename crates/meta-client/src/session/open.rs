@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::{
     MemberRole, RequestId, SessionId,
@@ -22,53 +23,60 @@ impl MetaClient {
     /// # Errors
     /// [`OpenError::Rejected`] when the quorum refuses the member, or the earlier session outlived
     /// `open_session_wait`; [`OpenError::Meta`] without an answer.
-    pub async fn open_session(&self, spec: MemberSpec, report: ReportSource) -> Result<Session, OpenError> {
-        let mut wait = BACKOFF.start_for(self.inner.config.open_session_wait);
-        let opened = loop {
-            match self.try_open(&spec).await {
-                Err(OpenError::Rejected(Rejection::Conflict { why })) => {
-                    // The earlier session is live: it expires when its process is really gone.
-                    tracing::info!(member = %spec.id, why, "waiting for an earlier session to end");
-                    if !wait.pause_at_least(Duration::from_millis(100)).await {
-                        return Err(OpenError::Rejected(Rejection::Conflict { why }));
+    pub fn open_session(
+        &self,
+        spec: MemberSpec,
+        report: ReportSource,
+    ) -> BoxFuture<'_, Result<Session, OpenError>> {
+        Box::pin(async move {
+            let mut wait = BACKOFF.start_for(self.inner.config.open_session_wait);
+            let opened = loop {
+                match self.try_open(&spec).await {
+                    Err(OpenError::Rejected(Rejection::Conflict { why })) => {
+                        // The earlier session is live: it expires when its process is really gone.
+                        tracing::info!(member = %spec.id, why, "waiting for an earlier session to end");
+                        if !wait.pause_at_least(Duration::from_millis(100)).await {
+                            return Err(OpenError::Rejected(Rejection::Conflict { why }));
+                        }
                     }
-                }
-                Err(OpenError::Meta(MetaError::OutcomeUnknown { why })) => {
-                    // The same incarnation again gets the same session.
-                    if !wait.pause().await {
-                        return Err(MetaError::OutcomeUnknown { why }.into());
+                    Err(OpenError::Meta(MetaError::OutcomeUnknown { why })) => {
+                        // The same incarnation again gets the same session.
+                        if !wait.pause().await {
+                            return Err(MetaError::OutcomeUnknown { why }.into());
+                        }
                     }
+                    other => break other?,
                 }
-                other => break other?,
-            }
-        };
-        let session = Session {
-            inner: Arc::new(Shared {
-                client: Arc::downgrade(&self.inner),
-                clock: self.inner.config.clock.clone(),
-                requests: self.request_counter(opened.session),
-                opened,
-                validity: Mutex::new(Validity::none()),
-                quorum_time: Mutex::new(None),
-                confirmed: Mutex::new(ConfirmedTime::new(self.inner.config.time_settle)),
-                lost: watch::Sender::new(None),
-                leaving: watch::Sender::new(false),
-                report,
-            }),
-        };
-        // Validity comes from answered renewals only, so one is answered before the session is handed out.
-        renew::first(&self.inner, &session).await?;
-        self.adopt(&session);
-        self.inner
-            .supervisor
-            .spawn_until_stop("session renewal", renew::keep(self.inner.clone(), session.clone()));
-        // Only what brokers own can move before a session ends.
-        if spec.role == MemberRole::Broker {
+            };
+            let session = Session {
+                inner: Arc::new(Shared {
+                    client: Arc::downgrade(&self.inner),
+                    clock: self.inner.config.clock.clone(),
+                    requests: self.request_counter(opened.session),
+                    opened,
+                    validity: Mutex::new(Validity::none()),
+                    quorum_time: Mutex::new(None),
+                    confirmed: Mutex::new(ConfirmedTime::new(self.inner.config.time_settle)),
+                    lost: watch::Sender::new(None),
+                    leaving: watch::Sender::new(false),
+                    report,
+                }),
+            };
+            // Validity comes from answered renewals only, so one is answered before the session is handed out.
+            renew::first(&self.inner, &session).await?;
+            self.adopt(&session);
             self.inner
                 .supervisor
-                .spawn_until_stop("session attendance", attend::keep(self.inner.clone(), session.clone()));
-        }
-        Ok(session)
+                .spawn_until_stop("session renewal", renew::keep(self.inner.clone(), session.clone()));
+            // Only what brokers own can move before a session ends.
+            if spec.role == MemberRole::Broker {
+                self.inner.supervisor.spawn_until_stop(
+                    "session attendance",
+                    attend::keep(self.inner.clone(), session.clone()),
+                );
+            }
+            Ok(session)
+        })
     }
 
     async fn try_open(&self, spec: &MemberSpec) -> Result<Opened, OpenError> {

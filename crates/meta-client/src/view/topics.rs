@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
 use tidemill_types::{
     Revision, TopicControl, TopicRecord,
@@ -49,23 +50,29 @@ impl MetaClient {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] when the member that was asked does not answer: ask again, the next one is asked then.
-    pub async fn watch_topics(&self, from: Revision) -> Result<TopicsWatch, MetaError> {
-        let unavailable = |why: String| MetaError::Unavailable { why };
-        let quorum = &self.inner.quorum;
-        let address =
-            quorum.next().ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
-        let mut stub = quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
-        let request =
-            WatchRequest { cluster: self.inner.cluster_bytes(), from_revision: from.0, topics_only: true };
-        let stream = match tokio::time::timeout(SILENCE, stub.watch(request)).await {
-            Ok(Ok(stream)) => stream.into_inner(),
-            Ok(Err(s)) => return Err(unavailable(format!("{address}: {}", s.message()))),
-            Err(_) => {
-                quorum.failed(&address);
-                return Err(unavailable(format!("{address}: the request timed out")));
-            }
-        };
-        Ok(TopicsWatch { stream, address, in_view: false, ready: std::collections::VecDeque::new() })
+    pub fn watch_topics(&self, from: Revision) -> BoxFuture<'_, Result<TopicsWatch, MetaError>> {
+        Box::pin(async move {
+            let unavailable = |why: String| MetaError::Unavailable { why };
+            let quorum = &self.inner.quorum;
+            let address = quorum
+                .next()
+                .ok_or_else(|| unavailable("no address of a quorum member is known".to_owned()))?;
+            let mut stub = quorum.stub(&address).await.map_err(|e| unavailable(e.to_string()))?;
+            let request = WatchRequest {
+                cluster: self.inner.cluster_bytes(),
+                from_revision: from.0,
+                topics_only: true,
+            };
+            let stream = match tokio::time::timeout(SILENCE, stub.watch(request)).await {
+                Ok(Ok(stream)) => stream.into_inner(),
+                Ok(Err(s)) => return Err(unavailable(format!("{address}: {}", s.message()))),
+                Err(_) => {
+                    quorum.failed(&address);
+                    return Err(unavailable(format!("{address}: the request timed out")));
+                }
+            };
+            Ok(TopicsWatch { stream, address, in_view: false, ready: std::collections::VecDeque::new() })
+        })
     }
 }
 
@@ -74,20 +81,22 @@ impl TopicsWatch {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] when the stream broke or fell silent, [`MetaError::Malformed`].
-    pub async fn next(&mut self) -> Result<TopicsEvent, MetaError> {
-        loop {
-            if let Some(event) = self.ready.pop_front() {
-                return Ok(event);
+    pub fn next(&mut self) -> BoxFuture<'_, Result<TopicsEvent, MetaError>> {
+        Box::pin(async move {
+            loop {
+                if let Some(event) = self.ready.pop_front() {
+                    return Ok(event);
+                }
+                let broken = |why: &str| MetaError::Unavailable { why: format!("{}: {why}", self.address) };
+                let message = match tokio::time::timeout(SILENCE, self.stream.message()).await {
+                    Err(_) => return Err(broken("silence")),
+                    Ok(Err(status)) => return Err(broken(status.message())),
+                    Ok(Ok(None)) => return Err(broken("the stream ended")),
+                    Ok(Ok(Some(message))) => message,
+                };
+                self.take(message)?;
             }
-            let broken = |why: &str| MetaError::Unavailable { why: format!("{}: {why}", self.address) };
-            let message = match tokio::time::timeout(SILENCE, self.stream.message()).await {
-                Err(_) => return Err(broken("silence")),
-                Ok(Err(status)) => return Err(broken(status.message())),
-                Ok(Ok(None)) => return Err(broken("the stream ended")),
-                Ok(Ok(Some(message))) => message,
-            };
-            self.take(message)?;
-        }
+        })
     }
 
     fn take(&mut self, message: WatchEvent) -> Result<(), MetaError> {

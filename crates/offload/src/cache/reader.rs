@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use futures::future::BoxFuture;
 use tidemill_types::{Entry, EntryHeader, EntryId, entry::HEADER_LEN};
 
 use super::{
@@ -47,53 +48,57 @@ impl ObjectReader {
     ///
     /// # Errors
     /// The store's error, [`StoreError::Corrupt`] for the block of `from`, or [`StoreError::Invalid`] if there is no such entry.
-    pub async fn read_range(
+    pub fn read_range(
         &self,
         from: EntryId,
         to: EntryId,
         max_bytes: usize,
-    ) -> Result<Vec<Entry>, StoreError> {
-        let need = if to > from { Need::Stream } else { Need::Lookup };
-        let (footer, block, segment) = within_timeout(self.load(from, need)).await?;
-        let mut left = max_bytes;
-        let found = self.scan(footer, &segment, block, from, to, |header| {
-            let fits = header.total_len() <= left;
-            left = left.saturating_sub(header.total_len());
-            fits
-        })?;
-        if need == Need::Stream
-            && let Some(last) = found.last()
-        {
-            let count = footer.blocks.len();
-            let next = footer.block_of(last.header.entry.next()).unwrap_or(count);
-            self.cache.0.table.lock().advance(self.key, &segment.blocks, block, next, count);
-        }
-        let mut copy = BytesMut::with_capacity(found.iter().map(|entry| entry.bytes.len()).sum());
-        let entries = found.iter().map(|entry| {
-            copy.extend_from_slice(entry.bytes);
-            Entry::decode(copy.split().freeze()).map_err(|e| self.corrupt(e.to_string()))
-        });
-        entries.collect()
+    ) -> BoxFuture<'_, Result<Vec<Entry>, StoreError>> {
+        Box::pin(async move {
+            let need = if to > from { Need::Stream } else { Need::Lookup };
+            let (footer, block, segment) = within_timeout(self.load(from, need)).await?;
+            let mut left = max_bytes;
+            let found = self.scan(footer, &segment, block, from, to, |header| {
+                let fits = header.total_len() <= left;
+                left = left.saturating_sub(header.total_len());
+                fits
+            })?;
+            if need == Need::Stream
+                && let Some(last) = found.last()
+            {
+                let count = footer.blocks.len();
+                let next = footer.block_of(last.header.entry.next()).unwrap_or(count);
+                self.cache.0.table.lock().advance(self.key, &segment.blocks, block, next, count);
+            }
+            let mut copy = BytesMut::with_capacity(found.iter().map(|entry| entry.bytes.len()).sum());
+            let entries = found.iter().map(|entry| {
+                copy.extend_from_slice(entry.bytes);
+                Entry::decode(copy.split().freeze()).map_err(|e| self.corrupt(e.to_string()))
+            });
+            entries.collect()
+        })
     }
 
     /// Reads headers and envelopes of `from..=to`, at least one. It downloads at most one block.
     ///
     /// # Errors
     /// As [`Self::read_range`].
-    pub async fn read_heads(
+    pub fn read_heads(
         &self,
         from: EntryId,
         to: EntryId,
-    ) -> Result<Vec<(EntryHeader, Bytes)>, StoreError> {
-        let (footer, block, segment) = within_timeout(self.load(from, Need::Lookup)).await?;
-        let mut count = 0;
-        let found = self.scan(footer, &segment, block, from, to, |_| {
-            count += 1;
-            count <= MAX_HEADS
-        })?;
-        let envelope =
-            |entry: &Found<'_>| Bytes::copy_from_slice(&entry.bytes[HEADER_LEN..entry.header.head_len()]);
-        Ok(found.iter().map(|entry| (entry.header, envelope(entry))).collect())
+    ) -> BoxFuture<'_, Result<Vec<(EntryHeader, Bytes)>, StoreError>> {
+        Box::pin(async move {
+            let (footer, block, segment) = within_timeout(self.load(from, Need::Lookup)).await?;
+            let mut count = 0;
+            let found = self.scan(footer, &segment, block, from, to, |_| {
+                count += 1;
+                count <= MAX_HEADS
+            })?;
+            let envelope =
+                |entry: &Found<'_>| Bytes::copy_from_slice(&entry.bytes[HEADER_LEN..entry.header.head_len()]);
+            Ok(found.iter().map(|entry| (entry.header, envelope(entry))).collect())
+        })
     }
 
     /// Downloads the whole object and checks its size and all of its checksums. The cache is not used. It takes as long as the rate
@@ -101,8 +106,8 @@ impl ObjectReader {
     ///
     /// # Errors
     /// The store's error, or [`StoreError::Corrupt`].
-    pub async fn check(&self) -> Result<(), StoreError> {
-        self.store.verify(self.key, self.object).await
+    pub fn check(&self) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move { self.store.verify(self.key, self.object).await })
     }
 
     /// Whether the read-ahead from `entry` reaches the end of the object, so that the next ledger should be prefetched.

@@ -11,6 +11,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_ledger::{
     MetaError, RecoverError,
     core::forced::{Refusal, Remains},
@@ -109,40 +110,44 @@ impl ForceCloseError {
 ///
 /// # Errors
 /// [`ForceCloseError`].
-pub async fn forecast_loss(
-    ctx: &LogContext,
-    view: &PartitionView,
+pub fn forecast_loss<'a>(
+    ctx: &'a LogContext,
+    view: &'a PartitionView,
     ledger: LedgerId,
-) -> Result<Vec<LostRecords>, ForceCloseError> {
-    let job = Job::of(ctx, view, ledger).await?;
-    let remains = ctx.ledgers.remains(&job.record, false).await?;
-    job.losses(&remains).await
+) -> BoxFuture<'a, Result<Vec<LostRecords>, ForceCloseError>> {
+    Box::pin(async move {
+        let job = Job::of(ctx, view, ledger).await?;
+        let remains = ctx.ledgers.remains(&job.record, false).await?;
+        job.losses(&remains).await
+    })
 }
 
 /// Closes the ledger at the last entry that is proven, and tells readers what is lost. May be repeated after any error.
 ///
 /// # Errors
 /// [`ForceCloseError`].
-pub async fn force_close(
-    ctx: &LogContext,
-    view: &PartitionView,
+pub fn force_close<'a>(
+    ctx: &'a LogContext,
+    view: &'a PartitionView,
     ledger: LedgerId,
-) -> Result<(LedgerRecord, Vec<LostRecords>), ForceCloseError> {
-    let mut job = Job::of(ctx, view, ledger).await?;
-    // All that can stand against it, before the first bookie is fenced.
-    ctx.ledgers.remains(&job.record, false).await?;
-    if job.record.state == LedgerState::Open {
-        let started = ctx.meta.start_recovery(ledger, job.record.version).await?;
-        job.record = started.map_err(ForceCloseError::Rejected)?;
-    }
-    let remains = ctx.ledgers.remains(&job.record, true).await?;
-    let losses = job.losses(&remains).await?;
-    if remains.open_end || remains.fragments != job.record.fragments {
-        job.record = job.store(&remains).await?;
-    }
-    job.tell(&remains.to_tell()).await?;
-    tracing::error!(partition = %view.partition.id, ledger = ledger.0, ?losses, "records are lost: an administrator closed their ledger by force");
-    Ok((job.record, losses))
+) -> BoxFuture<'a, Result<(LedgerRecord, Vec<LostRecords>), ForceCloseError>> {
+    Box::pin(async move {
+        let mut job = Job::of(ctx, view, ledger).await?;
+        // All that can stand against it, before the first bookie is fenced.
+        ctx.ledgers.remains(&job.record, false).await?;
+        if job.record.state == LedgerState::Open {
+            let started = ctx.meta.start_recovery(ledger, job.record.version).await?;
+            job.record = started.map_err(ForceCloseError::Rejected)?;
+        }
+        let remains = ctx.ledgers.remains(&job.record, true).await?;
+        let losses = job.losses(&remains).await?;
+        if remains.open_end || remains.fragments != job.record.fragments {
+            job.record = job.store(&remains).await?;
+        }
+        job.tell(&remains.to_tell()).await?;
+        tracing::error!(partition = %view.partition.id, ledger = ledger.0, ?losses, "records are lost: an administrator closed their ledger by force");
+        Ok((job.record, losses))
+    })
 }
 
 /// What is known in front of a lost entry.

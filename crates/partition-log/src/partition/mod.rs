@@ -29,6 +29,7 @@ mod transactions;
 
 use std::{sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_record::Batch;
 use tidemill_transaction::Isolation;
 use tidemill_types::{Epoch, Offset, PartitionId, SessionId, TopicConfig, meta::PartitionView};
@@ -188,9 +189,14 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`ProduceError`].
-    pub async fn produce(self: &Arc<Self>, batches: Vec<Batch>) -> Result<ProduceOutcome, ProduceError> {
-        let reservation = self.reserve(batches.iter().map(|b| b.bytes.len()).sum()).await?;
-        self.submit(batches, reservation).await
+    pub fn produce(
+        self: &Arc<Self>,
+        batches: Vec<Batch>,
+    ) -> BoxFuture<'_, Result<ProduceOutcome, ProduceError>> {
+        Box::pin(async move {
+            let reservation = self.reserve(batches.iter().map(|b| b.bytes.len()).sum()).await?;
+            self.submit(batches, reservation).await
+        })
     }
 
     /// What became of a batch: decided, not guessed. One that is pushed is waited for, a take-over too. With `close` nothing new
@@ -198,12 +204,12 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`]: ask again, perhaps another owner.
-    pub async fn batch_outcome(
+    pub fn batch_outcome(
         self: &Arc<Self>,
         batch: Sequenced,
         close: bool,
-    ) -> Result<BatchOutcome, FetchError> {
-        self.appender.batch_outcome(batch, close).await
+    ) -> BoxFuture<'_, Result<BatchOutcome, FetchError>> {
+        Box::pin(async move { self.appender.batch_outcome(batch, close).await })
     }
 
     /// Reads about `max_bytes` of committed batches from `offset` on, and at least one entry. Markers and aborted batches are
@@ -212,8 +218,12 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`].
-    pub async fn read(self: &Arc<Self>, offset: Offset, max_bytes: usize) -> Result<ReadResult, FetchError> {
-        self.reader().read_visible(offset, max_bytes, Isolation::ReadCommitted).await
+    pub fn read(
+        self: &Arc<Self>,
+        offset: Offset,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
+        Box::pin(async move { self.reader().read_visible(offset, max_bytes, Isolation::ReadCommitted).await })
     }
 
     /// Waits until the high watermark is above `offset`, or the log is not serving any more.
@@ -229,8 +239,11 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`].
-    pub async fn list_offset(self: &Arc<Self>, spec: OffsetSpec) -> Result<Option<ListedOffset>, FetchError> {
-        self.reader().list_visible_offset(spec, Isolation::ReadCommitted).await
+    pub fn list_offset(
+        self: &Arc<Self>,
+        spec: OffsetSpec,
+    ) -> BoxFuture<'_, Result<Option<ListedOffset>, FetchError>> {
+        Box::pin(async move { self.reader().list_visible_offset(spec, Isolation::ReadCommitted).await })
     }
 
     /// Proves that this process owned the partition after the call began: by the session, else by a barrier, else by a
@@ -238,16 +251,16 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError::NotOwner`].
-    pub async fn confirm_ownership(self: &Arc<Self>) -> Result<(), FetchError> {
-        self.appender.prove_ownership().await
+    pub fn confirm_ownership(self: &Arc<Self>) -> BoxFuture<'_, Result<(), FetchError>> {
+        Box::pin(async move { self.appender.prove_ownership().await })
     }
 
     /// Moves the log start forward, at most to the last stable offset. Returns the log start after it.
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
-    pub async fn advance_log_start(self: &Arc<Self>, to: Offset) -> Result<Offset, FetchError> {
-        self.retention().advance_log_start(to).await
+    pub fn advance_log_start(self: &Arc<Self>, to: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
+        Box::pin(async move { self.retention().advance_log_start(to).await })
     }
 
     /// Deletes the records below `before`: as [`PartitionLog::advance_log_start`], but an offset beyond the high watermark is
@@ -255,15 +268,15 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
-    pub async fn delete_records(self: &Arc<Self>, before: Offset) -> Result<Offset, FetchError> {
-        self.retention().delete_records(before).await
+    pub fn delete_records(self: &Arc<Self>, before: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
+        Box::pin(async move { self.retention().delete_records(before).await })
     }
 
     /// Gives the partition up in order: takes nothing new, finishes what is in flight, closes the open ledger. When it
     /// returns the state is [`LogState::Closed`] (or [`LogState::Dropped`]) and nothing that needs ownership is answered
     /// any more (M27): the `Release` may be sent.
-    pub async fn release(self: &Arc<Self>) -> LogState {
-        self.appender.release().await
+    pub fn release(self: &Arc<Self>) -> BoxFuture<'_, LogState> {
+        Box::pin(async move { self.appender.release().await })
     }
 
     /// Drops the partition at once: another owner was seen, or the session of this epoch is gone. Calls that were handed
@@ -298,16 +311,16 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`OffloadError`].
-    pub async fn offload_now(&self) -> Result<Offset, OffloadError> {
-        self.offloader().offload_now().await
+    pub fn offload_now(&self) -> BoxFuture<'_, Result<Offset, OffloadError>> {
+        Box::pin(async move { self.offloader().offload_now().await })
     }
 
     /// The offsets and bytes in each tier, from the metadata quorum.
     ///
     /// # Errors
     /// [`FetchError`].
-    pub async fn tier_status(&self) -> Result<TierStatus, FetchError> {
-        self.offloader().status().await
+    pub fn tier_status(&self) -> BoxFuture<'_, Result<TierStatus, FetchError>> {
+        Box::pin(async move { self.offloader().status().await })
     }
 
     /// As [`Self::tier_status`], as of the offloader's last step. `None` without a bucket.

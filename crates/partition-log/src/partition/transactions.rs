@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tidemill_transaction::{Isolation, Marker, OpenTransaction, Producer};
 use tidemill_types::Offset;
 
@@ -15,25 +16,25 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`FetchError`].
-    pub async fn read_with(
+    pub fn read_with(
         self: &Arc<Self>,
         offset: Offset,
         max_bytes: usize,
         isolation: Isolation,
-    ) -> Result<ReadResult, FetchError> {
-        self.reader().read_visible(offset, max_bytes, isolation).await
+    ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
+        Box::pin(async move { self.reader().read_visible(offset, max_bytes, isolation).await })
     }
 
     /// [`Self::list_offset`] with a choice of isolation.
     ///
     /// # Errors
     /// [`FetchError`].
-    pub async fn list_offset_with(
+    pub fn list_offset_with(
         self: &Arc<Self>,
         spec: OffsetSpec,
         isolation: Isolation,
-    ) -> Result<Option<ListedOffset>, FetchError> {
-        self.reader().list_visible_offset(spec, isolation).await
+    ) -> BoxFuture<'_, Result<Option<ListedOffset>, FetchError>> {
+        Box::pin(async move { self.reader().list_visible_offset(spec, isolation).await })
     }
 
     /// The first offset of the oldest open transaction, or else the high watermark. It is 0 during a takeover.
@@ -69,24 +70,26 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`ProduceError::NotOwner`], [`ProduceError::Overloaded`].
-    pub async fn grant(&self, producer: Producer, number: u64) -> Result<(), ProduceError> {
-        self.appender.grant(producer, number).await
+    pub fn grant(&self, producer: Producer, number: u64) -> BoxFuture<'_, Result<(), ProduceError>> {
+        Box::pin(async move { self.appender.grant(producer, number).await })
     }
 
     /// Ends a transaction in this partition, and returns once that is durable. Repeating it changes nothing.
     ///
     /// # Errors
     /// [`ProduceError`]; the caller retries.
-    pub async fn write_marker(&self, marker: Marker) -> Result<(), ProduceError> {
-        self.appender.append_marker(|t| (!t.has_marker(marker)).then_some(marker)).await.map(drop)
+    pub fn write_marker(&self, marker: Marker) -> BoxFuture<'_, Result<(), ProduceError>> {
+        Box::pin(async move {
+            self.appender.append_marker(|t| (!t.has_marker(marker)).then_some(marker)).await.map(drop)
+        })
     }
 
     /// Aborts a transaction for which the coordinator will send no marker. Returns false if it has ended meanwhile.
     ///
     /// # Errors
     /// [`ProduceError`].
-    pub async fn abort_orphan(&self, orphan: OpenTransaction) -> Result<bool, ProduceError> {
-        self.appender.append_marker(|t| t.marker_for_orphan(orphan)).await
+    pub fn abort_orphan(&self, orphan: OpenTransaction) -> BoxFuture<'_, Result<bool, ProduceError>> {
+        Box::pin(async move { self.appender.append_marker(|t| t.marker_for_orphan(orphan)).await })
     }
 
     /// The transactions that hold back the last stable offset.

@@ -5,7 +5,7 @@ use std::{
     sync::atomic::Ordering,
 };
 
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, future::BoxFuture};
 use tidemill_ledger::MetaError;
 use tidemill_offload::{Store, StoreError};
 use tidemill_types::{
@@ -33,13 +33,15 @@ impl Tier {
     ///
     /// # Errors
     /// The metadata quorum is unavailable.
-    pub async fn leftover(&self) -> Result<Leftover, TierError> {
-        let (mut left, mut after) = (Leftover::default(), None);
-        while let Some(page) = self.next_garbage(&mut after).await? {
-            left.objects += page.len() as u64;
-            left.bytes += page.iter().map(|g| g.bytes).sum::<u64>();
-        }
-        Ok(left)
+    pub fn leftover(&self) -> BoxFuture<'_, Result<Leftover, TierError>> {
+        Box::pin(async move {
+            let (mut left, mut after) = (Leftover::default(), None);
+            while let Some(page) = self.next_garbage(&mut after).await? {
+                left.objects += page.len() as u64;
+                left.bytes += page.iter().map(|g| g.bytes).sum::<u64>();
+            }
+            Ok(left)
+        })
     }
 
     /// Deletes the objects that were last needed at or before `revision`, and then their records (O3). `revision` is that of the
@@ -47,27 +49,29 @@ impl Tier {
     ///
     /// # Errors
     /// [`TierError`]. The records of the remaining objects stay, so the next call continues.
-    pub async fn delete_garbage(&self, revision: Revision) -> Result<(), TierError> {
-        let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.quorum_time_ms()) else {
-            return Ok(());
-        };
-        let before_ms = now_ms.saturating_sub(millis(bucket.config.garbage_delay));
-        let mut after = None;
-        while let Some(mut page) = self.next_garbage(&mut after).await? {
-            page.retain(|g| g.revision <= revision && g.since_ms <= before_ms);
-            if page.is_empty() {
-                continue;
+    pub fn delete_garbage(&self, revision: Revision) -> BoxFuture<'_, Result<(), TierError>> {
+        Box::pin(async move {
+            let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.quorum_time_ms()) else {
+                return Ok(());
+            };
+            let before_ms = now_ms.saturating_sub(millis(bucket.config.garbage_delay));
+            let mut after = None;
+            while let Some(mut page) = self.next_garbage(&mut after).await? {
+                page.retain(|g| g.revision <= revision && g.since_ms <= before_ms);
+                if page.is_empty() {
+                    continue;
+                }
+                for manifest in page.iter().filter(|g| g.with_members) {
+                    self.delete_members(&bucket.store, manifest.key).await?;
+                }
+                let keys: Vec<TierKey> = page.iter().map(|g| g.key).collect();
+                delete(&bucket.store, &keys).await?;
+                self.counters.deleted_objects.fetch_add(keys.len() as u64, Ordering::Relaxed);
+                let forgotten = self.meta.propose(Command::Tier(TierCommand::Forget(keys))).await?;
+                forgotten.map_err(|rejection| MetaError::Unavailable(rejection.to_string()))?;
             }
-            for manifest in page.iter().filter(|g| g.with_members) {
-                self.delete_members(&bucket.store, manifest.key).await?;
-            }
-            let keys: Vec<TierKey> = page.iter().map(|g| g.key).collect();
-            delete(&bucket.store, &keys).await?;
-            self.counters.deleted_objects.fetch_add(keys.len() as u64, Ordering::Relaxed);
-            let forgotten = self.meta.propose(Command::Tier(TierCommand::Forget(keys))).await?;
-            forgotten.map_err(|rejection| MetaError::Unavailable(rejection.to_string()))?;
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     async fn delete_members(&self, store: &Store, key: TierKey) -> Result<(), TierError> {

@@ -2,6 +2,7 @@
 
 use std::{io, net::SocketAddr};
 
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use tidemill_types::role::Role;
 use tokio::net::TcpStream;
@@ -63,12 +64,14 @@ impl Dialer {
     ///
     /// # Errors
     /// The connection was not made: nothing was sent.
-    pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
-        if self.is_ours_to_dial(endpoint) {
-            self.with_scheme(endpoint).connect_with_connector(self.connector()).await
-        } else {
-            endpoint.connect().await
-        }
+    pub fn connect<'a>(&'a self, endpoint: &'a Endpoint) -> BoxFuture<'a, Result<Channel, Error>> {
+        Box::pin(async move {
+            if self.is_ours_to_dial(endpoint) {
+                self.with_scheme(endpoint).connect_with_connector(self.connector()).await
+            } else {
+                endpoint.connect().await
+            }
+        })
     }
 
     fn is_ours_to_dial(&self, endpoint: &Endpoint) -> bool {
@@ -118,8 +121,8 @@ pub fn lazy(endpoint: &Endpoint) -> Channel {
 ///
 /// # Errors
 /// The connection was not made: nothing was sent.
-pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
-    Dialer::default().connect(endpoint).await
+pub fn connect(endpoint: &Endpoint) -> BoxFuture<'_, Result<Channel, Error>> {
+    Box::pin(async move { Dialer::default().connect(endpoint).await })
 }
 
 fn on_loopback(uri: &Uri) -> Option<SocketAddr> {

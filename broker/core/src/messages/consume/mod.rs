@@ -10,7 +10,7 @@ mod start;
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream::BoxStream};
+use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use self::{
@@ -38,29 +38,31 @@ impl Broker {
     ///
     /// # Errors
     /// The request is invalid or names a topic that does not exist.
-    pub async fn consume(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
+    pub fn consume<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
         request: ConsumeRequest,
-    ) -> Result<BoxStream<'static, Result<Consumed, RequestError>>, RequestError> {
-        let options = Options::new(self, &forward::with_retry_deadline(ctx), request).await?;
-        let (demands, incoming) = mpsc::channel(1);
-        let (started, has_started) = oneshot::channel();
-        let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started));
-        // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
-        let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
-        let responses = futures::stream::unfold(Some((demands, task)), |state| async move {
-            let (demands, task) = state?;
-            let (demand, response) = oneshot::channel();
-            if demands.send(demand).await.is_ok()
-                && let Ok(response) = response.await
-            {
-                return Some((Ok(response), Some((demands, task))));
-            }
-            let error = task.await.unwrap_or_else(|e| RequestError::internal("consume", &e.to_string()));
-            Some((Err(error), None))
-        });
-        Ok(responses.boxed())
+    ) -> BoxFuture<'a, Result<BoxStream<'static, Result<Consumed, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            let options = Options::new(self, &forward::with_retry_deadline(ctx), request).await?;
+            let (demands, incoming) = mpsc::channel(1);
+            let (started, has_started) = oneshot::channel();
+            let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started));
+            // So that a caller who starts at the end and then publishes receives that record. A slow start is not an error.
+            let _started = ctx.deadline.at_most(START_WAIT).bound(has_started).await;
+            let responses = futures::stream::unfold(Some((demands, task)), |state| async move {
+                let (demands, task) = state?;
+                let (demand, response) = oneshot::channel();
+                if demands.send(demand).await.is_ok()
+                    && let Ok(response) = response.await
+                {
+                    return Some((Ok(response), Some((demands, task))));
+                }
+                let error = task.await.unwrap_or_else(|e| RequestError::internal("consume", &e.to_string()));
+                Some((Err(error), None))
+            });
+            Ok(responses.boxed())
+        })
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::ErrorCode;
 use tokio::{sync::Semaphore, time::Instant};
@@ -54,31 +55,33 @@ impl Broker {
     ///
     /// # Errors
     /// After `OUTCOME_UNKNOWN`, either all records are committed or none. After any other error, none.
-    pub async fn publish_atomically(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn publish_atomically<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         records: Vec<Record>,
-    ) -> Result<Vec<Published>, RequestError> {
-        let mut routed = self.route_records(ctx, topic, records, None).await?;
-        // The transaction is the broker's own.
-        routed.ctx = routed.ctx.elevated();
-        let busy =
-            || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
-        let producers = &self.messages.atomic;
-        let permit = routed.ctx.deadline.bound(producers.permits.clone().acquire_owned()).await;
-        let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
-        let mut slot = producers.free.lock().pop().ok_or_else(busy)?;
-        let broker = self.clone();
-        // A task, so that the transaction ends even if the caller goes away.
-        let task = tokio::spawn(async move {
-            let result = transact(&broker, routed, &mut slot).await;
-            broker.messages.atomic.free.lock().push(slot);
-            drop(permit);
-            result
-        });
-        task.await
-            .map_err(|e| RequestError::outcome_unknown(format!("the transaction was interrupted: {e}")))?
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        Box::pin(async move {
+            let mut routed = self.route_records(ctx, topic, records, None).await?;
+            // The transaction is the broker's own.
+            routed.ctx = routed.ctx.elevated();
+            let busy =
+                || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
+            let producers = &self.messages.atomic;
+            let permit = routed.ctx.deadline.bound(producers.permits.clone().acquire_owned()).await;
+            let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
+            let mut slot = producers.free.lock().pop().ok_or_else(busy)?;
+            let broker = self.clone();
+            // A task, so that the transaction ends even if the caller goes away.
+            let task = tokio::spawn(async move {
+                let result = transact(&broker, routed, &mut slot).await;
+                broker.messages.atomic.free.lock().push(slot);
+                drop(permit);
+                result
+            });
+            task.await
+                .map_err(|e| RequestError::outcome_unknown(format!("the transaction was interrupted: {e}")))?
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
@@ -49,26 +50,28 @@ impl Broker {
     ///
     /// # Errors
     /// The request is invalid, and nothing was written; or every record failed.
-    pub async fn publish(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn publish<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         records: Vec<Record>,
-    ) -> Result<Vec<Published>, RequestError> {
-        let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records, None).await?;
-        let submitted = Submitted(parts);
-        for (&index, submission) in &submitted.0 {
-            sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
-        }
-        tokio::select! {
-            biased;
-            () = async { for s in submitted.0.values() { s.finished().await; } } => {}
-            () = ctx.deadline.wait() => {}
-            () = async { self.stopping.cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
-        }
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        Box::pin(async move {
+            let Routed { ctx, topic, routes, parts } = self.route_records(ctx, topic, records, None).await?;
+            let submitted = Submitted(parts);
+            for (&index, submission) in &submitted.0 {
+                sender::submit(self, PartitionId { topic: topic.id, index }, submission.clone());
+            }
+            tokio::select! {
+                biased;
+                () = async { for s in submitted.0.values() { s.finished().await; } } => {}
+                () = ctx.deadline.wait() => {}
+                () = async { self.stopping.cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
+            }
 
-        let results = results(routes, &submitted.0)?;
-        total_failure(&results).map_or(Ok(results), Err)
+            let results = results(routes, &submitted.0)?;
+            total_failure(&results).map_or(Ok(results), Err)
+        })
     }
 
     /// Authorizes and validates a request, reserves its memory, and splits it by partition. Records without a key go to the

@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, future::BoxFuture, stream};
 use tidemill_record::{BatchOptions, ProducerFields};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
@@ -39,33 +39,35 @@ impl Broker {
     ///
     /// # Errors
     /// An invalid request changes nothing. Any later failure aborts the transaction if its coordinator can be reached.
-    pub async fn publish_in_transaction(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        topic: &str,
+    pub fn publish_in_transaction<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        topic: &'a str,
         records: Vec<Record>,
         mut transaction: OpenTransaction,
-    ) -> Result<(Vec<Published>, OpenTransaction), RequestError> {
-        authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
-        let routed = self.route_records(ctx, topic, records, Some(&default_key(&transaction))).await?;
-        let cause = match write_all(self, routed, &mut transaction).await {
-            Ok(results) => return Ok((results, transaction)),
-            Err(cause) => cause,
-        };
-        // Some of the records may be written, and a commit would make those visible without the rest.
-        let aborted = abort(self, ctx, &transaction).await;
-        if !cause.code().retryable() {
-            return Err(cause);
-        }
-        let why = format!("{cause} ({})", cause.code());
-        Err(match aborted {
-            Ok(()) => RequestError::new(
-                ErrorCode::TransactionAborted,
-                format!("the transaction was aborted: {why}"),
-            ),
-            Err(_) => RequestError::outcome_unknown(format!(
-                "some records may be written, so abort the transaction: {why}"
-            )),
+    ) -> BoxFuture<'a, Result<(Vec<Published>, OpenTransaction), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Transaction(transaction.id.as_str()))?;
+            let routed = self.route_records(ctx, topic, records, Some(&default_key(&transaction))).await?;
+            let cause = match write_all(self, routed, &mut transaction).await {
+                Ok(results) => return Ok((results, transaction)),
+                Err(cause) => cause,
+            };
+            // Some of the records may be written, and a commit would make those visible without the rest.
+            let aborted = abort(self, ctx, &transaction).await;
+            if !cause.code().retryable() {
+                return Err(cause);
+            }
+            let why = format!("{cause} ({})", cause.code());
+            Err(match aborted {
+                Ok(()) => RequestError::new(
+                    ErrorCode::TransactionAborted,
+                    format!("the transaction was aborted: {why}"),
+                ),
+                Err(_) => RequestError::outcome_unknown(format!(
+                    "some records may be written, so abort the transaction: {why}"
+                )),
+            })
         })
     }
 }

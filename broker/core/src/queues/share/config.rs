@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
 use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, StartAt, TopicName, Version, meta::Command,
@@ -86,12 +87,14 @@ impl Broker {
     ///
     /// # Errors
     /// The quorum is unavailable.
-    pub async fn share_config(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<ShareConfig, RequestError> {
-        Ok(ShareConfig::of(&self.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default()))
+    pub fn share_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<ShareConfig, RequestError>> {
+        Box::pin(async move {
+            Ok(ShareConfig::of(&self.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default()))
+        })
     }
 
     /// Changes the configuration of a share group, which need not exist yet. `change` may run more than once.

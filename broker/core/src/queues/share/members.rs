@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use parking_lot::MutexGuard;
 use tidemill_types::{Epoch, ErrorCode, GroupName, TopicName};
 use tokio::time::Instant;
@@ -63,116 +64,126 @@ impl Broker {
     /// # Errors
     /// `NOT_OWNER`; `UNKNOWN_GROUP` if a consumer group has the name; `UNKNOWN_MEMBER` if a new member names no topics; too many
     /// `members`; or the queue cannot get more topics.
-    pub async fn share_heartbeat(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn share_heartbeat<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         mut member: ShareMember,
         epoch: u32,
-    ) -> Result<ShareAssignment, RequestError> {
-        self.admit_share(ctx, Permission::Read, group).await?;
-        check_id("member", &member.id)?;
-        let known = self.roster().member(group, &member.id).map(|known| known.topics.clone());
-        let Some(wanted) = member.topics.take().or_else(|| known.clone().flatten()) else {
-            return Err(RequestError::new(ErrorCode::UnknownMember, "the member must join again"));
-        };
-        RequestError::check_count("topics", wanted.len(), 0, MAX_TOPICS)?;
-        for topic in &wanted {
-            authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
-        }
-        if known.is_none() {
-            forward::refresh_metadata(self, ctx).await?;
-            if self.definition(group).is_err() {
-                self.check_share_name(ctx, group).await?;
+    ) -> BoxFuture<'a, Result<ShareAssignment, RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Read, group).await?;
+            check_id("member", &member.id)?;
+            let known = self.roster().member(group, &member.id).map(|known| known.topics.clone());
+            let Some(wanted) = member.topics.take().or_else(|| known.clone().flatten()) else {
+                return Err(RequestError::new(ErrorCode::UnknownMember, "the member must join again"));
+            };
+            RequestError::check_count("topics", wanted.len(), 0, MAX_TOPICS)?;
+            for topic in &wanted {
+                authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
             }
-        }
-        let existing: BTreeSet<&TopicName> =
-            wanted.iter().filter(|t| self.client_topic(t.as_str()).is_ok()).collect();
-        let added = self.add_share_topics(ctx, group, &existing).await?;
-        // With a start at the latest offset, a member that has its assignment must see every later record.
-        if added || (known.is_none() && !existing.is_empty()) {
-            self.call_share(ctx, group, ShareOperation::Open).await?;
-        }
-        let mut topics = self.share_topics(group).unwrap_or_default();
-        topics.retain(|topic| existing.iter().any(|name| name.as_str() == topic.name));
-        member.topics = Some(wanted);
-        let epoch = self.roster().admit(group, member, epoch, Instant::now())?;
-        Ok(ShareAssignment { epoch, topics })
+            if known.is_none() {
+                forward::refresh_metadata(self, ctx).await?;
+                if self.definition(group).is_err() {
+                    self.check_share_name(ctx, group).await?;
+                }
+            }
+            let existing: BTreeSet<&TopicName> =
+                wanted.iter().filter(|t| self.client_topic(t.as_str()).is_ok()).collect();
+            let added = self.add_share_topics(ctx, group, &existing).await?;
+            // With a start at the latest offset, a member that has its assignment must see every later record.
+            if added || (known.is_none() && !existing.is_empty()) {
+                self.call_share(ctx, group, ShareOperation::Open).await?;
+            }
+            let mut topics = self.share_topics(group).unwrap_or_default();
+            topics.retain(|topic| existing.iter().any(|name| name.as_str() == topic.name));
+            member.topics = Some(wanted);
+            let epoch = self.roster().admit(group, member, epoch, Instant::now())?;
+            Ok(ShareAssignment { epoch, topics })
+        })
     }
 
     /// Removes a member, if the group has it. Its leases end with its sessions.
     ///
     /// # Errors
     /// Another broker coordinates the group.
-    pub async fn leave_share_group(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-        member: &str,
-    ) -> Result<(), RequestError> {
-        self.admit_share(ctx, Permission::Read, group).await?;
-        self.roster().remove(group, member);
-        Ok(())
+    pub fn leave_share_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        member: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Read, group).await?;
+            self.roster().remove(group, member);
+            Ok(())
+        })
     }
 
     /// A share group, if there is a queue or a member with this name.
     ///
     /// # Errors
     /// Another broker coordinates the group.
-    pub async fn describe_share_group(
-        &self,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<Option<ShareGroup>, RequestError> {
-        self.admit_share(ctx, Permission::Describe, group).await?;
-        forward::refresh_metadata(self, ctx).await?;
-        let (joined, topics) = (self.roster().group(group), self.share_topics(group));
-        Ok((joined.is_some() || topics.is_some()).then(|| {
-            let (epoch, members) = joined.unwrap_or_default();
-            ShareGroup { epoch, members, topics: topics.unwrap_or_default() }
-        }))
+    pub fn describe_share_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Option<ShareGroup>, RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Describe, group).await?;
+            forward::refresh_metadata(self, ctx).await?;
+            let (joined, topics) = (self.roster().group(group), self.share_topics(group));
+            Ok((joined.is_some() || topics.is_some()).then(|| {
+                let (epoch, members) = joined.unwrap_or_default();
+                ShareGroup { epoch, members, topics: topics.unwrap_or_default() }
+            }))
+        })
     }
 
     /// The share groups that this broker coordinates, each with its number of members.
     ///
     /// # Errors
     /// A group has no coordinator at the moment.
-    pub async fn coordinated_share_groups(
-        &self,
-        ctx: &RequestContext,
-    ) -> Result<BTreeMap<GroupName, usize>, RequestError> {
-        require_caller(ctx)?;
-        let mut names: BTreeSet<GroupName> = self.roster().names().cloned().collect();
-        names.extend(self.queue_records().iter().map(|record| record.name.clone()));
-        names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
-        let mut groups = BTreeMap::new();
-        for name in names {
-            if self.find_coordinator(ctx, &name).await?.name == self.config.name {
-                let members = self.roster().count(&name);
-                groups.insert(name, members);
+    pub fn coordinated_share_groups<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<BTreeMap<GroupName, usize>, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let mut names: BTreeSet<GroupName> = self.roster().names().cloned().collect();
+            names.extend(self.queue_records().iter().map(|record| record.name.clone()));
+            names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
+            let mut groups = BTreeMap::new();
+            for name in names {
+                if self.find_coordinator(ctx, &name).await?.name == self.config.name {
+                    let members = self.roster().count(&name);
+                    groups.insert(name, members);
+                }
             }
-        }
-        Ok(groups)
+            Ok(groups)
+        })
     }
 
     /// As [`Self::delete_group`], also for a share group. No topic is deleted.
     ///
     /// # Errors
     /// As [`Self::delete_group`].
-    pub async fn delete_group_or_share_group(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<(), RequestError> {
-        self.admit_share(ctx, Permission::Manage, group).await?;
-        self.check_no_share_members(group)?;
-        let is_queue = self.definition(group).is_ok();
-        self.delete_group(ctx, group).await?;
-        if is_queue {
-            forward::refresh_metadata(self, ctx).await?;
-            self.forget_share_state(ctx, group).await;
-        }
-        Ok(())
+    pub fn delete_group_or_share_group<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Manage, group).await?;
+            self.check_no_share_members(group)?;
+            let is_queue = self.definition(group).is_ok();
+            self.delete_group(ctx, group).await?;
+            if is_queue {
+                forward::refresh_metadata(self, ctx).await?;
+                self.forget_share_state(ctx, group).await;
+            }
+            Ok(())
+        })
     }
 
     /// Drops the state of topics that the queue no longer reads, so that adding them again starts afresh.

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
@@ -31,23 +32,25 @@ impl Broker {
     ///
     /// # Errors
     /// Another broker coordinates the group, or the queue's coordinator did not respond in time.
-    pub async fn share_offsets(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
-    ) -> Result<Vec<ShareOffset>, RequestError> {
-        self.admit_share(ctx, Permission::Describe, group).await?;
-        forward::refresh_metadata(self, ctx).await?;
-        if self.definition(group).is_err() {
-            return Ok(Vec::new());
-        }
-        match self.call_share(ctx, group, ShareOperation::Offsets).await? {
-            ShareResponse::Offsets(mut offsets) => {
-                offsets.retain(|o| self.shows_topic(ctx, o.partition.topic));
-                Ok(offsets)
+    pub fn share_offsets<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Vec<ShareOffset>, RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Describe, group).await?;
+            forward::refresh_metadata(self, ctx).await?;
+            if self.definition(group).is_err() {
+                return Ok(Vec::new());
             }
-            _ => Err(wire::unexpected()),
-        }
+            match self.call_share(ctx, group, ShareOperation::Offsets).await? {
+                ShareResponse::Offsets(mut offsets) => {
+                    offsets.retain(|o| self.shows_topic(ctx, o.partition.topic));
+                    Ok(offsets)
+                }
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Lets a share group without members start again at these offsets, or at the end of a partition that is shorter. It
@@ -55,49 +58,54 @@ impl Broker {
     ///
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP` if a consumer group has the name, or as [`Self::share_offsets`].
-    pub async fn reset_share_offsets(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
-        starts: &[(PartitionId, Offset)],
-    ) -> Result<(), RequestError> {
-        self.admit_share(ctx, Permission::Manage, group).await?;
-        RequestError::check_count("partitions", starts.len(), 0, MAX_GROUP_PARTITIONS)?;
-        self.authorize_partitions(ctx, starts.iter().map(|(id, _)| *id))?;
-        self.check_no_share_members(group)?;
-        let name = |(id, _): &(PartitionId, Offset)| TopicName::new(&self.live_topic_name(id.topic)?).ok();
-        let topics: BTreeSet<TopicName> = starts.iter().filter_map(name).collect();
-        if topics.is_empty() {
-            return Ok(());
-        }
-        self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
-        let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
-        self.call_share(ctx, group, ShareOperation::Reset(starts)).await.map(drop)
+    pub fn reset_share_offsets<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        starts: &'a [(PartitionId, Offset)],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Manage, group).await?;
+            RequestError::check_count("partitions", starts.len(), 0, MAX_GROUP_PARTITIONS)?;
+            self.authorize_partitions(ctx, starts.iter().map(|(id, _)| *id))?;
+            self.check_no_share_members(group)?;
+            let name =
+                |(id, _): &(PartitionId, Offset)| TopicName::new(&self.live_topic_name(id.topic)?).ok();
+            let topics: BTreeSet<TopicName> = starts.iter().filter_map(name).collect();
+            if topics.is_empty() {
+                return Ok(());
+            }
+            self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
+            let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
+            self.call_share(ctx, group, ShareOperation::Reset(starts)).await.map(drop)
+        })
     }
 
     /// Lets a share group without members forget these topics. With its last topic, only its configuration remains.
     ///
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP`, or the queue's topics cannot change.
-    pub async fn delete_share_offsets(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
-        topics: &[String],
-    ) -> Result<(), RequestError> {
-        self.admit_share(ctx, Permission::Manage, group).await?;
-        topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
-        self.check_no_share_members(group)?;
-        forward::refresh_metadata(self, ctx).await?;
-        if self.definition(group).is_err() {
-            return Err(RequestError::new(
-                ErrorCode::UnknownGroup,
-                format!("share group {group} does not exist"),
-            ));
-        }
-        self.remove_share_topics(ctx, group, topics).await?;
-        self.forget_share_state(ctx, group).await;
-        Ok(())
+    pub fn delete_share_offsets<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+        topics: &'a [String],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.admit_share(ctx, Permission::Manage, group).await?;
+            topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
+            self.check_no_share_members(group)?;
+            forward::refresh_metadata(self, ctx).await?;
+            if self.definition(group).is_err() {
+                return Err(RequestError::new(
+                    ErrorCode::UnknownGroup,
+                    format!("share group {group} does not exist"),
+                ));
+            }
+            self.remove_share_topics(ctx, group, topics).await?;
+            self.forget_share_state(ctx, group).await;
+            Ok(())
+        })
     }
 
     pub(super) async fn open_partitions(

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use tidemill_queue::{Grant, GrantRequest, SettleError};
 use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits, Record};
 use tidemill_types::{GroupName, PartitionId};
@@ -83,30 +84,34 @@ impl Broker {
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, an invalid request, or no coordinator responded in time.
-    pub async fn acquire_records(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn acquire_records<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         request: AcquireRequest,
-    ) -> Result<Vec<AcquiredBatch>, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        RequestError::check_count("partitions", request.partitions.len(), 0, MAX_FETCH_PARTITIONS)?;
-        self.authorize_partitions(ctx, request.partitions.iter().copied())?;
-        self.find_queue(ctx, group.as_str()).await?;
-        let until = Instant::now() + request.wait.min(MAX_WAIT);
-        let attempt = || {
-            let request =
-                AcquireRequest { wait: until.saturating_duration_since(Instant::now()), ..request.clone() };
-            Operation::Queue(group.clone(), QueueOperation::Share(ShareOperation::Acquire(request)))
-        };
-        tokio::select! {
-            biased;
-            response = self.call_responsible(ctx, attempt) => match response? {
-                Response::Share(ShareResponse::Acquired(batches)) => Ok(batches),
-                _ => Err(wire::unexpected()),
-            },
-            () = self.stopping.cancelled() => Err(RequestError::stopping()),
-        }
+    ) -> BoxFuture<'a, Result<Vec<AcquiredBatch>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            RequestError::check_count("partitions", request.partitions.len(), 0, MAX_FETCH_PARTITIONS)?;
+            self.authorize_partitions(ctx, request.partitions.iter().copied())?;
+            self.find_queue(ctx, group.as_str()).await?;
+            let until = Instant::now() + request.wait.min(MAX_WAIT);
+            let attempt = || {
+                let request = AcquireRequest {
+                    wait: until.saturating_duration_since(Instant::now()),
+                    ..request.clone()
+                };
+                Operation::Queue(group.clone(), QueueOperation::Share(ShareOperation::Acquire(request)))
+            };
+            tokio::select! {
+                biased;
+                response = self.call_responsible(ctx, attempt) => match response? {
+                    Response::Share(ShareResponse::Acquired(batches)) => Ok(batches),
+                    _ => Err(wire::unexpected()),
+                },
+                () = self.stopping.cancelled() => Err(RequestError::stopping()),
+            }
+        })
     }
 
     /// Settles records that are leased to a member, and returns one result for each partition once it is durable. In a
@@ -114,36 +119,40 @@ impl Broker {
     ///
     /// # Errors
     /// As [`Self::acquire_records`].
-    pub async fn settle_acquired(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn settle_acquired<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         holder: ShareHolder,
         items: Vec<ShareSettlements>,
-    ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        RequestError::check_count("partitions", items.len(), 1, MAX_FETCH_PARTITIONS)?;
-        self.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
-        self.find_queue(ctx, group.as_str()).await?;
-        match self.call_share(ctx, group, ShareOperation::Settle(holder, items)).await? {
-            ShareResponse::Settled(results) => Ok(results),
-            _ => Err(wire::unexpected()),
-        }
+    ) -> BoxFuture<'a, Result<Vec<Result<(), SettleError>>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            RequestError::check_count("partitions", items.len(), 1, MAX_FETCH_PARTITIONS)?;
+            self.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
+            self.find_queue(ctx, group.as_str()).await?;
+            match self.call_share(ctx, group, ShareOperation::Settle(holder, items)).await? {
+                ShareResponse::Settled(results) => Ok(results),
+                _ => Err(wire::unexpected()),
+            }
+        })
     }
 
     /// Ends the leases of a session. Their deliveries count.
     ///
     /// # Errors
     /// As [`Self::acquire_records`].
-    pub async fn release_acquired(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
+    pub fn release_acquired<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
         holder: ShareHolder,
-    ) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-        self.definition(group)?;
-        self.call_share(ctx, group, ShareOperation::Release(holder)).await.map(drop)
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
+            self.definition(group)?;
+            self.call_share(ctx, group, ShareOperation::Release(holder)).await.map(drop)
+        })
     }
 
     /// The duration of a share group's leases in ms, unless this broker does not know the group.
