@@ -3,7 +3,7 @@
 use std::{fmt, time::Duration};
 
 use tidemill_proto::{convert::code_of, v1};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
@@ -105,6 +105,12 @@ impl ClientError {
     /// Whether credentials, a grant or a certificate were rejected. No retry changes that.
     pub(crate) fn is_access_denied(&self) -> bool {
         matches!(self.code, Some(ErrorCode::Unauthenticated | ErrorCode::PermissionDenied))
+    }
+
+    /// The subcode that narrows [`code`](Self::code), if the server sent one. It may be newer than this client.
+    #[must_use]
+    pub fn subcode(&self) -> Option<Subcode<'_>> {
+        Subcode::in_message(&self.message)
     }
 
     /// Whether the operation may have taken effect although it failed.
@@ -244,6 +250,18 @@ mod tests {
         let again = ClientError::deadline("x", Some(&ClientError::deadline("x", None)));
         assert_eq!(again.to_string().matches("(DEADLINE_EXCEEDED)").count(), 1);
         assert_eq!(again.to_string().matches("x: ").count(), 1);
+    }
+
+    #[test]
+    fn a_subcode_of_a_newer_server_arrives_with_its_code() {
+        let subcode = Subcode::from_wire("TOPIC_PAUSED").unwrap();
+        let message = subcode.append_to("the topic is paused");
+        let call = status(ErrorCode::WrongState, &message, Details::default());
+        let item = v1::Error { code: "WRONG_STATE".into(), message, ..Default::default() };
+        for e in [ClientError::from_status("produce", &call), ClientError::from_item("produce", &item)] {
+            assert_eq!((e.code, e.subcode()), (Some(ErrorCode::WrongState), Some(subcode)));
+            assert!(!e.retryable && !e.outcome_unknown());
+        }
     }
 
     #[test]

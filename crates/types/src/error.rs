@@ -39,7 +39,7 @@ pub enum StatusClass {
 
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $wire:literal, $class:ident, $retry:literal;)*) => {
-        /// A stable code. The wire name never changes its meaning.
+        /// A stable code. The wire name never changes its meaning, and no variant will be added: see [`Subcode`](crate::Subcode).
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $($(#[$doc])* $name,)*
@@ -76,6 +76,7 @@ macro_rules! codes {
     };
 }
 
+// This list is closed, because programs match it exhaustively. Add a `Subcode` instead.
 codes! {
     /// No topic of this name or id.
     UnknownTopic = "UNKNOWN_TOPIC", NotFound, false;

@@ -52,7 +52,7 @@ use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
 #[x_kube(validation = Rule::new("has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) || self.restoreFrom == oldSelf.restoreFrom)")
     .message("restoreFrom is immutable and cannot be added or removed: create a new Cluster instead"))]
 pub struct ClusterSpec {
-    /// Tidemill version, such as 0.1.0. Defaults to the operator's version when the Cluster is created, and then stays pinned.
+    /// Tidemill version, such as 0.2.0. Defaults to the operator's version when the Cluster is created, and then stays pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9._-]*$"), length(min = 1, max = 128))]
     pub version: Option<String>,

@@ -9,9 +9,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -32,9 +32,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
   annotations:
     example: x
 ---
@@ -47,9 +47,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
     grafana_dashboard: "1"
 data:
   tidemill-operator.json: |-
@@ -319,9 +319,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
@@ -337,9 +337,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
@@ -355,9 +355,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
@@ -372,9 +372,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -394,9 +394,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 rules:
   - apiGroups: ["tidemill.dev"]
     resources: ["clusters", "topics", "consumergroups", "users"]
@@ -449,9 +449,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 rules:
   - apiGroups: ["coordination.k8s.io"]
     resources: ["leases"]
@@ -471,9 +471,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 rules:
   - apiGroups: [""]
     resources: ["secrets"]
@@ -491,9 +491,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -512,9 +512,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -533,9 +533,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -554,9 +554,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   clusterIP: None
   selector:
@@ -577,9 +577,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   replicas: 2
   selector:
@@ -591,9 +591,9 @@ spec:
       labels:
         app.kubernetes.io/name: tidemill-operator
         app.kubernetes.io/instance: tidemill-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: tidemill-operator-0.1.0
+        helm.sh/chart: tidemill-operator-0.2.0
         team: data
     spec:
       serviceAccountName: tidemill-operator
@@ -685,9 +685,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   groups:
     - name: tidemill-operator
@@ -887,9 +887,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   selector:
     matchLabels:
@@ -910,9 +910,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   namespaceSelector:
     matchNames: ["team"]
@@ -944,9 +944,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -972,9 +972,9 @@ metadata:
   labels:
     app.kubernetes.io/name: tidemill-operator
     app.kubernetes.io/instance: tidemill-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: tidemill-operator-0.1.0
+    helm.sh/chart: tidemill-operator-0.2.0
 spec:
   policyName: tidemill-operator-secrets
   validationActions: ["Deny"]
