@@ -11,12 +11,12 @@ use crate::{access::Principal, deadline::Deadline};
 pub struct Listener(pub &'static str);
 
 impl Listener {
-    /// The gRPC listener, which clients and other brokers use.
-    pub const GRPC: Self = Self("grpc");
-    /// The Kafka listener.
-    pub const KAFKA: Self = Self("kafka");
-    /// A second Kafka listener, for clients that reach the brokers by other addresses.
-    pub const KAFKA_EXTERNAL: Self = Self("kafka-external");
+    /// The listener at the broker's member address, which clients and other brokers use.
+    pub const PRIMARY: Self = Self("grpc");
+    /// A listener whose address each broker advertises in the quorum, so that clients can find the others.
+    pub const ADVERTISED: Self = Self("kafka");
+    /// A second advertised listener, for clients that reach the brokers by other addresses.
+    pub const ADVERTISED_EXTERNAL: Self = Self("kafka-external");
 }
 
 /// Passed to every operation of the core.
@@ -26,7 +26,7 @@ pub struct RequestContext {
     pub principal: Principal,
     /// Where it arrived.
     pub listener: Listener,
-    /// The name of the RPC, Kafka API or SQS action, for the audit log.
+    /// The operation's name in the front's protocol, for the audit log.
     pub operation: Option<Arc<str>>,
     /// When the caller stops waiting.
     pub deadline: Deadline,
@@ -58,7 +58,7 @@ impl RequestContext {
 
     /// A request of the broker itself.
     pub(crate) fn system(deadline: Deadline) -> Self {
-        Self { principal: Principal::SYSTEM, ..Self::anonymous(Listener::GRPC, deadline) }
+        Self { principal: Principal::SYSTEM, ..Self::anonymous(Listener::PRIMARY, deadline) }
     }
 
     /// The context for work that the broker does on behalf of this request, which must be authorized already.

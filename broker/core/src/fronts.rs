@@ -1,4 +1,4 @@
-//! Fronts other than gRPC: how they start and stop with the broker, and how they charge its memory.
+//! Fronts other than the primary one: how they start and stop with the broker, and how they charge its memory.
 
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_runtime::{Metrics, Supervisor};
@@ -23,7 +23,7 @@ pub struct FrontContext {
     pub metrics: Metrics,
 }
 
-/// A server for another protocol on the same [`Broker`] as the gRPC front.
+/// A server for another protocol on the same [`Broker`] as the primary front.
 pub struct Front {
     name: &'static str,
     serve: Box<dyn FnOnce(FrontContext) -> BoxFuture<'static, ()> + Send>,
@@ -40,32 +40,32 @@ impl Front {
     }
 }
 
-/// The gRPC front and the other fronts as one [`Frontend`].
+/// The primary front and the other fronts as one [`Frontend`].
 pub struct Fronts<F> {
-    grpc: F,
+    primary: F,
     others: TaskTracker,
 }
 
 impl<F: Frontend> Fronts<F> {
     /// Starts `others` under `tasks`.
-    pub fn start(grpc: F, others: Vec<Front>, context: &FrontContext, tasks: &Supervisor) -> Self {
+    pub fn start(primary: F, others: Vec<Front>, context: &FrontContext, tasks: &Supervisor) -> Self {
         let tracker = TaskTracker::new();
         for front in others {
             tasks.spawn_until_stop(front.name, tracker.track_future((front.serve)(context.clone())));
         }
         tracker.close();
-        Self { grpc, others: tracker }
+        Self { primary, others: tracker }
     }
 }
 
 impl<F: Frontend> Frontend for Fronts<F> {
     fn set_serving(&self, serving: bool) -> BoxFuture<'_, ()> {
-        self.grpc.set_serving(serving)
+        self.primary.set_serving(serving)
     }
 
     fn closed(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            self.grpc.closed().await;
+            self.primary.closed().await;
             self.others.wait().await;
         })
     }

@@ -14,9 +14,9 @@ impl BrokerConfig {
     pub(crate) fn listener_addresses(&self) -> Result<BTreeMap<String, Endpoint>, ConfigError> {
         let mut addresses = BTreeMap::new();
         for (listener, key, listen, advertise) in [
-            (Listener::KAFKA, "kafka-advertise", self.kafka_listen, &self.kafka_advertise),
+            (Listener::ADVERTISED, "kafka-advertise", self.kafka_listen, &self.kafka_advertise),
             (
-                Listener::KAFKA_EXTERNAL,
+                Listener::ADVERTISED_EXTERNAL,
                 "kafka-external-advertise",
                 self.kafka_external_listen,
                 &self.kafka_external_advertise,

@@ -103,7 +103,7 @@ mod tests {
 
     fn client() -> (RequestContext, CancellationToken) {
         let token = CancellationToken::new();
-        let ctx = RequestContext::anonymous(Listener::GRPC, Deadline::NONE);
+        let ctx = RequestContext::anonymous(Listener::PRIMARY, Deadline::NONE);
         (RequestContext { disconnect: Some(token.clone()), ..ctx }, token)
     }
 

@@ -48,7 +48,7 @@ pub(crate) fn of_parts(headers: &HeaderMap, extensions: &Extensions) -> RequestC
         remote: extensions.get::<Arc<Connection>>().and_then(|connection| connection.info.remote_addr),
         disconnect: extensions.get::<Disconnect>().map(|d| d.0.clone()),
         forwarded: headers.contains_key(FORWARDED),
-        ..RequestContext::anonymous(Listener::GRPC, deadline)
+        ..RequestContext::anonymous(Listener::PRIMARY, deadline)
     }
 }
 

@@ -108,7 +108,7 @@ impl ChargedBody {
                     let (broker, disconnect) = (self.broker.clone(), self.disconnect.take().map(|d| d.0));
                     let ctx = RequestContext {
                         disconnect,
-                        ..RequestContext::anonymous(Listener::GRPC, Deadline::within(WAIT))
+                        ..RequestContext::anonymous(Listener::PRIMARY, Deadline::within(WAIT))
                     };
                     let charge = async move { broker.reserve_request(&ctx, memory).await }.boxed();
                     let missing = length.saturating_sub(data.len() - taken);

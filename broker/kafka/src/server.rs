@@ -21,13 +21,13 @@ pub const DEFAULT_PORT: u16 = 9092;
 /// Serves the Kafka protocol on `socket`. Clients are given each broker's `kafka-advertise`.
 #[must_use]
 pub fn front(socket: net::Listener, config: &BrokerConfig) -> Front {
-    named(socket, Listener::KAFKA, config)
+    named(socket, Listener::ADVERTISED, config)
 }
 
 /// As [`front`], with each broker's `kafka-external-advertise`.
 #[must_use]
 pub fn external_front(socket: net::Listener, config: &BrokerConfig) -> Front {
-    named(socket, Listener::KAFKA_EXTERNAL, config)
+    named(socket, Listener::ADVERTISED_EXTERNAL, config)
 }
 
 fn named(socket: net::Listener, listener: Listener, config: &BrokerConfig) -> Front {

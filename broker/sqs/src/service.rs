@@ -33,7 +33,7 @@ use crate::{
 /// The port that local SQS servers commonly use.
 pub const DEFAULT_PORT: u16 = 9324;
 /// How long an action may take. It is above the longest poll, and below the 30 s after which the Java SDK gives up.
-pub(crate) const ACTION_TIMEOUT: Duration = Duration::from_secs(28);
+const ACTION_TIMEOUT: Duration = Duration::from_secs(28);
 /// Smaller responses and unverified bodies are not charged: they are less than the buffers of their connection.
 pub(crate) const UNCHARGED_BYTES: usize = 16 << 10;
 

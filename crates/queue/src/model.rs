@@ -105,7 +105,7 @@ pub enum SettleError {
     /// The message is no longer in the queue.
     #[error("the message is no longer in the queue")]
     Gone,
-    /// Under the rules of SQS, the lease would last too long.
+    /// Under the visibility rules, the lease would last too long.
     #[error("the lease would end more than 12 hours after the delivery")]
     TooLong,
 }

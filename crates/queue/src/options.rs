@@ -41,8 +41,8 @@ pub mod keys {
     pub const FILTER_HEADER: &str = "queue.filter.header.";
     /// `all` (default) or `any` of the header conditions must hold.
     pub const FILTER_MATCH: &str = "queue.filter.match";
-    /// Keys with this prefix belong to the SQS listener and are stored unchecked.
-    pub const SQS: &str = "sqs.";
+    /// Keys with this prefix are opaque to the queue and are stored unchecked.
+    pub const OPAQUE_PREFIX: &str = "sqs.";
 }
 
 /// The lease duration unless one is configured: that of SQS.
@@ -208,7 +208,7 @@ impl Options {
                 self.filter.set_patterns(value).map_err(|allowed| setting.invalid(allowed))?;
             }
             keys::FILTER_MATCH => self.filter.any_header = setting.either("all", "any")?,
-            _ if key.starts_with(keys::SQS) => {}
+            _ if key.starts_with(keys::OPAQUE_PREFIX) => {}
             _ => match key.strip_prefix(keys::FILTER_HEADER).filter(|name| !name.is_empty()) {
                 Some(name) => self.filter.headers.push((name.to_owned(), value.to_owned())),
                 None => return Err(OptionError::UnknownKey(key.chars().take(64).collect())),

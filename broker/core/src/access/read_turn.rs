@@ -165,7 +165,7 @@ mod tests {
     async fn reader() -> RequestContext {
         let principal =
             user(Method::Token, Quotas { bytes_out_per_second: 1_000, ..Quotas::default() }).await;
-        RequestContext { principal, ..RequestContext::anonymous(Listener::GRPC, Deadline::NONE) }
+        RequestContext { principal, ..RequestContext::anonymous(Listener::PRIMARY, Deadline::NONE) }
     }
 
     #[tokio::test(start_paused = true)]

@@ -9,6 +9,7 @@ mod messages;
 mod offload;
 mod produce;
 mod queue;
+mod redrive;
 mod share;
 mod transactions;
 
@@ -16,6 +17,6 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, control::*, fetch::*, group_overview::*, groups::*, messages::*, offload::*, produce::*,
-    queue::*, share::*, transactions::*,
+    queue::*, redrive::*, share::*, transactions::*,
 };
 pub use crate::access::users::{AppliedUser, CredentialAction, Precondition, UserInfo, UserSpec};

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use tidemill_partition_log::ProduceOutcome;
+pub use tidemill_partition_log::producers::ExpiredProducer;
 use tidemill_record::Compression;
 use tidemill_types::{Epoch, TopicId};
 
@@ -63,6 +64,8 @@ pub struct ProduceRequest {
     pub epoch: Epoch,
     /// What to write.
     pub payload: Payload,
+    /// Whether an idempotent producer that has expired may continue its sequence.
+    pub expired_producer: ExpiredProducer,
 }
 
 /// A durable write.

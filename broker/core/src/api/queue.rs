@@ -229,7 +229,7 @@ pub struct SettleRequest {
     pub queue: String,
     /// 1 to 10 000 receipts, each with what to do.
     pub items: Vec<(String, Settlement)>,
-    /// Applies the rules of SQS. Any receipt of a message acknowledges it, except in a FIFO queue, and no extension may
-    /// reach beyond 12 hours after the delivery.
-    pub sqs_rules: bool,
+    /// Treats a lease as a visibility timeout. Any receipt of a message acknowledges it, except in a FIFO queue, and no
+    /// extension may reach beyond 12 hours after the delivery.
+    pub visibility_rules: bool,
 }

@@ -1,6 +1,7 @@
 //! Reading by partition and offset.
 
 mod items;
+mod largest_timestamp;
 mod list_offsets;
 mod poll;
 mod read;

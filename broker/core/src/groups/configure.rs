@@ -67,7 +67,7 @@ impl Broker {
         })
     }
 
-    /// Applies `desired`, keeping the timeouts, the retention, the last reset and the settings of SQS where it leaves them unset.
+    /// Applies `desired`, keeping the timeouts, the retention, the last reset and the opaque settings where it leaves them unset.
     /// Returns the
     /// version and whether anything changed. A concurrent change gives `CONFLICT`, which the caller can retry.
     pub(super) async fn merge_group_config(
@@ -79,7 +79,7 @@ impl Broker {
         let old = self.group_config(ctx, name).await?;
         let current = old.as_ref().map(|g| g.config.clone()).unwrap_or_default();
         for (key, value) in
-            current.settings.iter().filter(|(key, _)| key.starts_with(tidemill_queue::keys::SQS))
+            current.settings.iter().filter(|(key, _)| key.starts_with(tidemill_queue::keys::OPAQUE_PREFIX))
         {
             if desired.settings.get(key).is_none() {
                 desired.settings.set(key, Some(value.to_owned()));

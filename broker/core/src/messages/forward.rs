@@ -12,8 +12,8 @@ use tidemill_types::{Epoch, ErrorCode, GroupName, Offset, PartitionId, meta::Con
 use super::token::Token;
 use crate::{
     api::{
-        CommitRequest, FetchRequest, FetchedPartition, MemberRequest, PartitionRef, Payload, ProduceRequest,
-        SubscribeRequest,
+        CommitRequest, ExpiredProducer, FetchRequest, FetchedPartition, MemberRequest, PartitionRef, Payload,
+        ProduceRequest, SubscribeRequest,
     },
     broker::Broker,
     context::RequestContext,
@@ -145,8 +145,14 @@ pub(super) async fn append(
             Target::Remote(address) => broker.peers.produce(ctx, address, topic, id, batch).await,
             Target::Local => {
                 let (topic, partition, payload) = (topic.to_owned(), Some(id.index), Payload::Batches(batch));
-                let request =
-                    ProduceRequest { topic, topic_id: Some(id.topic), partition, epoch: Epoch(0), payload };
+                let request = ProduceRequest {
+                    topic,
+                    topic_id: Some(id.topic),
+                    partition,
+                    epoch: Epoch(0),
+                    payload,
+                    expired_producer: ExpiredProducer::Refuse,
+                };
                 Ok(broker.produce(ctx, request).await?.outcome)
             }
         }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::{LogState, ProduceHandle, producers::ExpiredProducer};
+use tidemill_partition_log::{LogState, ProduceHandle};
 use tidemill_record::partition_for_key;
 use tidemill_types::{Epoch, PartitionId};
 
@@ -15,7 +15,7 @@ use crate::{
     access::{Permission, Resource, authorize},
     api::{Flow, Payload, ProduceRequest, Produced},
     broker::Broker,
-    context::{Listener, RequestContext},
+    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
     route::Topic,
@@ -118,10 +118,7 @@ impl Broker {
             return Err(RequestError::deadline_not_written());
         }
         let stamped_ms = append.stamped_ms();
-        // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
-        let kafka = [Listener::KAFKA, Listener::KAFKA_EXTERNAL].contains(&ctx.listener);
-        let expired = if kafka { ExpiredProducer::Resume } else { ExpiredProducer::Refuse };
-        let handle = append.submit(&log, room, expired);
+        let handle = append.submit(&log, room, request.expired_producer);
         Ok(PendingWrite { stamped_ms, handle, topic, id, epoch: log.epoch(), usage, deadline, in_flight })
     }
 

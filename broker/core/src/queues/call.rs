@@ -143,8 +143,8 @@ impl Broker {
                 let activity = self.activity(&name, ctx.deadline).await?;
                 match operation {
                     QueueOperation::Receive(receive) => Box::pin(self.deliver(ctx, &activity, receive)).await,
-                    QueueOperation::Settle { items, sqs_rules } => {
-                        self.settle(ctx, &activity, items, sqs_rules).await
+                    QueueOperation::Settle { items, visibility_rules } => {
+                        self.settle(ctx, &activity, items, visibility_rules).await
                     }
                     QueueOperation::Describe => Box::pin(self.count_messages(ctx, &activity)).await,
                     QueueOperation::Purge => Box::pin(self.purge(ctx, &activity)).await,

@@ -267,7 +267,7 @@ impl Broker {
         ctx: &RequestContext,
         activity: &Activity,
         items: Vec<(Receipt, Action)>,
-        sqs_rules: bool,
+        visibility_rules: bool,
     ) -> Result<Response, RequestError> {
         let options = self.definition(&activity.name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
@@ -276,7 +276,7 @@ impl Broker {
             }
             let settle = |(receipt, action): (Receipt, Action)| {
                 let partition = store.partition_mut(name, receipt.partition).ok_or(SettleError::Expired)?;
-                partition.settle((receipt.offset, receipt.token), action, sqs_rules, &options, now)
+                partition.settle((receipt.offset, receipt.token), action, visibility_rules, &options, now)
             };
             items.into_iter().map(settle).collect()
         });

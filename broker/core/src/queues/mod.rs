@@ -26,6 +26,8 @@ mod maintain;
 mod mover;
 mod receipt;
 mod receive;
+mod redrive;
+mod redrive_task;
 mod send;
 mod share;
 mod start;

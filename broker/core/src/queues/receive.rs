@@ -242,7 +242,7 @@ impl Broker {
             if items.is_empty() {
                 return Ok(results);
             }
-            let settle = QueueOperation::Settle { items, sqs_rules: request.sqs_rules };
+            let settle = QueueOperation::Settle { items, visibility_rules: request.visibility_rules };
             let Response::Settled(settled) = self.call_queue(ctx, queue.name(), settle).await? else {
                 return Err(wire::unexpected());
             };

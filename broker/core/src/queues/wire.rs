@@ -39,7 +39,7 @@ pub(super) enum QueueOperation {
     Receive(Receive),
     Settle {
         items: Vec<(Receipt, Action)>,
-        sqs_rules: bool,
+        visibility_rules: bool,
     },
     Describe,
     Purge,

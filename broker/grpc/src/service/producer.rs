@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream::BoxStream};
 use tidemill_broker_core::{
     BrokerSlot, RequestError,
-    api::{OutcomeQuery, Payload, ProduceEvent, ProduceFrame, ProduceRequest, ProducerId},
+    api::{ExpiredProducer, OutcomeQuery, Payload, ProduceEvent, ProduceFrame, ProduceRequest, ProducerId},
     limits,
 };
 use tidemill_partition_log::{BatchOutcome, ProduceOutcome};
@@ -131,6 +131,7 @@ fn produce_request(r: v1::ProduceRequest) -> Result<ProduceRequest, RequestError
         partition: r.partition,
         epoch: Epoch(r.epoch),
         payload,
+        expired_producer: ExpiredProducer::Refuse,
     })
 }
 

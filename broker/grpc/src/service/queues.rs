@@ -76,7 +76,7 @@ async fn settle(
 ) -> Reply<v1::SettleResponse> {
     RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
     let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
-    let results = broker.settle_messages(ctx, SettleRequest { queue, items, sqs_rules: false }).await;
+    let results = broker.settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false }).await;
     reply(results.and_then(|results| queue::settled(&results)))
 }
 

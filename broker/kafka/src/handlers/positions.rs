@@ -41,72 +41,34 @@ async fn look_up(
     move || results.next().unwrap_or(Err(Code::UNKNOWN_SERVER_ERROR))
 }
 
-/// The search for the largest timestamp of one partition.
-struct Search<'a> {
-    query: OffsetQuery,
-    /// The first record with the largest timestamp so far.
-    best: &'a mut Result<FoundOffset, Code>,
-    step: i64,
-    /// No record has a larger timestamp.
-    limit: i64,
-}
-
-impl Search<'_> {
-    /// The time to look up next, unless the search is over.
-    fn probe(&self) -> Option<i64> {
-        let best = self.best.as_ref().ok().filter(|found| found.offset.is_some())?.timestamp_ms;
-        (best < self.limit).then(|| best + self.step.min((self.limit - best - 1) / 2 + 1))
-    }
-}
-
-/// The log finds the first record at or after a time, so this looks up later and later times, and then bisects.
-async fn find_largest(call: &Call, mut searches: Vec<Search<'_>>) {
-    loop {
-        searches.retain(|search| search.probe().is_some());
-        if searches.is_empty() {
-            return;
-        }
-        let probes: Vec<i64> = searches.iter().filter_map(Search::probe).collect();
-        let at = |(search, ms): (&Search<'_>, &i64)| OffsetQuery {
-            spec: OffsetSpec::Timestamp(*ms),
-            ..search.query.clone()
-        };
-        let queries = searches.iter().zip(&probes).map(at).collect();
-        let mut next = look_up(call, queries).await;
-        for (search, ms) in searches.iter_mut().zip(probes) {
-            match next() {
-                Ok(FoundOffset { offset: None, .. }) => search.limit = ms - 1,
-                found => (*search.best, search.step) = (found, search.step.saturating_mul(16)),
-            }
-        }
-    }
-}
-
 pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> ListOffsetsResponse {
-    let mut queries = Vec::new();
+    let (mut queries, mut searches) = (Vec::new(), Vec::new());
     for topic in &request.topics {
-        queries.extend(topic.partitions.iter().map(|p| {
+        for p in &topic.partitions {
             let spec = match p.timestamp {
                 -1 => OffsetSpec::Latest,
                 -2 => OffsetSpec::Earliest,
-                LARGEST_TIMESTAMP => OffsetSpec::Timestamp(0),
                 ms => OffsetSpec::Timestamp(ms),
             };
-            query(&topic.name, p.index, p.current_leader_epoch, spec, isolation(request.isolation_level))
-        }));
+            let list = if p.timestamp == LARGEST_TIMESTAMP { &mut searches } else { &mut queries };
+            list.push(query(
+                &topic.name,
+                p.index,
+                p.current_leader_epoch,
+                spec,
+                isolation(request.isolation_level),
+            ));
+        }
     }
-    let mut next = look_up(&call, queries.clone()).await;
-    let mut results: Vec<_> = queries.iter().map(|_| next()).collect();
-    let asked = request.topics.iter().flat_map(|t| &t.partitions).zip(queries).zip(&mut results);
-    let largest = asked.filter(|((p, _), _)| p.timestamp == LARGEST_TIMESTAMP);
-    find_largest(
-        &call,
-        largest.map(|((_, query), best)| Search { query, best, step: 1, limit: i64::MAX }).collect(),
-    )
-    .await;
-    let mut results = results.into_iter();
-    let mut next = || results.next().unwrap_or(Err(Code::UNKNOWN_SERVER_ERROR));
-    let mut listed = |p: &ListOffsetsPartition| match next() {
+    let mut next_found = look_up(&call, queries).await;
+    let mut largest = call.broker.find_largest_timestamps(&call.ctx, searches).await.into_iter();
+    let mut next = |timestamp| match timestamp {
+        LARGEST_TIMESTAMP => {
+            largest.next().map_or(Err(Code::UNKNOWN_SERVER_ERROR), |found| found.map_err(|e| codes::read(&e)))
+        }
+        _ => next_found(),
+    };
+    let mut listed = |p: &ListOffsetsPartition| match next(p.timestamp) {
         Ok(FoundOffset { epoch, offset: Some(offset), timestamp_ms }) => ListedPartition {
             index: p.index,
             error: Code::NONE,

@@ -88,6 +88,8 @@ async fn submit_one(
         partition: Some(names::index(partition.index)),
         epoch: Epoch(0),
         payload: Payload::Batches(partition.records),
+        // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
+        expired_producer: api::ExpiredProducer::Resume,
     };
     call.broker.submit_produce(&call.ctx, write, flow(call)).await.map_err(|e| refusal(&e))
 }

@@ -2,7 +2,6 @@
 
 mod batch;
 mod list;
-mod move_task;
 mod moves;
 mod permissions;
 mod queues;

@@ -2,23 +2,19 @@
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
-use tidemill_broker_core::{api::QueueInfo, quoted};
+use tidemill_broker_core::{
+    api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveStatus, RedriveTask},
+    quoted,
+};
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{
-    Call,
-    list::is_source,
-    move_task::{CANCEL, Status, Task},
-    now_ms, object,
-};
+use super::{Call, list::is_source, object};
 use crate::{
     address::name_in_arn,
     error::{Kind, Result, SqsError},
     params::Params,
 };
 
-/// Tasks that are kept for each queue.
-const MAX_TASKS: u32 = 10;
 const MAX_RATE: u32 = 500;
 
 pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
@@ -32,12 +28,13 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
         let reason = "Source queue must be configured as a Dead Letter Queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
     }
-    if let Some(arn) = &destination {
-        let target = queue(call, "DestinationArn", arn).await?;
+    let mut redrive_to = None;
+    if let Some(arn) = destination {
+        let target = queue(call, "DestinationArn", &arn).await?;
         if target.fifo != source.fifo || target.name == source.name {
             return Err(SqsError::invalid(
                 "DestinationArn",
-                quoted(arn),
+                quoted(&arn),
                 "Must be another queue of the same type",
             ));
         }
@@ -46,21 +43,15 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
         {
             call.ctx.require(Permission::Write, ResourceKind::Topic, &topic.name)?;
         }
+        redrive_to = Some(RedriveDestination { queue: target.name, label: arn });
     }
-    let (source, stats) = call.broker.describe_queue(&call.ctx, &source.name).await?;
-    let earlier = Task::all(&source.settings, now_ms());
-    if earlier.iter().any(|task| task.status.is_active()) {
+    let started =
+        call.broker.start_redrive_task(&call.ctx, &source.name, redrive_to, rate, call.tokens.clone());
+    let Some(task) = started.await? else {
         let reason = "There is already a task running. Only one active task is allowed for each source queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
-    }
-    let task = Task::new(earlier.first(), destination, rate, stats.available + stats.unread, now_ms())
-        .started_by(&call.ctx);
-    let forgotten = earlier.iter().skip(MAX_TASKS as usize - 1).map(|old| (old.key(), None));
-    let changes: Vec<_> = forgotten.chain([task.change()]).collect();
-    call.configure(&source, &changes).await?;
-    let output = json!({ "TaskHandle": handle(&source, &task) });
-    tokio::spawn(task.run(call.clone(), source));
-    Ok(output)
+    };
+    Ok(json!({ "TaskHandle": handle(&source, &task) }))
 }
 
 pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
@@ -69,22 +60,17 @@ pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
     let decoded = BASE64_URL_SAFE_NO_PAD.decode(&given).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let (name, id) = decoded.as_deref().and_then(|text| text.split_once(' ')).ok_or_else(not_found)?;
     let source = call.queue_at(&call.endpoint.arn(name)).await?.ok_or_else(not_found)?;
-    call.ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
-    let task = Task::all(&source.settings, now_ms())
-        .into_iter()
-        .find(|task| task.id == id && task.status.is_active() && task.is_visible_to(&call.ctx));
-    let task = task.ok_or_else(not_found)?;
-    call.configure(&source, &[(CANCEL.to_owned(), Some(task.id))]).await?;
+    let task = call.broker.cancel_redrive_task(&call.ctx, &source, id).await?.ok_or_else(not_found)?;
     Ok(json!({ "ApproximateNumberOfMessagesMoved": task.moved }))
 }
 
 pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
     let arn = params.required("SourceArn")?;
-    let max = params.number("MaxResults", 1..=MAX_TASKS)?.unwrap_or(1);
+    let max = params.number("MaxResults", 1..=MAX_REDRIVE_TASKS)?.unwrap_or(1);
     let source = queue(call, "SourceArn", &arn).await?;
-    let entry = |task: Task| {
+    let entry = |task: RedriveTask| {
         object([
-            ("TaskHandle", (task.status == Status::Running).then(|| handle(&source, &task)).into()),
+            ("TaskHandle", (task.status == RedriveStatus::Running).then(|| handle(&source, &task)).into()),
             ("Status", json!(task.status)),
             ("SourceArn", arn.as_str().into()),
             ("DestinationArn", task.destination.into()),
@@ -95,12 +81,8 @@ pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
             ("StartedTimestamp", task.started_ms.into()),
         ])
     };
-    let results: Vec<Value> = Task::all(&source.settings, now_ms())
-        .into_iter()
-        .filter(|task| task.is_visible_to(&call.ctx))
-        .take(max as usize)
-        .map(entry)
-        .collect();
+    let tasks = call.broker.redrive_tasks(&call.ctx, &source);
+    let results: Vec<Value> = tasks.into_iter().take(max as usize).map(entry).collect();
     Ok(json!({ "Results": results }))
 }
 
@@ -114,6 +96,6 @@ async fn queue(call: &Call, parameter: &str, arn: &str) -> Result<QueueInfo> {
     })
 }
 
-fn handle(source: &QueueInfo, task: &Task) -> String {
+fn handle(source: &QueueInfo, task: &RedriveTask) -> String {
     BASE64_URL_SAFE_NO_PAD.encode(format!("{} {}", source.name, task.id))
 }

@@ -9,7 +9,7 @@ use crate::{
 impl PartitionQueue {
     /// Applies a worker's action to the delivery that `token` identifies. Repeating a successful action succeeds.
     ///
-    /// With `sqs_rules`, a queue that is not FIFO accepts any token of the message for an acknowledgement, and extends a
+    /// With `visibility_rules`, a queue that is not FIFO accepts any token of the message for an acknowledgement, and extends a
     /// lease that has run out if the message was not delivered again.
     ///
     /// # Errors
@@ -18,7 +18,7 @@ impl PartitionQueue {
         &mut self,
         (offset, token): (u64, u64),
         action: Action,
-        sqs_rules: bool,
+        visibility_rules: bool,
         options: &Options,
         now: Now,
     ) -> Result<(), SettleError> {
@@ -27,7 +27,7 @@ impl PartitionQueue {
             return if is_final { Ok(()) } else { Err(SettleError::Gone) };
         }
         let delivery = self.deliveries.get(&offset).ok_or(SettleError::Expired)?;
-        let lenient = sqs_rules && !self.header.fifo;
+        let lenient = visibility_rules && !self.header.fifo;
         let any_token = lenient && action == Action::Acknowledge || !self.backlog.rules.check_tokens;
         if token != delivery.token && !(any_token && (delivery.first_token..delivery.token).contains(&token))
         {
@@ -56,7 +56,7 @@ impl PartitionQueue {
                 let duration_ms = lease_ms.unwrap_or(options.lease_ms);
                 let held_ms = now.wall_ms.saturating_sub(delivery.latest_ms).max(0).unsigned_abs();
                 // Whole seconds, so that the longest extension is possible right after the delivery.
-                if sqs_rules && duration_ms.saturating_add(held_ms / 1_000 * 1_000) > MAX_LEASE_MS {
+                if visibility_rules && duration_ms.saturating_add(held_ms / 1_000 * 1_000) > MAX_LEASE_MS {
                     return Err(SettleError::TooLong);
                 }
                 match duration_ms {

@@ -29,7 +29,7 @@ const RELEASE: Settlement = Settlement::Release { delay: None, error: None, not_
 static ANONYMOUS: std::sync::OnceLock<tidemill_broker_core::Principal> = std::sync::OnceLock::new();
 
 fn ctx() -> RequestContext {
-    let request = RequestContext::anonymous(Listener::GRPC, Deadline::within(Duration::from_secs(90)));
+    let request = RequestContext::anonymous(Listener::PRIMARY, Deadline::within(Duration::from_secs(90)));
     RequestContext { principal: ANONYMOUS.get().unwrap().clone(), ..request }
 }
 
@@ -92,14 +92,14 @@ impl Node {
         let request = SettleRequest {
             queue: queue.into(),
             items: vec![(message.receipt.clone(), how)],
-            sqs_rules: false,
+            visibility_rules: false,
         };
         self.core.settle_messages(&ctx(), request).await.unwrap().remove(0).map_err(|e| e.code())
     }
 
     async fn settle_all(&self, queue: &str, messages: &[ReceivedMessage], how: Settlement) {
         let items = messages.iter().map(|m| (m.receipt.clone(), how.clone())).collect();
-        let request = SettleRequest { queue: queue.into(), items, sqs_rules: false };
+        let request = SettleRequest { queue: queue.into(), items, visibility_rules: false };
         self.core.settle_messages(&ctx(), request).await.unwrap().into_iter().for_each(Result::unwrap);
     }
 

@@ -1,0 +1,202 @@
+//! Starts, runs, lists and cancels redrive tasks.
+//!
+//! A task runs on the broker that started it. It acts as the user that started it, and stops when that user's credentials
+//! expire or it loses any access.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
+use tokio::time::Instant;
+
+use super::redrive_task::CANCEL;
+use crate::{
+    api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveStatus, RedriveTask},
+    broker::Broker,
+    context::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    lifecycle::StopTokens,
+};
+
+/// Messages that a task without a rate moves between two checks for a cancellation.
+const STEP: u32 = 1_000;
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout of each request that a task makes.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(28);
+const BROKER_STOPPED: &str =
+    "The broker that ran the task stopped. Start another task to move the remaining messages.";
+const NO_QUEUE: &str = "The specified queue does not exist.";
+
+impl Broker {
+    /// Starts a task that moves the waiting messages of the queue `source`, at most `rate` per second. Without a
+    /// `destination`, each returns to the queue that gave it up. Returns `None` if the queue already has an active task.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
+    pub fn start_redrive_task<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        source: &'a str,
+        destination: Option<RedriveDestination>,
+        rate: Option<u32>,
+        tokens: StopTokens,
+    ) -> BoxFuture<'a, Result<Option<RedriveTask>, RequestError>> {
+        Box::pin(async move {
+            let (source, stats) = self.describe_queue(ctx, source).await?;
+            let now_ms = self.clock.realtime_ms();
+            let earlier = RedriveTask::all(&source.settings, now_ms);
+            if earlier.iter().any(|task| task.status.is_active()) {
+                return Ok(None);
+            }
+            let (destination, label) = destination.map(|to| (to.queue, to.label)).unzip();
+            let total = stats.available + stats.unread;
+            let task = RedriveTask::new(earlier.first(), label, rate, total, now_ms).started_by(ctx);
+            let forgotten = earlier.iter().skip(MAX_REDRIVE_TASKS as usize - 1).map(|old| (old.key(), None));
+            let changes: Vec<_> = forgotten.chain([task.change()]).collect();
+            self.configure_queue(ctx, &source.name, &changes).await?;
+            // The task outlives the request's connection.
+            let mut ctx = ctx.clone();
+            ctx.disconnect = None;
+            let job = Job { broker: self.clone(), ctx, source, destination, tokens };
+            tokio::spawn(job.run(task.clone()));
+            Ok(Some(task))
+        })
+    }
+
+    /// The tasks of the queue `source` that the caller may see, newest first.
+    #[must_use]
+    pub fn redrive_tasks(&self, ctx: &RequestContext, source: &QueueInfo) -> Vec<RedriveTask> {
+        let mut tasks = RedriveTask::all(&source.settings, self.clock.realtime_ms());
+        tasks.retain(|task| task.is_visible_to(ctx));
+        tasks
+    }
+
+    /// Asks the task `id` of the queue `source` to stop, and returns it. Returns `None` if the caller sees no such active task.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
+    pub fn cancel_redrive_task<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        source: &'a QueueInfo,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<Option<RedriveTask>, RequestError>> {
+        Box::pin(async move {
+            ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
+            let tasks = self.redrive_tasks(ctx, source);
+            let Some(task) = tasks.into_iter().find(|task| task.id == id && task.status.is_active()) else {
+                return Ok(None);
+            };
+            self.configure_queue(ctx, &source.name, &[(CANCEL.to_owned(), Some(task.id.clone()))]).await?;
+            Ok(Some(task))
+        })
+    }
+}
+
+/// What a running task works with.
+struct Job {
+    broker: Arc<Broker>,
+    ctx: RequestContext,
+    source: QueueInfo,
+    destination: Option<String>,
+    tokens: StopTokens,
+}
+
+/// Why a task failed, as it is shown to the user.
+struct Failure(String);
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        Self(if is_missing_queue(&error) {
+            NO_QUEUE.to_owned()
+        } else {
+            format!("{error} ({})", error.code())
+        })
+    }
+}
+
+fn is_missing_queue(error: &RequestError) -> bool {
+    matches!(
+        error.code(),
+        ErrorCode::UnknownQueue
+            | ErrorCode::UnknownTopic
+            | ErrorCode::UnknownGroup
+            | ErrorCode::TopicTombstoned
+    )
+}
+
+impl Job {
+    /// Runs the task to its end, and records that.
+    async fn run(self, mut task: RedriveTask) {
+        let work = async {
+            match self.work(&mut task).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(status)) => task.status = status,
+                Err(Failure(why)) => (task.status, task.failure) = (RedriveStatus::Failed, Some(why)),
+            }
+            self.report(&mut task).await
+        };
+        tokio::select! {
+            biased;
+            reason = self.ctx.principal.ended() => {
+                tracing::info!(%reason, queue = self.source.name, "an SQS move task stopped with its user's access");
+            }
+            ended = self.tokens.stopped.run_until_cancelled(work) => {
+                if let Some(Err(Failure(error))) = ended {
+                    tracing::warn!(%error, queue = self.source.name, "cannot record the end of an SQS move task");
+                }
+            }
+        }
+    }
+
+    /// Returns the final status, or `None` if the queue was deleted.
+    async fn work(&self, task: &mut RedriveTask) -> Result<Option<RedriveStatus>, Failure> {
+        let (name, destination) = (&self.source.name, self.destination.as_deref());
+        let mut reported = Instant::now();
+        loop {
+            let began = Instant::now();
+            let current = match self.broker.queue_info(&self.fresh(), name).await {
+                Ok(current) if current.created_ms == self.source.created_ms => current,
+                Err(error) if !is_missing_queue(&error) => return Err(error.into()),
+                _ => return Ok(None),
+            };
+            if current.settings.get(CANCEL) == Some(&task.id) {
+                return Ok(Some(RedriveStatus::Cancelled));
+            }
+            if self.tokens.drain.is_cancelled() {
+                return Err(Failure(BROKER_STOPPED.to_owned()));
+            }
+            let moved = match task.total.saturating_sub(task.moved).min(task.rate.unwrap_or(STEP).into()) {
+                0 => 0,
+                step => self.broker.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
+            };
+            task.moved += moved;
+            if moved == 0 || task.moved >= task.total {
+                return Ok(Some(RedriveStatus::Completed));
+            }
+            if reported.elapsed() >= REPORT_INTERVAL {
+                self.report(task).await?;
+                reported = Instant::now();
+            }
+            if task.rate.is_some() {
+                let next_second = tokio::time::sleep_until(began + Duration::from_secs(1));
+                self.tokens.drain.run_until_cancelled(next_second).await;
+            }
+        }
+    }
+
+    async fn report(&self, task: &mut RedriveTask) -> Result<(), Failure> {
+        task.updated_ms = self.broker.clock.realtime_ms();
+        self.broker.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
+        Ok(())
+    }
+
+    /// The context of the request that started the task, with a new deadline.
+    fn fresh(&self) -> RequestContext {
+        self.ctx.with_deadline(Deadline::within(REQUEST_TIMEOUT))
+    }
+}
