@@ -2,7 +2,6 @@
 
 mod boots;
 mod classic_model;
-mod driver;
 mod gc;
 mod group_model;
 mod holds;
@@ -11,10 +10,8 @@ mod model_meta;
 mod model_repair;
 mod mutations;
 mod offload;
-mod owner;
 mod partition;
 mod queue;
 mod repair;
 mod sessions;
 mod transaction_model;
-mod wire;

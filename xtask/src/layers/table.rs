@@ -70,6 +70,7 @@ impl Layer {
             | "tidemill-sim-cache"
             | "tidemill-sim-ledger"
             | "tidemill-sim-cluster"
+            | "tidemill-sim-drivers"
             | "tidemill-sim-locks"
             | "tidemill-sim-storage"
             | "tidemill-e2e"

@@ -114,7 +114,7 @@ impl Client {
     }
 
     /// Nothing more goes wrong on the way.
-    #[allow(dead_code, reason = "sim/tests/sim/owner has use for it")]
+    #[allow(dead_code, reason = "sim/drivers has use for it")]
     pub(crate) fn calm(&self) {
         self.faults.lock().clear();
     }

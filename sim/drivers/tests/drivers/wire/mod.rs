@@ -11,14 +11,14 @@
     reason = "a test; the bookie's test harness has more than is used here"
 )]
 
-#[path = "../../../../bookie/tests/bookie/broker.rs"]
+#[path = "../../../../../bookie/tests/bookie/broker.rs"]
 mod broker;
 mod meta;
-#[path = "../../../../bookie/tests/bookie/quorum.rs"]
+#[path = "../../../../../bookie/tests/bookie/quorum.rs"]
 mod quorum;
-#[path = "../../../../bookie/tests/bookie/shelf.rs"]
+#[path = "../../../../../bookie/tests/bookie/shelf.rs"]
 mod shelf;
-#[path = "../../../../bookie/tests/bookie/wait.rs"]
+#[path = "../../../../../bookie/tests/bookie/wait.rs"]
 mod wait;
 
 use std::time::Duration;

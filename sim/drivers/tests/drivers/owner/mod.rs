@@ -10,15 +10,15 @@
     reason = "a test"
 )]
 
-#[path = "../../../../crates/partition-log/tests/log/bookies.rs"]
+#[path = "../../../../../crates/partition-log/tests/log/bookies.rs"]
 #[allow(dead_code, reason = "the tests of the partition log use the rest")]
 mod bookies;
-#[path = "../../../../crates/partition-log/tests/log/cluster.rs"]
+#[path = "../../../../../crates/partition-log/tests/log/cluster.rs"]
 #[allow(dead_code, reason = "the tests of the partition log use the rest")]
 mod cluster;
 mod follow;
 mod production;
-#[path = "../../../../crates/partition-log/tests/log/quorum.rs"]
+#[path = "../../../../../crates/partition-log/tests/log/quorum.rs"]
 #[allow(dead_code, reason = "the tests of the partition log use the rest")]
 mod quorum;
 
