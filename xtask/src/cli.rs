@@ -3,7 +3,9 @@
 use clap::{Parser, Subcommand};
 
 use crate::workspace::Workspace;
-use crate::{bench, chaos, e2e, features, image, kube, layers, model, pages, profile, sim, sizes, test};
+use crate::{
+    bench, build_size, chaos, e2e, features, image, kube, layers, model, pages, profile, sim, sizes, test,
+};
 
 /// The command line.
 #[derive(Parser)]
@@ -15,7 +17,7 @@ pub(crate) struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run every check and every test
+    /// Run the checks and tests that need only Rust, or with --all every one
     #[command(alias = "verify")]
     Test(test::Args),
     /// The tests on Kubernetes, from a clean clone to a report
@@ -30,6 +32,8 @@ enum Command {
     Features,
     /// Check the sizes of source files
     Sizes,
+    /// Compare the amount of compiled code with the recorded budget
+    BuildSize(build_size::Args),
     /// Write docs/protocol/messages.md out of the proto files
     Messages,
     /// Write the pages of docs/formats that list the fields of stored types
@@ -60,6 +64,7 @@ impl Cli {
             Command::Layers => layers::run(&workspace),
             Command::Features => features::run(&workspace),
             Command::Sizes => sizes::run(&workspace),
+            Command::BuildSize(args) => build_size::run(&workspace, args),
             Command::Messages => pages::write(&workspace, "messages"),
             Command::Fields => pages::write(&workspace, "fields"),
             Command::Model(args) => model::run(&workspace, args),

@@ -6,6 +6,7 @@
 )]
 
 mod bench;
+mod build_size;
 mod chaos;
 mod cli;
 mod e2e;

@@ -6,10 +6,10 @@ use std::{
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
-        Mutex,
-        atomic::{AtomicU64, AtomicUsize, Ordering},
+        Mutex, PoisonError,
+        atomic::{AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use anyhow::{Context, ensure};
@@ -22,7 +22,7 @@ const KEPT: &str = "sim/cluster/seeds.txt";
 /// How a run tells of a rare situation.
 const SOMETIMES: &str = "sometimes: ";
 /// A run of so many seeds has to reach every rare situation.
-const LONG: u64 = 300;
+const LONG: usize = 300;
 
 /// Flags of `cargo xtask sim`.
 #[derive(clap::Args)]
@@ -39,9 +39,6 @@ pub(crate) struct Args {
     /// Runs at once; by default one per processor
     #[arg(long)]
     jobs: Option<usize>,
-    /// No seed is begun after so many seconds
-    #[arg(long)]
-    within: Option<u64>,
     /// With --seed: where the trace is written
     #[arg(long)]
     trace: Option<PathBuf>,
@@ -62,46 +59,50 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         return Ok(command.status().context("cannot start the simulation")?.success());
     }
     let mut seeds = kept(&workspace.root().join(KEPT))?;
-    let old = seeds.len();
-    seeds.extend(args.from..args.from.saturating_add(args.seeds));
+    let regressions = seeds.len();
+    let others = args.from..args.from.saturating_add(args.seeds);
+    seeds.extend(others.filter(|seed| !seeds.contains(seed)).collect::<Vec<_>>());
+    ensure!(!seeds.is_empty(), "there is no seed to run");
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(Into::into)).unwrap_or(1);
     let begin = Instant::now();
-    let seen = Mutex::new(BTreeSet::new());
-    let (next, failed, done) = (AtomicUsize::new(0), AtomicU64::new(0), AtomicU64::new(0));
-    std::thread::scope(|s| {
+    let (passed, seen) = run_all(&program.0, &seeds, jobs);
+    let failed: Vec<u64> = seeds.iter().copied().filter(|seed| !passed.contains(seed)).collect();
+    println!(
+        "{} of {} seeds passed in {} s; {regressions} are regression seeds",
+        seeds.len() - failed.len(),
+        seeds.len(),
+        begin.elapsed().as_secs()
+    );
+    let never: Vec<_> = all_rare(workspace)?.into_iter().filter(|name| !seen.contains(name)).collect();
+    println!("rare situations: {} came, {} did not: {}", seen.len(), never.len(), never.join(", "));
+    ensure!(failed.is_empty(), "these seeds failed or did not run: {failed:?}");
+    Ok(never.is_empty() || seeds.len() < LONG)
+}
+
+/// Runs `seeds` in `jobs` processes at a time. Returns the seeds that passed and the rare situations that occurred.
+fn run_all(program: &Path, seeds: &[u64], jobs: usize) -> (BTreeSet<u64>, BTreeSet<String>) {
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new((BTreeSet::new(), BTreeSet::new()));
+    std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
-            s.spawn(|| {
-                loop {
-                    let over = args.within.is_some_and(|w| begin.elapsed() > Duration::from_secs(w));
-                    let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)).filter(|_| !over) else {
-                        return;
-                    };
-                    let (lines, ok) = one(&program.0, *seed);
-                    let (rare, last): (Vec<_>, Vec<_>) =
-                        lines.into_iter().partition(|l| l.starts_with(SOMETIMES));
-                    if let Ok(mut seen) = seen.lock() {
-                        seen.extend(
-                            rare.iter().filter_map(|l| l.strip_prefix(SOMETIMES).map(ToOwned::to_owned)),
-                        );
+            scope.spawn(|| {
+                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let (lines, exited_ok) = one(program, seed);
+                    let verdict = lines.iter().rfind(|line| !line.starts_with(SOMETIMES));
+                    let verdict = verdict.map_or("no result", String::as_str);
+                    println!("{verdict}");
+                    let (passed, seen) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+                    if exited_ok && verdict.starts_with(&format!("seed {seed}: ok,")) {
+                        passed.insert(seed);
                     }
-                    println!("{}", last.last().map_or("no word", String::as_str));
-                    done.fetch_add(1, Ordering::Relaxed);
-                    failed.fetch_add(u64::from(!ok), Ordering::Relaxed);
+                    seen.extend(
+                        lines.iter().filter_map(|line| line.strip_prefix(SOMETIMES)).map(str::to_owned),
+                    );
                 }
             });
         }
     });
-    let (done, failed) = (done.into_inner(), failed.into_inner());
-    println!(
-        "{done} of {} seeds ({old} of them kept) in {} s, {failed} failed",
-        seeds.len(),
-        begin.elapsed().as_secs()
-    );
-    ensure!(done > 0, "no seed was run");
-    let seen = seen.into_inner().unwrap_or_default();
-    let never: Vec<_> = all_rare(workspace)?.into_iter().filter(|name| !seen.contains(name)).collect();
-    println!("rare situations: {} came, {} did not: {}", seen.len(), never.len(), never.join(", "));
-    Ok(failed == 0 && (never.is_empty() || done < LONG))
+    results.into_inner().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Builds the simulation and gives it a name of its own: a build meanwhile does not change what a long run runs.
@@ -171,4 +172,20 @@ fn kept(file: &Path) -> anyhow::Result<Vec<u64>> {
             word.parse().with_context(|| format!("{}: {word:?} is no seed", file.display()))
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_program_that_exits_without_a_result_passes_no_seed() {
+        assert!(run_all(Path::new("true"), &[1, 2], 2).0.is_empty());
+    }
+
+    #[test]
+    fn the_regression_seeds_are_read() {
+        let seeds = kept(&Workspace::find().unwrap().root().join(KEPT)).unwrap();
+        assert!(seeds.contains(&5) && seeds.contains(&849), "{seeds:?}");
+    }
 }

@@ -3,14 +3,14 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
-use super::Args;
 use super::output::Output;
 use super::steps::Step;
 use super::summary::Outcome;
+use super::{Args, cpu};
 use crate::kube::this_program;
 use crate::workspace::Workspace;
 
@@ -24,11 +24,14 @@ pub(super) struct Job<'a> {
     prefix: String,
     niceness: u8,
     output: Mutex<Output>,
+    /// The CPU time of the commands that have ended.
+    cpu: Mutex<Duration>,
 }
 
 impl<'a> Job<'a> {
     pub(super) fn new(workspace: &'a Workspace, args: &'a Args, nextest: bool) -> Self {
-        Self { workspace, args, nextest, prefix: String::new(), niceness: 0, output: Mutex::default() }
+        let (prefix, output, cpu) = Default::default();
+        Self { workspace, args, nextest, prefix, niceness: 0, output, cpu }
     }
 
     /// Runs `step` with this job's settings. `shared` says whether other lanes run at the same time.
@@ -42,7 +45,8 @@ impl<'a> Job<'a> {
         let started = Instant::now();
         let result = (step.run)(&job);
         let output = job.output.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let outcome = Outcome::finished(step.name, started.elapsed(), output, result);
+        let mut outcome = Outcome::finished(step.name, started.elapsed(), output, result);
+        outcome.cpu = job.cpu.into_inner().unwrap_or_else(PoisonError::into_inner);
         let verdict = if outcome.failed() { "FAILED" } else { "ok" };
         println!("== {}: {verdict} after {:.0} s", step.name, outcome.took.as_secs_f64());
         outcome
@@ -89,6 +93,7 @@ impl<'a> Job<'a> {
             .spawn()
             .with_context(|| format!("cannot start {program}"))?;
         let copied = self.copy(BufReader::new(reader));
+        *self.cpu.lock().unwrap_or_else(PoisonError::into_inner) += cpu::at_exit(&child).unwrap_or_default();
         let status = child.wait()?;
         copied.context("cannot copy the output")?;
         ensure!(status.success(), "{program} failed ({status})");

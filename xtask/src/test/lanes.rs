@@ -123,7 +123,7 @@ mod tests {
             assert_ne!(step.name, "workspace");
             outcome(step, "build-tests")
         });
-        assert_eq!(failed(&outcomes), ["build-tests", "workspace"]);
+        assert_eq!(failed(&outcomes), ["build-tests", "build-size", "workspace"]);
     }
 
     #[test]

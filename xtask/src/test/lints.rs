@@ -3,6 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::job::Job;
+use crate::tree;
+
+/// Selects the packages of the binaries that are released.
+const SHIPPED: [&str; 2] = ["--package=tidemill", "--package=tidemill-operator"];
 
 /// The Python and Go files that predate their linters. No file is ever added here.
 const NOT_LINTED: [&str; 9] = [
@@ -33,8 +37,17 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
     ])
 }
 
+pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
+    job.exec(job.workspace.cargo(&["check", "--locked"]).args(SHIPPED))
+}
+
+/// Selects the same features as [`release_features`], so that no library is type-checked again.
 pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
-    let mut command = job.workspace.cargo(&["doc", "--workspace", "--no-deps", "--keep-going"]);
+    let shipped = tree::resolve(job.workspace, &SHIPPED, "normal")?;
+    let mut members = job.workspace.metadata()?.packages;
+    members.retain(|member| shipped.iter().any(|node| node.name == member.name.as_str()));
+    let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
+    command.args(members.iter().map(|member| format!("--package={}", member.name)));
     job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))
 }
 

@@ -1,5 +1,6 @@
 //! `cargo xtask test`: every check and every test, as a table of named steps.
 
+mod cpu;
 mod job;
 mod lanes;
 mod lints;
@@ -10,6 +11,7 @@ mod suites;
 mod summary;
 
 use std::env;
+use std::time::Instant;
 
 use anyhow::bail;
 
@@ -23,15 +25,18 @@ use summary::{Outcome, Summary};
 #[derive(clap::Args, Default)]
 pub(crate) struct Args {
     /// Run only the tests of this crate
-    #[arg(short, long, value_name = "CRATE", conflicts_with_all = ["quick", "only", "list"])]
+    #[arg(short, long, value_name = "CRATE", conflicts_with_all = ["all", "quick", "only", "list"])]
     package: Option<String>,
     /// With --package: run only tests whose name contains one of these strings
     #[arg(requires = "package", value_name = "FILTER")]
     filters: Vec<String>,
+    /// Also run the steps that need other programs or root, and the checks of the release build
+    #[arg(long)]
+    all: bool,
     /// Leave out the simulation and the steps that start clusters
     #[arg(long)]
     quick: bool,
-    /// Run the long form of each suite that has one
+    /// Like --all, with the long form of each suite that has one
     #[arg(long, conflicts_with = "quick")]
     full: bool,
     /// Run one step at a time and stop at the first failure
@@ -60,17 +65,20 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let missing = |step: &Step| needs::missing(step.needs);
     if args.list {
         for step in selected {
-            println!("{:<16} {}", step.name, step.about);
+            let flag = if step.is_default() { "" } else { " (with --all)" };
+            println!("{:<16} {}{flag}", step.name, step.about);
             missing(step).iter().for_each(|need| println!("{:<16}   {need}", ""));
         }
         return Ok(true);
     }
     let plan = Plan::new(&selected, missing);
+    let started = Instant::now();
     let parallel = !args.fail_fast && std::thread::available_parallelism().is_ok_and(|cores| cores.get() > 1);
     let mut outcomes =
         lanes::run(&plan.runnable, parallel, args.fail_fast, |step, shared| job.run_step(step, shared));
     outcomes.extend(plan.skipped.into_iter().map(|(step, needs)| Outcome::skipped(step.name, needs, in_ci)));
     let summary = Summary::new(outcomes);
+    println!("\nThe steps took {:.0} s in total.", started.elapsed().as_secs_f64());
     print!("{summary}");
     Ok(summary.passed())
 }
@@ -80,8 +88,9 @@ fn select(args: &Args) -> anyhow::Result<Vec<&'static Step>> {
         let names: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
         bail!("unknown step `{unknown}`: expected one of {}", names.join(", "));
     }
+    let all = args.all || args.full || args.list;
     let selected = |step: &&Step| match args.only.as_slice() {
-        [] => !args.quick || step.is_quick(),
+        [] => (all || step.is_default()) && (!args.quick || step.is_quick()),
         names => names.iter().any(|name| name == step.name),
     };
     Ok(STEPS.iter().filter(selected).collect())
@@ -117,9 +126,20 @@ mod tests {
     }
 
     #[test]
-    fn all_steps_run_by_default() {
+    fn the_default_steps_need_only_the_rust_toolchain() {
         let plan = Plan::new(&select(&Args::default()).unwrap(), |_| Vec::new());
-        assert_eq!((plan.runnable.len(), plan.skipped.len()), (STEPS.len(), 0));
+        assert_eq!(
+            names(&plan.runnable).join(" "),
+            "fmt layers features sizes build build-tests build-size clippy doctests workspace simulation e2e"
+        );
+    }
+
+    #[test]
+    fn all_and_full_run_every_step() {
+        for args in [Args { all: true, ..Args::default() }, Args { full: true, ..Args::default() }] {
+            let plan = Plan::new(&select(&args).unwrap(), |_| Vec::new());
+            assert_eq!((plan.runnable.len(), plan.skipped.len()), (STEPS.len(), 0));
+        }
     }
 
     #[test]

@@ -84,7 +84,7 @@ pub(super) static NODE: Need = Need::programs("Node.js", &["node", "npm"], "sudo
 pub(super) static ROOT: Need = Need::probe(
     "root, to create mounts and network namespaces",
     &["unshare", "--mount", "--net", "true"],
-    "sudo env \"PATH=$PATH\" \"HOME=$HOME\" cargo xtask test",
+    "sudo env \"PATH=$PATH\" \"HOME=$HOME\" cargo xtask test --all",
 );
 pub(super) static NETWORK_TOOLS: Need = Need::programs(
     "ip, nsenter and mount",

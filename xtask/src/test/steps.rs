@@ -8,6 +8,7 @@ use super::needs::{
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
 use super::{lints, suites};
+use crate::build_size;
 
 /// One entry of the table.
 pub(super) struct Step {
@@ -24,6 +25,13 @@ pub(super) struct Step {
 }
 
 impl Step {
+    /// Whether the step runs without `--all`. It must need only the Rust toolchain, and reuse the libraries that the tests
+    /// are built with.
+    pub(super) fn is_default(&self) -> bool {
+        let toolchain = |need: &&Need| [&RUSTFMT, &CLIPPY].iter().any(|tool| std::ptr::eq(*tool, *need));
+        self.needs.iter().all(toolchain) && !["release-features", "rustdoc"].contains(&self.name)
+    }
+
     /// Whether `--quick` includes the step.
     pub(super) fn is_quick(&self) -> bool {
         matches!(self.lane, Lane::First | Lane::Code) && !["build", "simulation"].contains(&self.name)
@@ -99,7 +107,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "ruff",
         about: "Python code passes ruff",
-        lane: Lane::First,
+        lane: Lane::Clusters,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::ruff,
@@ -107,7 +115,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "mypy",
         about: "Python code other than tests passes mypy",
-        lane: Lane::First,
+        lane: Lane::Clusters,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::mypy,
@@ -119,7 +127,15 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        run: |job| job.cargo(&["build", "--locked", "--workspace", "--tests", "--examples"]),
+        run: |job| job.cargo(&build_size::BUILD),
+    },
+    Step {
+        name: "build-size",
+        about: "the amount of compiled code stays within its budget",
+        lane: Lane::Code,
+        needs: &[],
+        after: &["build-tests"],
+        run: |job| job.xtask(&["build-size"]),
     },
     Step {
         name: "clippy",
@@ -138,11 +154,11 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        run: |job| job.cargo(&["check", "--locked", "--package=tidemill", "--package=tidemill-operator"]),
+        run: lints::release_features,
     },
     Step {
         name: "rustdoc",
-        about: "the API documentation builds without warnings",
+        about: "the documentation of the binaries' libraries builds without warnings",
         lane: Lane::Code,
         needs: &[],
         after: &[],
@@ -194,11 +210,7 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        run: |job| {
-            let length: &[&str] =
-                if job.args.full { &["--seeds", "200"] } else { &["--seeds", "40", "--within", "60"] };
-            job.xtask(&[&["sim"], length].concat())
-        },
+        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "20" }]),
     },
     Step {
         name: "e2e",

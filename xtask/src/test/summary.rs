@@ -15,6 +15,8 @@ pub(super) struct Outcome {
     /// A step that does not report single tests counts as one test.
     pub(super) totals: Totals,
     pub(super) took: Duration,
+    /// The CPU time of the step's commands and of the processes that they waited for.
+    pub(super) cpu: Duration,
     output: Output,
     error: Option<String>,
     /// The prerequisites whose absence made the step skip.
@@ -23,8 +25,8 @@ pub(super) struct Outcome {
 
 impl Outcome {
     pub(super) fn new(step: &'static str) -> Self {
-        let (totals, took, output) = Default::default();
-        Self { step, totals, took, output, error: None, missing: Vec::new() }
+        let (totals, took, cpu, output) = Default::default();
+        Self { step, totals, took, cpu, output, error: None, missing: Vec::new() }
     }
 
     pub(super) fn finished(
@@ -87,10 +89,11 @@ impl fmt::Display for Summary {
         for outcome in failed().filter(|outcome| !outcome.took.is_zero()) {
             write!(f, "\n== from the output of {}\n{}", outcome.step, outcome.output)?;
         }
-        writeln!(f, "\n{:<16} {:>7} {:>7} {:>8}", "step", "passed", "failed", "seconds")?;
-        for Outcome { step, totals: Totals { passed, failed }, took, missing, .. } in &self.0 {
+        writeln!(f, "\n{:<16} {:>7} {:>7} {:>8} {:>8}", "step", "passed", "failed", "seconds", "CPU")?;
+        for Outcome { step, totals: Totals { passed, failed }, took, cpu, missing, .. } in &self.0 {
+            let (took, cpu) = (took.as_secs_f64(), cpu.as_secs_f64());
             let skipped = if missing.is_empty() { "" } else { "  skipped" };
-            writeln!(f, "{step:<16} {passed:>7} {failed:>7} {:>8.1}{skipped}", took.as_secs_f64())?;
+            writeln!(f, "{step:<16} {passed:>7} {failed:>7} {took:>8.1} {cpu:>8.1}{skipped}")?;
         }
         writeln!(f)?;
         for Outcome { step, missing, .. } in &self.0 {
@@ -135,7 +138,7 @@ mod tests {
         ]);
         let report = summary.to_string();
         assert!(report.ends_with("FAILED unit: a\nFAILED crash: exit 1\n7 passed, 2 failed\n"), "{report}");
-        assert!(report.contains(" 1.5\n") && !summary.passed(), "{report}");
+        assert!(report.contains(" 1.5      0.0\n") && !summary.passed(), "{report}");
     }
 
     #[test]
