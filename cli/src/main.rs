@@ -2,19 +2,16 @@
 
 mod args;
 mod commands;
-mod error;
-mod files;
+mod completion;
 mod help;
-mod logs;
-mod output;
-mod progress;
 mod roles;
-mod security;
 mod signals;
-mod tls;
 mod up;
+mod version;
 
 use std::process::ExitCode;
+
+use tidemill_cli_common::output;
 
 fn main() -> ExitCode {
     tidemill_runtime::heap::keep_freed();

@@ -1,10 +1,9 @@
 //! SIGINT and SIGTERM: the first one drains, the second one ends at once.
 
+use tidemill_cli_common::error::{CliError, Exit};
 use tidemill_runtime::Supervisor;
 use tidemill_types::ErrorCode;
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::error::{CliError, Exit};
 
 /// Cancels `sup` at the first signal (or, with `parent`, when standard input ends); ends the process at the second signal.
 pub(crate) fn watch(sup: &Supervisor, parent: bool) -> Result<(), CliError> {

@@ -8,7 +8,7 @@ use super::{
     VALUES, examples,
     tests::{commands, help, visible},
 };
-use crate::roles::{Role, bookie::Bookie, broker::Broker, keys, meta::Meta};
+use crate::roles::{bookie::Bookie, broker::Broker, keys, meta::Meta, role::Role};
 
 const REGENERATE: &str = "UPDATE_REFERENCE=1 cargo test -p tidemill reference";
 

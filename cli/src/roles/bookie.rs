@@ -1,10 +1,10 @@
 //! `tidemill bookie`.
 
 use tidemill_bookie::{BookieConfig, BookieError, BookieHandle};
+use tidemill_cli_common::error::{CliError, start_failed};
 use tidemill_runtime::{Metrics, Supervisor};
 
-use super::{Role, predecessor};
-use crate::error::{CliError, start_failed};
+use super::{predecessor, role::Role};
 
 /// Stores ledgers.
 pub(crate) struct Bookie;

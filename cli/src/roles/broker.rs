@@ -6,11 +6,11 @@ use std::{
 };
 
 use tidemill_broker::{BrokerConfig, BrokerHandle};
+use tidemill_cli_common::error::{CliError, start_failed};
 use tidemill_console::Console;
 use tidemill_runtime::{Metrics, Supervisor, SystemClock};
 
-use super::Role;
-use crate::error::{CliError, start_failed};
+use super::role::Role;
 
 /// The smallest budget that has room for the largest write.
 const MIN_MEMORY: u64 = 64 << 20;

@@ -3,10 +3,9 @@
 use std::net::SocketAddr;
 
 use tidemill_broker::{BrokerConfig, Front};
+use tidemill_cli_common::error::{CliError, start_failed};
 use tidemill_runtime::net::{self, Listener};
 use tidemill_types::ErrorCode;
-
-use crate::error::{CliError, start_failed};
 
 /// Binds the listeners that `config` enables, and replaces a port 0 in it with the port that was bound.
 pub(super) async fn bind(config: &mut BrokerConfig) -> Result<Vec<Front>, CliError> {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tidemill_types::units::Unit;
 
-use super::Role;
+use super::role::Role;
 
 /// The heading of these keys in `--help`.
 pub(crate) const HEADING: &str = "Configuration keys";

@@ -1,10 +1,10 @@
 //! `tidemill meta`.
 
+use tidemill_cli_common::error::{CliError, start_failed};
 use tidemill_meta::{MetaConfig, MetaHandle, MetaStartError};
 use tidemill_runtime::{Metrics, Supervisor};
 
-use super::{Role, predecessor};
-use crate::error::{CliError, start_failed};
+use super::{predecessor, role::Role};
 
 /// A member of the metadata quorum.
 pub(crate) struct Meta;

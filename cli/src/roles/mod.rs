@@ -6,11 +6,17 @@ mod fronts;
 pub(crate) mod keys;
 pub(crate) mod meta;
 mod predecessor;
+pub(crate) mod role;
 
 use std::{net::SocketAddr, path::PathBuf};
 
 use clap::{Arg, ArgMatches, Args, Command};
-use serde::{Serialize, de::DeserializeOwned};
+use tidemill_cli_common::{
+    error::{CliError, code_at_end},
+    global::Global,
+    logs,
+    runtime::runtime_on,
+};
 use tidemill_runtime::{
     Health, Metrics, Supervisor,
     config::{ConfigError, Layers},
@@ -18,11 +24,8 @@ use tidemill_runtime::{
 };
 use tidemill_types::ErrorCode;
 
-use crate::{
-    args::Global,
-    error::{CliError, code_at_end},
-    logs, signals,
-};
+use self::role::Role;
+use crate::signals;
 
 /// Variables with the prefix `TIDEMILL_` that are not configuration keys of a role.
 pub(crate) const OTHER_VARIABLES: [&str; 2] = ["TIDEMILL_SERVER", logs::LOG_ENV];
@@ -40,50 +43,10 @@ pub(crate) struct RoleFlags {
     #[arg(long, value_parser = tidemill_types::units::parse_listen_address)]
     pub(crate) http: Option<SocketAddr>,
     #[command(flatten)]
-    pub(crate) tls: crate::tls::ListenerCertificate,
+    pub(crate) tls: tidemill_cli_common::tls::ListenerCertificate,
     /// End when standard input ends.
     #[arg(long, hide = true)]
     pub(crate) exit_with_parent: bool,
-}
-
-/// A role that can be run by itself.
-pub(crate) trait Role {
-    /// Its configuration.
-    type Config: Serialize + DeserializeOwned + Default;
-    /// What runs.
-    type Handle: Send;
-    /// Its name, such as `bookie`.
-    const NAME: &'static str;
-    /// Key and help of each flag.
-    const KEYS: &'static [(&'static str, &'static str)];
-    /// Processors for each thread of its runtime.
-    const CORES_PER_WORKER: usize = 1;
-    /// Whether records go out through it, so that it needs [`bulk_threads`].
-    const SERVES_READERS: bool = false;
-    /// Its defaults in a container with this memory limit, in bytes. No budget exceeds the ordinary default.
-    fn defaults_within(_memory_limit: u64) -> Self::Config {
-        Self::Config::default()
-    }
-    /// Its own pages on an HTTP port that listens on this address.
-    fn routes(_listen: SocketAddr) -> axum::Router {
-        axum::Router::new()
-    }
-    /// Whether it can work with this configuration.
-    fn check(config: &Self::Config) -> Result<(), CliError>;
-    /// The checks that depend on the process's certificates. [`Self::start`] makes them too.
-    fn check_with_tls(_config: &Self::Config) -> Result<(), CliError> {
-        Ok(())
-    }
-    /// Starts it. What it needs may come later: it waits.
-    fn start(
-        config: Self::Config,
-        sup: &Supervisor,
-        metrics: &Metrics,
-    ) -> impl Future<Output = Result<Self::Handle, CliError>> + Send;
-    /// Drains and ends it.
-    fn stop(handle: Self::Handle) -> impl Future<Output = ()> + Send;
-    /// One line for the log: where it serves.
-    fn describe(handle: &Self::Handle) -> String;
 }
 
 /// Adds one flag per configuration key to the role's command.
@@ -116,7 +79,15 @@ fn layers<R: Role>(flags: &RoleFlags, given: &[(&str, String)]) -> Result<Layers
     }
     let vars = std::env::vars_os().filter_map(|(k, v)| Some((k.into_string().ok()?, v.into_string().ok()?)));
     layers
-        .env(vars, &[&OTHER_VARIABLES[..], &crate::tls::VARIABLES, &crate::security::VARIABLES].concat())
+        .env(
+            vars,
+            &[
+                &OTHER_VARIABLES[..],
+                &tidemill_cli_common::tls::VARIABLES,
+                &tidemill_cli_common::credentials::VARIABLES,
+            ]
+            .concat(),
+        )
         .map_err(config_error)?;
     for (key, value) in given {
         layers.flag(key, value).map_err(config_error)?;
@@ -142,7 +113,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
     let config: R::Config = layers.build().map_err(config_error)?;
     if flags.print_config {
         // Printed first, because it shows where a rejected value came from.
-        crate::output::print(&layers.print())?;
+        tidemill_cli_common::output::print(&layers.print())?;
     } else {
         logs::start(global, logs::level(global, logs::SERVER))?;
     }
@@ -213,28 +184,9 @@ pub(crate) fn bind_error(e: &tidemill_runtime::net::BindError) -> CliError {
     CliError::usage("start", e.to_string())
 }
 
-/// A tokio runtime with a thread for each processor.
-pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, CliError> {
-    runtime_on(1)
-}
-
 /// As many threads for connections that carry much to readers as `beside` has for all else.
 pub(crate) fn bulk_threads(beside: &tokio::runtime::Runtime) -> Result<(), CliError> {
     tidemill_runtime::net::bulk::start(beside.metrics().num_workers())
-        .map_err(|e| CliError::new("runtime", e.to_string(), ErrorCode::Internal))
-}
-
-fn runtime_on(cores_per_worker: usize) -> Result<tokio::runtime::Runtime, CliError> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    // The variable is tokio's own way to set the number.
-    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        builder.worker_threads(cores.div_ceil(cores_per_worker));
-    }
-    builder
-        .enable_all()
-        .thread_name("tidemill")
-        .build()
         .map_err(|e| CliError::new("runtime", e.to_string(), ErrorCode::Internal))
 }
 

@@ -1,13 +1,14 @@
 //! First start of a cluster: the quorum is initialised once, and never beside data of an older one.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
-use tidemill_meta_client::{MetaClient, MetaStatus};
+use tidemill_cli_admin::metadata;
+use tidemill_cli_common::{error::CliError, output};
+use tidemill_meta_client::MetaClient;
 use tidemill_runtime::Supervisor;
 use tidemill_types::{ClusterId, ErrorCode};
 
-use super::{bucket::BucketArgs, layout::Layout, plan::Plan, voters};
-use crate::{commands::metadata, error::CliError, output};
+use super::{args::BucketArgs, layout::Layout, plan::Plan, voters, wait::all_statuses};
 
 /// Waits until every member of the quorum answers, makes a quorum of them when all are empty, lets all of them vote, and
 /// returns the cluster's id.
@@ -66,41 +67,6 @@ pub(crate) async fn quorum(
     layout.state.initialised = true;
     layout.save()?;
     Ok(cluster)
-}
-
-pub(super) async fn all_statuses(
-    client: &MetaClient,
-    addresses: &[String],
-    sup: &Supervisor,
-) -> Result<Vec<MetaStatus>, CliError> {
-    let mut out = Vec::new();
-    for address in addresses {
-        loop {
-            match client.status_of(address).await {
-                Ok(status) => {
-                    out.push(status);
-                    break;
-                }
-                Err(e) => sup.health().waits_for("quorum", &e.to_string()),
-            }
-            tokio::select! {
-                () = sup.token().cancelled() => return Err(stopped(sup)),
-                () = tokio::time::sleep(Duration::from_millis(20)) => {}
-            }
-        }
-    }
-    sup.health().has("quorum");
-    Ok(out)
-}
-
-/// The run was ended before the cluster served.
-pub(crate) fn stopped(sup: &Supervisor) -> CliError {
-    match crate::roles::ended(sup) {
-        Err(e) => e,
-        Ok(()) => {
-            CliError::new("start", "interrupted", ErrorCode::NotReady).exit(crate::error::Exit::Interrupted)
-        }
-    }
 }
 
 /// What shows that a cluster lived here before.

@@ -1,34 +1,11 @@
-//! The bucket of `tidemill up`: its flags, and checks that give the store's error before anything waits for it.
+//! The bucket of `tidemill up`: checks that give the store's error before anything waits for it.
 
-use clap::Args;
-use tidemill_offload::{Location, Store, StoreError};
+use tidemill_cli_common::{error::CliError, output, store::store_failed};
+use tidemill_offload::{Store, StoreError};
 use tidemill_types::ErrorCode;
 
-use super::{members::config, plan::Plan};
-use crate::{
-    commands::offload::{StoreArgs, store_failed},
-    error::CliError,
-    output,
-    roles::broker::Broker,
-};
-
-/// The flags of tiered storage.
-#[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Tiered storage")]
-pub(crate) struct BucketArgs {
-    /// Offload topics to s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a folder. Give it at every start.
-    /// [default: none]
-    #[arg(long, value_name = "URL", env = "TIDEMILL_OFFLOAD")]
-    offload: Option<Location>,
-    #[command(flatten)]
-    pub(super) store: StoreArgs,
-    /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
-    #[arg(long, value_name = "URL")]
-    restore_from: Option<Location>,
-    /// Rebuild this cluster's lost metadata quorum from an exported file, or from its bucket. [default: none]
-    #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
-    pub(super) restore_metadata: Option<String>,
-}
+use super::{args::BucketArgs, members::config, plan::Plan};
+use crate::roles::broker::Broker;
 
 impl BucketArgs {
     /// The same as configuration keys of a broker.
@@ -93,7 +70,7 @@ pub(super) async fn announce_restore(
         output::note(&format!(
             "restored from {} as of {}; {} committed offsets were moved back to the end of their partition",
             source.location,
-            crate::progress::time(source.catalog_ms),
+            tidemill_cli_common::progress::time(source.catalog_ms),
             record.offsets_moved,
         ));
     }

@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use tidemill_cli_common::error::{CliError, start_failed};
 use tidemill_runtime::io::RealDisk;
 use tidemill_types::{BookieId, ErrorCode};
 
@@ -11,10 +12,7 @@ use super::{
     members::config,
     plan::{Member, Plan},
 };
-use crate::{
-    error::{CliError, start_failed},
-    roles::{bookie::Bookie, broker::Broker, meta::Meta},
-};
+use crate::roles::{bookie::Bookie, broker::Broker, meta::Meta};
 
 /// The first thing that is wrong.
 pub(super) fn check(plan: &Plan) -> Result<(), CliError> {

@@ -11,12 +11,12 @@ use rustix::{
     fs::{FlockOperation, flock},
     io::Errno,
 };
+use tidemill_cli_common::error::CliError;
 use tidemill_runtime::Supervisor;
 use tidemill_types::ErrorCode;
 use tokio::process::{Child, ChildStdin, Command};
 
 use super::layout::Layout;
-use crate::error::CliError;
 
 /// What to do when a child ends by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -190,5 +190,5 @@ impl Files {
 }
 
 fn is_ours(variable: &std::ffi::OsStr) -> bool {
-    variable.to_str().is_some_and(|v| v.starts_with("TIDEMILL_") && v != crate::logs::LOG_ENV)
+    variable.to_str().is_some_and(|v| v.starts_with("TIDEMILL_") && v != tidemill_cli_common::logs::LOG_ENV)
 }

@@ -18,9 +18,8 @@ use std::{
 
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
+use tidemill_cli_common::error::CliError;
 use tidemill_types::ErrorCode;
-
-use crate::error::CliError;
 
 /// A process that was killed holds its locks until the kernel has taken it down, which is seconds with much memory on a busy machine.
 pub(crate) const GRACE: Duration = Duration::from_secs(5);
@@ -243,7 +242,7 @@ fn free_port(taken: &HashSet<u16>) -> Result<(u16, UdpSocket), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Exit;
+    use tidemill_cli_common::error::Exit;
 
     async fn open(root: &Path) -> Result<Layout, CliError> {
         Layout::open(root, Duration::ZERO, || {}).await

@@ -2,10 +2,10 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use tidemill_cli_common::error::CliError;
 use tidemill_types::units;
 
 use super::layout::Layout;
-use crate::error::CliError;
 
 /// The value of a flag such as `--sqs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

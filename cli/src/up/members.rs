@@ -1,12 +1,10 @@
 //! The members of a cluster in this process.
 
+use tidemill_cli_common::error::CliError;
 use tidemill_runtime::{Metrics, Supervisor, config::Layers};
 
 use super::plan::Member;
-use crate::{
-    error::CliError,
-    roles::{Role, bookie::Bookie, broker::Broker, config_error, meta::Meta},
-};
+use crate::roles::{bookie::Bookie, broker::Broker, config_error, meta::Meta, role::Role};
 
 /// A running member.
 pub(crate) struct Running<R: Role> {

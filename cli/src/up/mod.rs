@@ -1,39 +1,40 @@
 //! `tidemill up`: a whole cluster on this machine.
 
+pub(crate) mod args;
 mod bootstrap;
-pub(crate) mod bucket;
+mod bucket;
 mod check;
-pub(crate) mod child;
+mod child;
 mod layout;
-pub(crate) mod listeners;
+mod listeners;
 mod members;
 mod pages;
 mod plan;
 mod ready;
 mod secure;
+mod secure_files;
 mod voters;
+mod wait;
 
+use tidemill_cli_admin::manifest;
+use tidemill_cli_common::{connect, error::CliError, global::Global, logs, output, runtime::runtime};
 use tidemill_meta_client::{MetaClient, MetaClientConfig};
 use tidemill_runtime::{Health, Metrics, Supervisor, http, net::Dialer};
 use tidemill_types::{ClusterId, role::Role};
 
 use self::{
+    args::UpArgs,
     layout::Layout,
     members::Members,
     plan::{Member, Plan},
 };
-use crate::{
-    args::{Global, UpArgs},
-    commands,
-    error::CliError,
-    logs, output, roles, signals,
-};
+use crate::{roles, signals};
 
 /// Runs until a signal.
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
     logs::start(global, logs::level(global, "warn,audit=info"))?;
-    let runtime = roles::runtime()?;
+    let runtime = runtime()?;
     if !args.processes {
         roles::bulk_threads(&runtime)?;
     }
@@ -52,16 +53,16 @@ async fn serve(global: &Global, args: &UpArgs) -> Result<(), CliError> {
     };
     let mut layout = tokio::select! {
         opened = Layout::open(&args.data_dir, layout::GRACE, waits) => opened?,
-        () = sup.token().cancelled() => return Err(bootstrap::stopped(&sup)),
+        () = sup.token().cancelled() => return Err(wait::stopped(&sup)),
     };
     let plan = Plan::new(args, &mut layout)?;
     check::check(&plan)?;
     tokio::select! {
         checked = bucket::check(&plan, !layout.state.initialised && args.bucket.restore_metadata.is_none()) => checked?,
-        () = sup.token().cancelled() => return Err(bootstrap::stopped(&sup)),
+        () = sup.token().cancelled() => return Err(wait::stopped(&sup)),
     }
     layout.save()?;
-    let files = secure::Files::of(layout.root());
+    let files = secure_files::Files::of(layout.root());
     files.warn_if_open(args, &plan);
     if args.secure {
         files.install(args, &plan)?;
@@ -109,11 +110,11 @@ impl Cluster {
                 sup.health().has("start");
                 if !global.quiet {
                     announce(args, plan, id);
-                    secure::Files::of(layout.root()).announce(args);
+                    secure_files::Files::of(layout.root()).announce(args);
                 }
                 let applied = tokio::select! {
                     applied = manifests(args, plan) => applied,
-                    () = sup.token().cancelled() => Err(bootstrap::stopped(sup)),
+                    () = sup.token().cancelled() => Err(wait::stopped(sup)),
                 };
                 if let Err(e) = applied {
                     sup.fatal("the manifests were not applied");
@@ -141,7 +142,7 @@ impl Cluster {
         let id = tokio::select! {
             id = bootstrap::quorum(&client, &args.bucket, plan, layout, sup) => id?,
             // Whatever it waits for: a quorum without a majority answers nobody.
-            () = sup.token().cancelled() => return Err(bootstrap::stopped(sup)),
+            () = sup.token().cancelled() => return Err(wait::stopped(sup)),
         };
         let old = ready::old_sessions(&client, plan, |name| layout.is_gone(name), sup).await?;
         self.start_role(args, layout, &plan.bookies, sup, 1).await?;
@@ -163,7 +164,7 @@ impl Cluster {
             None => members.iter().try_for_each(|m| {
                 let mut spec = child::Spec { name: m.name.clone(), args: m.args() };
                 if args.secure {
-                    spec.args.extend(secure::Files::of(layout.root()).member_flags());
+                    spec.args.extend(secure_files::Files::of(layout.root()).member_flags());
                 }
                 child::run(&self.processes[role], layout.root(), spec, args.restart)
             }),
@@ -176,7 +177,7 @@ impl Cluster {
                             _ => here.start_brokers(members, sup, &self.metrics).await,
                         }
                     } => done,
-                    () = sup.token().cancelled() => Err(bootstrap::stopped(sup)),
+                    () = sup.token().cancelled() => Err(wait::stopped(sup)),
                 }
             }
         }
@@ -199,8 +200,8 @@ async fn manifests(args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
     let config = tidemill_client::ClientConfig::new([first.listen.to_string()]);
     let security = tidemill_client::Security::default().dialer(Dialer::to(Role::Broker));
     let client = tidemill_client::Client::connect_with(config, security).await;
-    let client = client.map_err(|e| commands::connect_failed(&e))?;
-    commands::manifest::apply_files(&client, &args.manifests).await
+    let client = client.map_err(|e| connect::failed(&e))?;
+    manifest::apply_files(&client, &args.manifests).await
 }
 
 fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {

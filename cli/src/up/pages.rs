@@ -3,11 +3,11 @@
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_runtime::Metrics;
 
-use super::plan::{Member, Plan};
-use crate::{
+use super::{
     args::UpArgs,
-    roles::{Role, broker::Broker},
+    plan::{Member, Plan},
 };
+use crate::roles::{broker::Broker, role::Role};
 
 /// Registers `tidemill_up_member{member, role, address, metrics} 1` for each member. `metrics` is the page of a member that
 /// is a process of its own; in one process the metrics of all members stand on the same page, and the label is empty.

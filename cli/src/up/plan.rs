@@ -2,10 +2,12 @@
 
 use std::net::SocketAddr;
 
-use super::{layout::Layout, listeners};
-use crate::{
+use tidemill_cli_common::error::CliError;
+
+use super::{
     args::{Setting, UpArgs},
-    error::CliError,
+    layout::Layout,
+    listeners,
 };
 
 /// A member to start.
@@ -57,7 +59,7 @@ impl Plan {
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
             keys.extend(args.bucket.broker_keys());
             if args.secure {
-                keys.extend(super::secure::Files::of(layout.root()).broker_keys());
+                keys.extend(super::secure_files::Files::of(layout.root()).broker_keys());
             }
             if args.http.ip().is_loopback() {
                 keys.push(("console".to_owned(), "actions".to_owned()));

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use tidemill_cli_common::error::CliError;
 use tidemill_meta_client::MetaClient;
 use tidemill_runtime::Supervisor;
 use tidemill_types::{
@@ -9,8 +10,7 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
-use super::{bootstrap::stopped, plan::Plan};
-use crate::error::CliError;
+use super::{plan::Plan, wait::stopped};
 
 /// Sessions that are there before bookies and brokers start: of processes that were killed. Those whose processes are
 /// `gone` for sure are ended here, because nobody else can know it before their TTL is over; the others say nothing about
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn only_sessions_of_own_processes_that_are_gone_are_ended() {
-        let planned = |name: &str, port: u16| super::super::plan::Member {
+        let planned = |name: &str, port: u16| crate::up::plan::Member {
             role: "broker",
             name: name.to_owned(),
             listen: ([127, 0, 0, 1], port).into(),

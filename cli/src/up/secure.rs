@@ -3,11 +3,17 @@
 use std::{
     fs, io,
     net::IpAddr,
-    path::{Path, PathBuf},
+    path::Path,
     time::{Duration, SystemTime},
 };
 
 use tidemill_certs::{Authority, KeyedCertificate};
+use tidemill_cli_common::{
+    error::CliError,
+    files::{self, PRIVATE, PUBLIC},
+    output,
+    tls::{ListenerCertificate, RoleCertificate},
+};
 use tidemill_runtime::net::tls::Mode;
 use tidemill_types::{
     ErrorCode,
@@ -15,44 +21,11 @@ use tidemill_types::{
     user::Secret,
 };
 
-use super::plan::Plan;
-use crate::{
-    args::UpArgs,
-    error::CliError,
-    files::{self, PRIVATE, PUBLIC},
-    output,
-    tls::{ListenerCertificate, RoleCertificate},
-};
+use super::{args::UpArgs, plan::Plan, secure_files::Files};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
 
-/// The files of a secure cluster.
-pub(super) struct Files {
-    tls: PathBuf,
-    ca: PathBuf,
-    token: PathBuf,
-}
-
 impl Files {
-    pub(super) fn of(root: &Path) -> Self {
-        Self { tls: root.join("tls"), ca: root.join("tls/ca.crt"), token: root.join("admin.token") }
-    }
-
-    /// The configuration of brokers.
-    pub(super) fn broker_keys(&self) -> [(String, String); 2] {
-        [("auth", "required".to_owned()), ("auth-admin-token-file", self.token.display().to_string())]
-            .map(|(key, value)| (key.to_owned(), value))
-    }
-
-    /// The flags of members that are processes of their own.
-    pub(super) fn member_flags(&self) -> [String; 3] {
-        [
-            format!("--tls-dir={}", self.tls.display()),
-            format!("--tls-client-ca-file={}", self.ca.display()),
-            "--http-tls=required".to_owned(),
-        ]
-    }
-
     /// Creates what is missing, issues a new certificate, and makes this process use it.
     pub(super) fn install(&self, args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
         self.create(&hosts(args, plan)).map_err(|e| {

@@ -6,12 +6,12 @@
 
 use std::time::Duration;
 
+use tidemill_cli_common::error::CliError;
 use tidemill_meta_client::{MemberChange, MetaClient, MetaError, MetaStatus, VoterInfo};
 use tidemill_runtime::Supervisor;
 use tidemill_types::ErrorCode;
 
-use super::bootstrap::{all_statuses, stopped};
-use crate::error::CliError;
+use super::wait::{all_statuses, stopped};
 
 const AGAIN: Duration = Duration::from_millis(100);
 

@@ -137,7 +137,7 @@ mod tests {
             [
                 "`tidemill-types` (layer 0) may not depend on `tidemill-proto` (layer 1)",
                 "`tidemill-broker` (layer 5) may not depend on `tidemill-bookie` (layer 5)",
-                "`tidemill-operator` (layer 5b) may not depend on `tidemill` (layer 5b)",
+                "`tidemill-operator` (layer 5e) may not depend on `tidemill` (layer 5e)",
             ]
         );
     }
@@ -151,7 +151,7 @@ mod tests {
         ];
         assert_eq!(
             found(&graph),
-            ["the tests of `tidemill-broker` (layer 5) may not depend on `tidemill` (layer 5b)"]
+            ["the tests of `tidemill-broker` (layer 5) may not depend on `tidemill` (layer 5e)"]
         );
     }
 

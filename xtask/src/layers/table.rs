@@ -17,7 +17,13 @@ pub(super) enum Layer {
     BrokerCore,
     /// 5: the roles and the client library. They never depend on each other.
     Roles,
-    /// 5b: what a user starts.
+    /// 5b: what the commands of the CLI share.
+    CliCommon,
+    /// 5c: the commands of the CLI that talk to a cluster.
+    CliCommands,
+    /// 5d: the benchmark commands, which read and write as the other commands do.
+    CliBench,
+    /// 5e: what a user starts.
     Binaries,
     /// 6: tests, benchmarks and the project's commands. They may use anything, each other too.
     Tools,
@@ -34,7 +40,10 @@ impl Layer {
             Self::PartitionLog => "4",
             Self::BrokerCore => "4b",
             Self::Roles => "5",
-            Self::Binaries => "5b",
+            Self::CliCommon => "5b",
+            Self::CliCommands => "5c",
+            Self::CliBench => "5d",
+            Self::Binaries => "5e",
             Self::Tools => "6",
         }
     }
@@ -65,6 +74,9 @@ impl Layer {
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs"
             | "tidemill-console" | "tidemill-meta" | "tidemill-client" => Self::Roles,
+            "tidemill-cli-common" => Self::CliCommon,
+            "tidemill-cli-admin" | "tidemill-cli-records" => Self::CliCommands,
+            "tidemill-cli-bench" => Self::CliBench,
             "tidemill" | "tidemill-operator" => Self::Binaries,
             "tidemill-sim"
             | "tidemill-sim-cache"

@@ -1,0 +1,232 @@
+//! `tidemill cluster`.
+
+use clap::Subcommand;
+use serde_json::json;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    global::Global,
+    table::{self, Output, Row},
+};
+use tidemill_client::v1;
+use tidemill_types::text::escape;
+
+use crate::cluster_init::{self, InitArgs};
+
+/// Below `tidemill cluster`.
+#[derive(Debug, Subcommand)]
+pub enum ClusterCommand {
+    /// Show the cluster's health: the quorum, members, partitions without an owner and under-replicated ledgers.
+    Status {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Say whether the cluster is healthy, and exit with code 1 if it is not.
+    Health {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List all members with their role, state and load.
+    Members {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Initialise the metadata quorum of a cluster whose roles were started by hand. Run this once.
+    Init(InitArgs),
+}
+
+/// Runs it.
+pub fn run(global: &Global, command: ClusterCommand) -> Result<(), CliError> {
+    match command {
+        ClusterCommand::Status { output } => asked(global, |s| print_status(output, s)),
+        ClusterCommand::Members { output } => asked(global, |s| print_members(output, s)),
+        ClusterCommand::Health { output } => crate::health::health(global, output),
+        ClusterCommand::Init(args) => cluster_init::run(global, &args),
+    }
+}
+
+fn asked(
+    global: &Global,
+    print: impl FnOnce(&v1::ClusterStatusResponse) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    connect::run(global, |client| async move {
+        print(&client.admin().cluster_status().await.map_err(|e| failed(&e))?)
+    })
+}
+
+fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliError> {
+    let count = |role: &str| {
+        let all = s.members.iter().filter(|m| m.role == role);
+        (all.clone().filter(|m| m.live).count(), all.count())
+    };
+    let (bookies, brokers) = (count("bookie"), count("broker"));
+    let leader = s.quorum.iter().find(|q| q.role == "leader");
+    let voters = || s.quorum.iter().filter(|q| q.voter);
+    let reachable = voters().filter(|q| q.reachable).count();
+    let text = format!(
+        "cluster:                   {}\nquorum:                    {reachable} of {} voters reachable, leader {}\nbookies:                   {} of {} live\nbrokers:                   {} of {} live\ntopics:                    {}\npartitions:                {} ({} without an owner)\nledgers:                   {} ({} with missing or unchecked replicas)\n",
+        s.cluster,
+        voters().count(),
+        leader.map_or("unknown", |l| l.address.as_str()),
+        bookies.0,
+        bookies.1,
+        brokers.0,
+        brokers.1,
+        s.topics,
+        s.partitions,
+        s.partitions_without_owner,
+        s.ledgers,
+        s.under_replicated,
+    ) + &quorum_text(s)
+        + &s.offload.as_ref().map(offload_text).unwrap_or_default()
+        + &repairs_text(s);
+    let value = json!({
+        "cluster": s.cluster,
+        "topics": s.topics,
+        "partitions": s.partitions,
+        "partitionsWithoutOwner": s.partitions_without_owner,
+        "ledgers": s.ledgers,
+        "underReplicated": s.under_replicated,
+        "quorumTimeMs": s.quorum_time_ms,
+        "repair": s.repair.as_ref().map(|r| json!({
+            "ledgers": r.ledgers, "oldestMs": r.oldest_ms, "bytes": r.bytes, "inProgress": r.in_progress,
+            "etaMs": r.eta_ms, "stuck": r.stuck, "unlinked": r.unlinked, "divergent": r.divergent,
+        })),
+        "offload": s.offload.as_ref().map(|o| json!({
+            "url": o.url, "healthy": o.healthy, "reason": o.reason, "error": o.error, "catalogMs": o.catalog_ms,
+            "restoredFrom": o.restored_from, "offsetsMoved": o.offsets_moved,
+        })),
+        "quorum": s.quorum.iter().map(|q| json!({
+            "address": q.address, "role": q.role, "term": q.term, "applied": q.applied, "reachable": q.reachable, "voter": q.voter,
+        })).collect::<Vec<_>>(),
+        "members": s.members.iter().map(member_json).collect::<Vec<_>>(),
+    });
+    table::object(form, &s.cluster, &text, &value)
+}
+
+fn offload_text(o: &v1::OffloadStatus) -> String {
+    let mut text = String::new();
+    if !o.url.is_empty() {
+        let catalog = if o.catalog_ms > 0 {
+            tidemill_cli_common::progress::time(o.catalog_ms)
+        } else {
+            "none".to_owned()
+        };
+        text += &format!("bucket:                    {} (newest catalog: {catalog})\n", o.url);
+    }
+    if !o.restored_from.is_empty() {
+        text += &format!(
+            "restored from:             {} ({} committed offsets moved back)\n",
+            o.restored_from, o.offsets_moved
+        );
+    }
+    if !o.error.is_empty() {
+        text += &format!("  the object store is not usable: {}\n", escape(&o.error));
+    }
+    text
+}
+
+/// Members of the quorum that are not what they should be.
+fn quorum_text(s: &v1::ClusterStatusResponse) -> String {
+    let odd = s.quorum.iter().filter(|q| !q.voter || !q.reachable);
+    odd.map(|q| match (q.voter, q.role.as_str()) {
+        (true, _) => format!("  voter {} is unreachable\n", q.address),
+        (false, "uninitialized") => format!("  {} is empty and does not vote\n", q.address),
+        (false, "unreachable") => format!("  {} is unreachable and does not vote\n", q.address),
+        (false, role) => format!("  {} is a {role} and does not vote\n", q.address),
+    })
+    .collect()
+}
+
+/// What is being repaired, how long it will take, and which bookies are on their way out.
+fn repairs_text(s: &v1::ClusterStatusResponse) -> String {
+    let mut text = match &s.repair {
+        None => "repairs:                   unknown, the quorum leader is unreachable\n".to_owned(),
+        Some(r) if r.ledgers == 0 => "repairs:                   nothing to do\n".to_owned(),
+        Some(r) => {
+            let age = age(s.quorum_time_ms, r.oldest_ms);
+            let eta = match r.eta_ms {
+                ms if ms < 0 => "not known yet".to_owned(),
+                ms => short(ms),
+            };
+            let stuck = match r.stuck {
+                0 => String::new(),
+                n => format!(", {n} of them are waiting for a writable bookie"),
+            };
+            format!(
+                "repairs:                   {} ledgers ({}) pending, the oldest for {age}, {} in progress, time left: {eta}{stuck}\n",
+                r.ledgers,
+                bytesize::ByteSize(r.bytes),
+                r.in_progress,
+            )
+        }
+    };
+    if let Some(r) = s.repair.as_ref() {
+        if r.divergent > 0 {
+            text.push_str(&format!(
+                "  {} ledgers have replicas that differ; the quorum leader's log lists them\n",
+                r.divergent
+            ));
+        }
+        if r.unlinked > 0 {
+            text.push_str(&format!("  {} orphaned ledgers are being removed\n", r.unlinked));
+        }
+    }
+    let odd = |m: &&v1::Member| m.role == "bookie" && !["rw", "retired"].contains(&m.state.as_str());
+    for m in s.members.iter().filter(odd) {
+        let needed = match m.load {
+            0 => "nothing needs it".to_owned(),
+            n => format!("{n} ledgers depend on it"),
+        };
+        let state = if m.state == "ro" { "read-only" } else { &m.state };
+        text.push_str(&format!("  {} ({}) is {state}: {needed}\n", escape(&m.name), m.id));
+    }
+    text
+}
+
+fn age(now_ms: i64, since_ms: i64) -> String {
+    short((now_ms - since_ms).max(0))
+}
+
+fn short(ms: i64) -> String {
+    let seconds = u64::try_from(ms.max(0)).unwrap_or(0).div_ceil(1_000);
+    humantime::format_duration(std::time::Duration::from_secs(seconds)).to_string()
+}
+
+fn member_json(m: &v1::Member) -> serde_json::Value {
+    json!({
+        "id": m.id, "role": m.role, "name": m.name, "address": m.address, "zone": m.zone, "state": m.state,
+        "live": m.live, "freeBytes": m.free_bytes, "load": m.load,
+    })
+}
+
+/// Room on its disks; a broker has none.
+fn free(m: &v1::Member) -> String {
+    if m.role == "bookie" { bytesize::ByteSize(m.free_bytes).to_string() } else { "-".to_owned() }
+}
+
+fn print_members(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliError> {
+    let mut members: Vec<&v1::Member> = s.members.iter().collect();
+    // bookie-2 before bookie-10.
+    members.sort_by_key(|m| (&m.role, m.name.len(), &m.name));
+    let rows = members
+        .into_iter()
+        .map(|m| Row {
+            name: m.name.clone(),
+            columns: vec![
+                m.name.clone(),
+                m.role.clone(),
+                m.state.clone(),
+                if m.live { "yes" } else { "no" }.to_owned(),
+                m.load.to_string(),
+                m.address.clone(),
+            ],
+            wide: vec![m.id.clone(), m.zone.clone(), free(m)],
+            json: member_json(m),
+        })
+        .collect();
+    table::print(form, &["NAME", "ROLE", "STATE", "LIVE", "LOAD", "ADDRESS"], &["ID", "ZONE", "FREE"], rows)
+}

@@ -1,0 +1,58 @@
+//! Asks before something irreversible.
+
+use std::io::{self, IsTerminal, Write};
+
+use clap::Args;
+use tidemill_cli_common::error::CliError;
+use tidemill_types::{ErrorCode, text::escape};
+
+/// Whether someone can see a question and answer it.
+pub(super) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Shows `consequence` and succeeds if the user answers yes.
+pub(super) fn ask(consequence: &str) -> Result<(), CliError> {
+    let mut answer = String::new();
+    write!(io::stderr(), "warning: {}\nContinue? [y/N] ", escape(consequence))
+        .and_then(|()| io::stdin().read_line(&mut answer))
+        .map_err(|e| failed(&e))?;
+    if matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+        Ok(())
+    } else {
+        Err(CliError::new("cancelled", "nothing was changed", ErrorCode::WrongState))
+    }
+}
+
+/// As [`ask`], inside the runtime. The question has its own thread, so that Ctrl-C can end the command without an answer.
+pub(super) async fn ask_async(consequence: String) -> Result<(), CliError> {
+    let (sender, answer) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new().spawn(move || sender.send(ask(&consequence))).map_err(|e| failed(&e))?;
+    answer.await.map_err(|e| failed(&e))?
+}
+
+fn failed(error: &impl std::fmt::Display) -> CliError {
+    CliError::new("cannot ask for confirmation", error.to_string(), ErrorCode::Internal)
+}
+
+/// `--yes`.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Sure {
+    /// Do not ask for confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Sure {
+    /// Asks on the terminal, unless `--yes` was given.
+    pub(super) fn ask(self, what: &str) -> Result<(), CliError> {
+        if self.yes {
+            return Ok(());
+        }
+        if !io::stdin().is_terminal() {
+            return Err(CliError::usage("confirmation required", what)
+                .help("add --yes to confirm without a terminal"));
+        }
+        ask(what)
+    }
+}

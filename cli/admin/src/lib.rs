@@ -1,0 +1,21 @@
+//! The commands of `tidemill` that manage and inspect a cluster. They spend their time waiting for responses.
+
+pub mod admin;
+pub mod bookie_drain;
+pub mod bookie_inspect;
+pub mod cluster;
+mod cluster_init;
+mod confirm;
+pub mod context;
+mod feature_level;
+pub mod group;
+mod health;
+pub mod ledger;
+pub mod manifest;
+pub mod metadata;
+pub mod offload;
+pub mod queue;
+pub mod top;
+pub mod topic;
+pub mod transaction;
+pub mod user;

@@ -1,0 +1,158 @@
+//! `apply`.
+
+use std::{path::PathBuf, time::Duration};
+
+use futures::future::LocalBoxFuture;
+use serde_json::json;
+use tidemill_cli_common::{
+    error::{CliError, Exit},
+    output,
+    table::{self, Output, Row},
+};
+use tidemill_client::Client;
+use tidemill_types::ErrorCode;
+
+use super::{
+    cluster, groups,
+    kind::Kind,
+    observe,
+    read::{self, Manifest},
+    topics::{self, Done},
+};
+
+/// Applies everything that can be; what was refused is told at the end.
+pub(super) async fn apply(
+    client: &Client,
+    manifests: &[Manifest],
+    dry_run: bool,
+    wait: Duration,
+    form: Output,
+) -> Result<(), CliError> {
+    cluster::warn(manifests);
+    let seen = observe::named(client, topics::names(manifests)).await?;
+    let plans = topics::plans(manifests, &seen, false);
+    for (m, plan) in &plans {
+        for warning in &plan.warnings {
+            output::note(&format!("warning: {}: {}: {warning}", m.at, m.full_name()));
+        }
+    }
+    let clusters = manifests.iter().filter(|m| m.kind() == Kind::Cluster).map(|m| (m, Done::Unchanged));
+    let mut done: Vec<(&Manifest, Done)> = clusters.collect();
+    done.extend(topics::apply(client, plans, dry_run, wait).await?);
+    done.extend(groups::apply(client, manifests, dry_run).await?);
+    print(&done, dry_run, form)?;
+    note_paused(&done);
+    refusals(&done, dry_run)
+}
+
+/// Names the objects that were skipped.
+pub(super) fn note_paused(done: &[(&Manifest, Done)]) {
+    for (m, _) in done.iter().filter(|(_, d)| *d == Done::Paused) {
+        output::note(&format!("note: {} is paused and was skipped", m.full_name()));
+    }
+}
+
+/// As `tidemill apply -f`, for `tidemill up -f`.
+pub fn apply_files<'a>(client: &'a Client, files: &'a [PathBuf]) -> LocalBoxFuture<'a, Result<(), CliError>> {
+    Box::pin(async move {
+        let manifests = read::all(files, false, "default")?;
+        apply(client, &manifests, false, Duration::from_secs(10), Output::Table).await
+    })
+}
+
+fn word(done: &Done) -> Option<&'static str> {
+    Some(match done {
+        Done::Created => "created",
+        Done::Configured(_) | Done::Undeleted => "configured",
+        Done::Unchanged | Done::Paused => "unchanged",
+        Done::Refused(..) => return None,
+    })
+}
+
+/// One line per object, in kubectl's words.
+fn print(done: &[(&Manifest, Done)], dry_run: bool, form: Output) -> Result<(), CliError> {
+    let suffix = if dry_run { " (dry run)" } else { "" };
+    if form == Output::Table || form == Output::Wide {
+        let lines: String = done
+            .iter()
+            .filter_map(|(m, d)| word(d).map(|w| format!("{} {w}{suffix}\n", m.full_name())))
+            .collect();
+        output::print(&lines)?;
+        for (m, _) in done.iter().filter(|(_, d)| *d == Done::Undeleted) {
+            output::note(&format!("note: {} was restored with its records", m.full_name()));
+        }
+        return Ok(());
+    }
+    let rows = done
+        .iter()
+        .map(|(m, d)| {
+            let (reason, message) = match d {
+                Done::Refused(reason, message) => (Some(reason.clone()), Some(message.clone())),
+                _ => (None, None),
+            };
+            let changes = if let Done::Configured(c) = d { c.clone() } else { Vec::new() };
+            Row {
+                name: m.full_name(),
+                columns: Vec::new(),
+                wide: Vec::new(),
+                json: json!({
+                    "kind": m.kind().full(),
+                    "name": m.name,
+                    "namespace": m.namespace,
+                    "result": word(d).unwrap_or("refused"),
+                    "dryRun": dry_run,
+                    "changes": changes,
+                    "reason": reason,
+                    "message": message,
+                }),
+            }
+        })
+        .collect();
+    table::print(form, &[], &[], rows)
+}
+
+/// All refusals in one error, with the exit code of the worst.
+pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), CliError> {
+    let refused: Vec<(&Manifest, &str, &str)> = done
+        .iter()
+        .filter_map(|(m, d)| match d {
+            Done::Refused(reason, message) => Some((*m, reason.as_str(), message.as_str())),
+            _ => None,
+        })
+        .collect();
+    let Some((first, reason, _)) = refused.first() else { return Ok(()) };
+    let kind = first.kind();
+    let code = match *reason {
+        "InvalidSpec" | "PartitionsShrink" => ErrorCode::InvalidArgument,
+        "Unsupported" => ErrorCode::Unsupported,
+        "Tombstoned" => ErrorCode::TopicTombstoned,
+        "Conflict" if kind == Kind::ConsumerGroup => ErrorCode::GroupClaimed,
+        "WaitingForEmptyGroup" => ErrorCode::GroupNotEmpty,
+        "WaitingForTopic" => ErrorCode::UnknownTopic,
+        "Conflict" | "Exists" => ErrorCode::TopicClaimed,
+        "NotEmpty" => ErrorCode::TopicNotEmpty,
+        _ => ErrorCode::QuorumUnavailable,
+    };
+    let exit = if refused.iter().any(|(_, r, _)| *r == "ClusterUnavailable") {
+        Exit::Failed
+    } else {
+        Exit::Conflict
+    };
+    let lines: Vec<String> = refused
+        .iter()
+        .map(|(m, reason, message)| format!("{} ({}): {reason}: {message}", m.full_name(), m.at))
+        .collect();
+    let error = match &lines[..] {
+        [one] => {
+            let (what, why) = one.split_once(": ").unwrap_or(("apply", one));
+            CliError::new(what, why, code)
+        }
+        many => CliError::new("manifests", format!("{} objects were rejected:", many.len()), code).list(many),
+    };
+    let help = match (dry_run, done.len() > refused.len()) {
+        (true, _) => "nothing was changed; fix the cause and retry",
+        (false, true) => "the other objects were processed; fix the cause and run the command again",
+        (false, false) => "fix the cause and run the command again",
+    };
+    Err(error.exit(exit).help(help))
+}

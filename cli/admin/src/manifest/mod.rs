@@ -1,0 +1,174 @@
+//! `tidemill apply|get|describe|delete|diff`: the manifests of Kubernetes against a cluster without it, planned by the operator's
+//! own code.
+
+mod apply;
+mod cluster;
+mod delete;
+mod describe;
+mod diff;
+mod documents;
+mod folders;
+mod get;
+mod groups;
+mod kind;
+mod normalise;
+mod observe;
+mod read;
+mod show;
+mod topics;
+mod watch;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use tidemill_cli_common::{connect, error::CliError, global::Global, table::Output};
+
+pub use self::apply::apply_files;
+/// Where manifests come from.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Files {
+    /// Manifest file, directory of .yaml, .yml and .json files, or - for standard input. Repeatable.
+    #[arg(short = 'f', long = "filename", required = true, value_name = "FILE|DIR|-")]
+    pub(crate) files: Vec<PathBuf>,
+    /// Also read the subdirectories of directories.
+    #[arg(short = 'R', long)]
+    pub(crate) recursive: bool,
+    /// Namespace for manifests that do not set one.
+    #[arg(short = 'n', long, default_value = "default")]
+    pub(crate) namespace: String,
+}
+
+/// `tidemill apply`.
+#[derive(Debug, Args)]
+pub struct ApplyArgs {
+    #[command(flatten)]
+    files: Files,
+    /// Show what would happen without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    /// How long to wait for every partition to get an owner, at most 30s.
+    #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
+    wait: std::time::Duration,
+    /// Output format.
+    #[arg(long, short, value_enum, default_value = "table")]
+    output: Output,
+}
+
+/// `tidemill get`.
+#[derive(Debug, Args)]
+pub struct GetArgs {
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
+    #[arg(value_name = "KIND[/NAME]")]
+    kind: String,
+    /// Object names.
+    names: Vec<String>,
+    /// Namespace of the objects.
+    #[arg(short = 'n', long, default_value = "default")]
+    namespace: String,
+    /// Keep running, and print each object again when it changes.
+    #[arg(long, short)]
+    watch: bool,
+    /// Output format.
+    #[arg(long, short, value_enum, default_value = "table")]
+    output: Output,
+}
+
+/// `tidemill describe`.
+#[derive(Debug, Args)]
+pub struct DescribeArgs {
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
+    #[arg(value_name = "KIND[/NAME]")]
+    kind: String,
+    /// Object names.
+    names: Vec<String>,
+    /// Namespace of the objects.
+    #[arg(short = 'n', long, default_value = "default")]
+    namespace: String,
+}
+
+/// `tidemill delete`.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    /// Kind of object: topic or consumergroup, optionally followed by /NAME.
+    #[arg(value_name = "KIND[/NAME]", required_unless_present = "files")]
+    kind: Option<String>,
+    /// Object names.
+    names: Vec<String>,
+    /// Delete the objects in these manifests, following their deletionPolicy and purgeAfter. Repeatable. [default:
+    /// none]
+    #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", conflicts_with = "kind")]
+    files: Vec<PathBuf>,
+    /// Also read the subdirectories of directories.
+    #[arg(short = 'R', long)]
+    recursive: bool,
+    /// Namespace for manifests that do not set one.
+    #[arg(short = 'n', long, default_value = "default")]
+    namespace: String,
+    /// How long a topic that is deleted by name keeps its records.
+    #[arg(long, default_value = "72h", value_parser = tidemill_types::units::parse_duration)]
+    purge_after: std::time::Duration,
+    /// Show what would happen without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// `tidemill diff`.
+#[derive(Debug, Args)]
+pub struct DiffArgs {
+    #[command(flatten)]
+    files: Files,
+}
+
+/// `tidemill apply`.
+#[expect(clippy::needless_pass_by_value, reason = "what the command line gave is used up here")]
+pub fn apply(global: &Global, args: ApplyArgs) -> Result<(), CliError> {
+    // Nothing is asked of a cluster for manifests that are wrong.
+    let manifests = read::all(&args.files.files, args.files.recursive, &args.files.namespace)?;
+    connect::run(global, |client| async move {
+        apply::apply(&client, &manifests, args.dry_run, args.wait, args.output).await
+    })
+}
+
+/// `tidemill diff`.
+#[expect(clippy::needless_pass_by_value, reason = "what the command line gave is used up here")]
+pub fn diff(global: &Global, args: DiffArgs) -> Result<(), CliError> {
+    let manifests = read::all(&args.files.files, args.files.recursive, &args.files.namespace)?;
+    connect::run(global, |client| async move { diff::diff(&client, &manifests).await })
+}
+
+/// `tidemill get`.
+pub fn get(global: &Global, args: GetArgs) -> Result<(), CliError> {
+    let (kind, names) = kind::parse(&args.kind, args.names)?;
+    connect::run(global, |client| async move {
+        if args.watch {
+            return watch::watch(&client, kind, &names, &args.namespace, args.output).await;
+        }
+        let (heads, wide_heads, rows) = get::listing(&client, kind, &names, &args.namespace).await?;
+        tidemill_cli_common::table::print(args.output, heads, wide_heads, rows)
+    })
+}
+
+/// `tidemill describe`.
+pub fn describe(global: &Global, args: DescribeArgs) -> Result<(), CliError> {
+    let (kind, names) = kind::parse(&args.kind, args.names)?;
+    connect::run(
+        global,
+        |client| async move { describe::describe(&client, kind, &names, &args.namespace).await },
+    )
+}
+
+/// `tidemill delete`.
+pub fn delete(global: &Global, args: DeleteArgs) -> Result<(), CliError> {
+    if let Some(kind) = &args.kind {
+        let (kind, names) = kind::parse(kind, args.names)?;
+        if names.is_empty() {
+            return Err(CliError::usage("delete", "a name is required")
+                .help("for example: tidemill delete topic orders"));
+        }
+        return connect::run(global, |client| async move {
+            delete::named(&client, kind, &names, &args.namespace, args.purge_after, args.dry_run).await
+        });
+    }
+    let manifests = read::all(&args.files, args.recursive, &args.namespace)?;
+    connect::run(global, |client| async move { delete::manifests(&client, &manifests, args.dry_run).await })
+}

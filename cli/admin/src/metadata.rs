@@ -1,0 +1,164 @@
+//! `tidemill admin metadata`: backups of the metadata quorum.
+
+use std::{
+    fs::File,
+    io::BufReader,
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use clap::Subcommand;
+use futures::future::BoxFuture;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::{CliError, unreadable},
+    global::Global,
+    output, progress,
+    store::{StoreArgs, store_failed},
+};
+use tidemill_meta_client::{MetaClient, MetaClientConfig, MetaError};
+use tidemill_metadata::State;
+use tidemill_offload::Location;
+use tidemill_runtime::{Health, Supervisor};
+use tidemill_types::{ClusterId, ErrorCode, restore::ImportScope};
+
+use crate::confirm::Sure;
+
+const RESTORE: &str = "restore the metadata";
+
+/// Below `tidemill admin metadata`.
+#[derive(Debug, Subcommand)]
+pub enum MetadataCommand {
+    /// Write a snapshot of the metadata quorum to a file.
+    Export {
+        /// The file to write. An existing one is replaced only by a complete snapshot.
+        file: PathBuf,
+        /// Addresses of the quorum's members. [default: those that --server reports]
+        #[arg(long, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]")]
+        meta: Vec<String>,
+    },
+    /// Rebuild a lost quorum from a backup, while all bookies and brokers are stopped. Changes after the backup are lost.
+    Restore {
+        /// A file from `admin metadata export`, or the cluster's bucket or folder, whose newest catalog is used.
+        #[arg(value_name = "FILE|URL")]
+        backup: String,
+        /// Addresses of all members of the new quorum (1, 3 or 5). They must be running and empty.
+        #[arg(long, required = true, value_delimiter = ',', value_name = "HOST:PORT[,HOST:PORT]")]
+        meta: Vec<String>,
+        /// How to reach the bucket.
+        #[command(flatten)]
+        store: StoreArgs,
+        /// Confirmation.
+        #[command(flatten)]
+        sure: Sure,
+    },
+}
+
+/// Runs it.
+pub(super) fn run(global: &Global, command: MetadataCommand) -> Result<(), CliError> {
+    connect::run_without_client(global, async {
+        let sup = Supervisor::new(Health::new());
+        let quorum = |addresses| {
+            MetaClient::connect(
+                MetaClientConfig { give_up_after: global.timeout, ..MetaClientConfig::new(addresses) },
+                &sup,
+            )
+        };
+        let text = match command {
+            MetadataCommand::Export { file, mut meta } => {
+                if meta.is_empty() {
+                    let client = connect::open(global).await?;
+                    // A cluster that authenticates its clients always has mutual TLS between the roles.
+                    if global.role.tls_dir.is_none()
+                        && client.users().whoami().await.is_ok_and(|me| me.method != "none")
+                    {
+                        return Err(CliError::usage(
+                            "export the metadata",
+                            "the quorum accepts only a role's certificate",
+                        )
+                        .help(
+                            "pass --tls-dir, such as tidemill-data/tls, or run the command in a broker's pod",
+                        ));
+                    }
+                    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
+                    meta = status.quorum.into_iter().map(|member| member.address).collect();
+                }
+                export(&quorum(meta), &file).await?
+            }
+            MetadataCommand::Restore { backup, meta, store, sure } => {
+                let state = load(&backup, &store).await?;
+                let summary = summary(&state);
+                sure.ask(&format!("this restores {summary}; all bookies and brokers must be stopped"))?;
+                restore(&quorum(meta.clone()), &meta, state).await?;
+                format!("restored {summary}; start the bookies, then the brokers\n")
+            }
+        };
+        sup.stop().await;
+        output::print(&text)
+    })
+}
+
+async fn export(quorum: &MetaClient, file: &Path) -> Result<String, CliError> {
+    const WHAT: &str = "export the metadata";
+    let bytes = quorum.export().await.map_err(|e| CliError::new(WHAT, e.to_string(), e.code()))?.bytes;
+    let state = State::decode(&bytes).map_err(|e| CliError::new(WHAT, e.to_string(), ErrorCode::Corrupt))?;
+    // A backup holds the users' SQS secret keys.
+    tidemill_cli_common::files::replace(file, &bytes, tidemill_cli_common::files::PRIVATE)
+        .map_err(|e| CliError::usage(format!("write {}", file.display()), e.to_string()))?;
+    Ok(format!("wrote {} to {}\n", summary(&state), file.display()))
+}
+
+/// Describes a backup in a few words.
+pub fn summary(state: &State) -> String {
+    format!(
+        "the metadata of cluster {} as of {} ({} topics, {} ledgers)",
+        state.cluster().map_or_else(|| "?".to_owned(), |id| id.to_string()),
+        progress::time(state.wall_ms()),
+        state.topics().count(),
+        state.ledgers().count(),
+    )
+}
+
+/// Reads a backup from a file, or from the newest catalog under a prefix.
+pub fn load<'a>(backup: &'a str, store: &'a StoreArgs) -> BoxFuture<'a, Result<State, CliError>> {
+    Box::pin(async move {
+        let path = Path::new(backup);
+        let decoded = if backup.contains("://") || path.is_dir() {
+            let location: Location = backup.parse().map_err(|e| CliError::usage(RESTORE, format!("{e}")))?;
+            let store = store.open(&location)?;
+            let key = store.latest_catalog().await.map_err(|e| store_failed(&location, &e))?;
+            let key =
+                key.ok_or_else(|| CliError::usage(RESTORE, format!("there is no catalog in {location}")))?;
+            State::decode(&store.get_catalog(key).await.map_err(|e| store_failed(&location, &e))?.snapshot)
+        } else {
+            State::read_from(BufReader::new(File::open(path).map_err(|e| unreadable(path, &e))?))
+        };
+        decoded.map_err(|e| CliError::new(format!("read {backup}"), e.to_string(), ErrorCode::Corrupt))
+    })
+}
+
+/// Creates a quorum of the empty members at `addresses`, with the cluster ID and the state of the backup.
+pub fn restore<'a>(
+    quorum: &'a MetaClient,
+    addresses: &'a [String],
+    mut state: State,
+) -> BoxFuture<'a, Result<ClusterId, CliError>> {
+    Box::pin(async move {
+        let failed = |e: MetaError| CliError::new(RESTORE, e.to_string(), e.code());
+        let cluster =
+            state.cluster().ok_or_else(|| CliError::usage(RESTORE, "the backup is of an empty quorum"))?;
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        state.prepare_quorum_restore(i64::try_from(now.as_millis()).unwrap_or(0));
+        let bytes = state
+            .snapshot()
+            .encode()
+            .map_err(|e| CliError::new(RESTORE, e.to_string(), ErrorCode::Internal))?;
+        quorum.initialize(cluster, addresses).await.map_err(failed)?;
+        quorum.import(&bytes, ImportScope::Quorum).await.map_err(failed)?.map_err(|rejection| {
+            CliError::new(RESTORE, rejection.to_string(), ErrorCode::Conflict).help(
+                "stop all bookies and brokers, and start the quorum's members with empty data directories",
+            )
+        })?;
+        Ok(cluster)
+    })
+}

@@ -1,0 +1,204 @@
+//! `tidemill queue`.
+
+mod numbers;
+mod receive;
+mod settings;
+mod show;
+mod work;
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    global::Global,
+    output,
+    table::Output,
+};
+use tidemill_client::{Client, Settlement};
+use tidemill_types::units::parse_duration;
+
+pub use self::work::{WorkArgs, run as work};
+use self::{
+    numbers::total,
+    settings::{CreateArgs, SettingsArgs},
+};
+use crate::confirm;
+
+/// The commands that make one request.
+#[derive(Debug, Subcommand)]
+pub enum Request {
+    /// Create a queue, with a topic of the same name unless --topic is given.
+    Create(CreateArgs),
+    /// Change a queue's settings.
+    Alter {
+        /// Queue name.
+        name: String,
+        /// The settings to change.
+        #[command(flatten)]
+        settings: SettingsArgs,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List queues with their message counts.
+    List {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Show a queue's settings and message counts.
+    Describe {
+        /// Queue name.
+        name: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Lease messages and print them with their receipts.
+    Receive(receive::ReceiveArgs),
+    /// Acknowledge messages, which removes them from the queue.
+    Ack(Receipts),
+    /// Give messages back, so that they are delivered again.
+    Release {
+        /// The queue and its deliveries.
+        #[command(flatten)]
+        receipts: Receipts,
+        /// How long the messages stay invisible. [default: the queue's backoff]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        delay: Option<Duration>,
+        /// Why the work failed, which is kept for the dead letter. [default: none]
+        #[arg(long, value_name = "TEXT")]
+        error: Option<String>,
+    },
+    /// Move messages to the dead-letter topic at once, or drop them if the queue has none.
+    Reject {
+        /// The queue and its deliveries.
+        #[command(flatten)]
+        receipts: Receipts,
+        /// Why the messages cannot be processed, which is kept for the dead letter. [default: none]
+        #[arg(long, value_name = "TEXT")]
+        error: Option<String>,
+    },
+    /// Extend the leases of messages.
+    Extend {
+        /// The queue and its deliveries.
+        #[command(flatten)]
+        receipts: Receipts,
+        /// The leases end this long from now. [default: the queue's lease duration]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        lease: Option<Duration>,
+    },
+    /// Remove all messages from a queue. On a terminal, this asks for confirmation.
+    Purge(Confirmed),
+    /// Move messages from a dead-letter queue back to the queues that gave them up.
+    Redrive {
+        /// Name of the dead-letter queue.
+        name: String,
+        /// Move them to this queue instead. [default: each message's origin]
+        #[arg(long, value_name = "QUEUE")]
+        to: Option<String>,
+        /// Maximum number of messages to move. [default: all]
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+        max: Option<u64>,
+    },
+    /// Delete a queue, and its topic if that was created with it. On a terminal, this asks for confirmation.
+    Delete(Confirmed),
+}
+
+/// Deliveries of one queue.
+#[derive(Debug, Args)]
+pub struct Receipts {
+    /// Queue name.
+    name: String,
+    /// Receipts, as `queue receive` prints them.
+    #[arg(required = true, value_name = "RECEIPT")]
+    receipt: Vec<String>,
+}
+
+/// A queue that loses its messages.
+#[derive(Debug, Args)]
+pub struct Confirmed {
+    /// Queue name.
+    name: String,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+async fn execute(client: Client, request: Request) -> Result<(), CliError> {
+    let queues = client.queues();
+    match request {
+        Request::Create(args) => {
+            let output = args.output;
+            show::definition(output, &queues.create(args.request()?).await.map_err(|e| failed(&e))?)
+        }
+        Request::Alter { name, settings, output } => {
+            let changes = settings.pairs();
+            if changes.is_empty() {
+                return Err(CliError::usage("queue alter", "no change was given")
+                    .help("`tidemill queue alter --help` lists the settings"));
+            }
+            show::definition(output, &queues.alter(&name, changes).await.map_err(|e| failed(&e))?)
+        }
+        Request::List { output } => show::list(&queues, output).await,
+        Request::Describe { name, output } => {
+            show::describe(output, &queues.describe(&name).await.map_err(|e| failed(&e))?)
+        }
+        Request::Receive(args) => receive::run(&queues, args).await,
+        Request::Ack(receipts) => receipts.settle(&client, Settlement::Acknowledge).await,
+        Request::Release { receipts, delay, error } => {
+            receipts.settle(&client, Settlement::Release { delay, error: error.unwrap_or_default() }).await
+        }
+        Request::Reject { receipts, error } => {
+            receipts.settle(&client, Settlement::Reject { error: error.unwrap_or_default() }).await
+        }
+        Request::Extend { receipts, lease } => receipts.settle(&client, Settlement::Extend(lease)).await,
+        Request::Purge(queue) => {
+            queue.confirm(&client, "purges").await?;
+            let purged = queues.purge(&queue.name).await.map_err(|e| failed(&e))?;
+            output::print(&format!("queue {}: {purged} messages purged\n", queue.name))
+        }
+        Request::Redrive { name, to, max } => {
+            let moved = queues.redrive(&name, to.as_deref(), max).await.map_err(|e| failed(&e))?;
+            output::print(&format!("queue {name}: {moved} messages moved\n"))
+        }
+        Request::Delete(queue) => {
+            queue.confirm(&client, "deletes").await?;
+            queues.delete(&queue.name).await.map_err(|e| failed(&e))?;
+            output::print(&format!("queue {} deleted\n", queue.name))
+        }
+    }
+}
+
+impl Receipts {
+    async fn settle(self, client: &Client, settlement: Settlement) -> Result<(), CliError> {
+        let total = self.receipt.len();
+        let refused =
+            client.queues().settle_all(&self.name, self.receipt, settlement).await.map_err(|e| failed(&e))?;
+        let Some((_, first)) = refused.first() else { return Ok(()) };
+        if total == 1 {
+            return Err(failed(first));
+        }
+        let problems: Vec<_> =
+            refused.iter().map(|(i, e)| format!("receipt {} of {total}: {e}", i + 1)).collect();
+        Err(failed(first).list(&problems).help("the receipts that are not listed were accepted"))
+    }
+}
+
+impl Confirmed {
+    async fn confirm(&self, client: &Client, verb: &str) -> Result<(), CliError> {
+        if self.yes || !confirm::is_interactive() {
+            return Ok(());
+        }
+        let queue = client.queues().describe(&self.name).await.map_err(|e| failed(&e))?;
+        let messages = total(&queue.counts.unwrap_or_default());
+        confirm::ask_async(format!("this {verb} queue {}, which holds {messages} messages", self.name)).await
+    }
+}
+
+/// Runs a command that makes one request.
+pub fn run(global: &Global, request: Request) -> Result<(), CliError> {
+    connect::run(global, |client| execute(client, request))
+}

@@ -1,0 +1,140 @@
+//! The flags that define a queue.
+
+use std::collections::HashMap;
+
+use clap::Args;
+use tidemill_cli_common::{error::CliError, from, table::Output, values::key_value};
+use tidemill_client::{Start, v1};
+use tidemill_types::units::parse_millis;
+
+use crate::topic::config::plain_value;
+
+/// `tidemill queue create`.
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// Queue name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
+    name: String,
+    /// Deliver messages with the same key in order, to one worker at a time.
+    #[arg(long)]
+    fifo: bool,
+    /// Existing topics to read, comma-separated or repeated. [default: a new topic with the queue's name]
+    #[arg(long, value_name = "TOPIC", value_delimiter = ',', conflicts_with_all = ["partitions", "config"])]
+    topic: Vec<String>,
+    /// Where to start in existing topics: earliest, latest, or a time such as -1h. [default: earliest]
+    #[arg(long, value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
+    from: Option<from::From>,
+    /// Number of partitions of the new topic. It does not limit the number of workers.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    partitions: u32,
+    /// Set a configuration key of the new topic. Repeatable. [default: none]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    config: Vec<(String, String)>,
+    #[command(flatten)]
+    settings: SettingsArgs,
+    /// Succeed if the queue already exists with the same settings.
+    #[arg(long)]
+    if_not_exists: bool,
+    /// Output format.
+    #[arg(long, short, value_enum, default_value = "table")]
+    pub(super) output: Output,
+}
+
+/// The settings that can be changed later.
+#[derive(Debug, Args)]
+pub struct SettingsArgs {
+    /// How long a worker holds a message before it is delivered again, up to 12h. [default: 30s for a new queue]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    lease: Option<u64>,
+    /// Give a message up when it has had this many deliveries. [default: 5 with --dead-letter, otherwise no limit]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    max_deliveries: Option<u32>,
+    /// Move rejected messages, and those that reach the delivery limit, to this topic. `queue create` makes it a new queue if it does not exist.
+    /// [default: they are dropped]
+    #[arg(long, value_name = "TOPIC", alias = "dead-letter-topic")]
+    dead_letter: Option<String>,
+    /// How long a released message stays invisible. [default: 0 for a new queue]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    backoff: Option<u64>,
+    /// Double the backoff with each delivery, up to this limit. [default: it does not grow]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    max_backoff: Option<u64>,
+    /// Delay of messages that have none of their own. [default: 0 for a new queue]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    delay: Option<u64>,
+    /// Age at which every message expires. [default: never]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    ttl: Option<u64>,
+    /// How long a deduplication id is remembered, 1s to 24h. [default: 5m for a FIFO queue, otherwise none]
+    #[arg(long, value_name = "DURATION", value_parser = parse_millis)]
+    dedup_window: Option<u64>,
+    /// Use a hash of the body for messages without a deduplication id.
+    #[arg(long)]
+    dedup_content: bool,
+    /// Take only records whose key matches a pattern, such as orders.*.eu. `*` is one word, `#` any number of words.
+    /// Repeatable. [default: all records]
+    #[arg(long, value_name = "PATTERN")]
+    filter_key: Vec<String>,
+    /// Take only records with this header value. Repeatable. [default: all records]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    filter_header: Vec<(String, String)>,
+    /// Set any queue setting, or reset it with an empty value. Repeatable. [default: none]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    set: Vec<(String, String)>,
+}
+
+fn setting(text: &str) -> Result<(String, String), String> {
+    let (key, value) = key_value(text)?;
+    let value = plain_value(&key, &value)?;
+    Ok((key, value))
+}
+
+impl SettingsArgs {
+    pub(super) fn pairs(self) -> HashMap<String, String> {
+        let number = |value: Option<u64>| value.map(|n| n.to_string());
+        let flags = [
+            ("queue.lease.ms", number(self.lease)),
+            ("queue.max.deliveries", number(self.max_deliveries.map(u64::from))),
+            ("queue.dead.letter.topic", self.dead_letter),
+            ("queue.backoff.ms", number(self.backoff)),
+            ("queue.max.backoff.ms", number(self.max_backoff)),
+            ("queue.delay.ms", number(self.delay)),
+            ("queue.ttl.ms", number(self.ttl)),
+            ("queue.dedup.window.ms", number(self.dedup_window)),
+            ("queue.dedup.content", self.dedup_content.then(|| "true".to_owned())),
+            ("queue.filter.key", (!self.filter_key.is_empty()).then(|| self.filter_key.join(","))),
+        ];
+        let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
+        let headers = self
+            .filter_header
+            .into_iter()
+            .map(|(name, value)| (format!("queue.filter.header.{name}"), value));
+        self.set.into_iter().chain(flags).chain(headers).collect()
+    }
+}
+
+impl CreateArgs {
+    pub(super) fn request(self) -> Result<v1::CreateQueueRequest, CliError> {
+        let at = match self.from.map(|from| from.start) {
+            None => None,
+            Some(Start::Earliest) => Some(v1::start_at::At::Earliest(true)),
+            Some(Start::Latest) => Some(v1::start_at::At::Latest(true)),
+            Some(Start::Timestamp(ms)) => Some(v1::start_at::At::TimestampMs(ms)),
+            Some(Start::Offset(_)) => {
+                return Err(CliError::usage("--from", "expected earliest, latest or a time, not an offset"));
+            }
+        };
+        let mut settings = self.settings.pairs();
+        if !self.topic.is_empty() {
+            settings.insert("queue.topics".to_owned(), self.topic.join(","));
+        }
+        Ok(v1::CreateQueueRequest {
+            name: self.name,
+            fifo: self.fifo,
+            settings,
+            partitions: if self.topic.is_empty() { self.partitions } else { 0 },
+            topic_config: self.config.into_iter().collect(),
+            start_at: at.map(|at| v1::StartAt { at: Some(at) }),
+            if_not_exists: self.if_not_exists,
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! Prints queues.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use serde_json::{Value, json};
+use tidemill_cli_common::{
+    connect::failed,
+    error::CliError,
+    from::now_ms,
+    table::{self, Output, Row},
+};
+use tidemill_client::{ErrorCode, Queues, v1};
+use tidemill_types::{text::escape, units::format_millis};
+
+/// Queues that `list` describes at once.
+const CONCURRENCY: usize = 16;
+
+fn kind(queue: &v1::Queue) -> &'static str {
+    if queue.fifo { "fifo" } else { "standard" }
+}
+
+fn or_none(text: &str) -> String {
+    if text.is_empty() { "none" } else { text }.to_owned()
+}
+
+fn max_deliveries(queue: &v1::Queue) -> String {
+    match queue.max_deliveries {
+        0 => "unlimited".to_owned(),
+        limit => limit.to_string(),
+    }
+}
+
+fn age_ms(counts: &v1::QueueCounts) -> Option<u64> {
+    counts.oldest_ms.map(|ms| u64::try_from(now_ms() - ms).unwrap_or(0))
+}
+
+fn age(counts: &v1::QueueCounts) -> String {
+    age_ms(counts).map_or_else(|| "none".to_owned(), |ms| format_millis(ms / 1_000 * 1_000))
+}
+
+fn json_of(queue: &v1::Queue) -> Value {
+    let mut value = json!({
+        "name": queue.name,
+        "fifo": queue.fifo,
+        "topics": queue.topics,
+        "partitions": queue.partitions,
+        "leaseMs": queue.lease_ms,
+        "maxDeliveries": (queue.max_deliveries > 0).then_some(queue.max_deliveries),
+        "deadLetterTopic": (!queue.dead_letter_topic.is_empty()).then_some(&queue.dead_letter_topic),
+        "settings": queue.settings.iter().collect::<BTreeMap<_, _>>(),
+    });
+    if let Some(counts) = &queue.counts {
+        value["available"] = json!(counts.available + counts.unread);
+        value["inFlight"] = json!(counts.in_flight);
+        value["delayed"] = json!(counts.delayed);
+        value["moving"] = json!(counts.moving);
+        value["oldestAgeMs"] = json!(age_ms(counts));
+        value["acknowledged"] = json!(counts.acknowledged);
+        value["deadLettered"] = json!(counts.dead_lettered);
+        value["dropped"] = json!(counts.dropped);
+    }
+    value
+}
+
+/// Prints a queue that was created or changed.
+pub(super) fn definition(form: Output, queue: &v1::Queue) -> Result<(), CliError> {
+    let row = vec![
+        queue.name.clone(),
+        kind(queue).to_owned(),
+        format_millis(queue.lease_ms.into()),
+        max_deliveries(queue),
+        or_none(&queue.dead_letter_topic),
+    ];
+    let text = table::columns(&["NAME", "TYPE", "LEASE", "MAX-DELIVERIES", "DEAD-LETTER"], vec![row]);
+    table::object(form, &queue.name, &text, &json_of(queue))
+}
+
+pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> {
+    let described = |queue: v1::Queue| async move {
+        if form == Output::Name {
+            return Ok(Some(queue));
+        }
+        match queues.describe(&queue.name).await {
+            Err(e) if e.code == Some(ErrorCode::UnknownQueue) => Ok(None),
+            other => other.map(Some).map_err(|e| failed(&e)),
+        }
+    };
+    let all = queues.list().await.map_err(|e| failed(&e))?;
+    let all: Vec<_> = stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
+    let row = |queue: &v1::Queue| {
+        let counts = queue.counts.unwrap_or_default();
+        Row {
+            name: queue.name.clone(),
+            columns: vec![
+                queue.name.clone(),
+                kind(queue).to_owned(),
+                (counts.available + counts.unread).to_string(),
+                counts.in_flight.to_string(),
+                counts.delayed.to_string(),
+                age(&counts),
+            ],
+            wide: vec![queue.topics.join(","), or_none(&queue.dead_letter_topic)],
+            json: json_of(queue),
+        }
+    };
+    let heads = ["NAME", "TYPE", "AVAILABLE", "IN-FLIGHT", "DELAYED", "OLDEST"];
+    table::print(form, &heads, &["TOPICS", "DEAD-LETTER"], all.iter().flatten().map(row).collect())
+}
+
+pub(super) fn describe(form: Output, queue: &v1::Queue) -> Result<(), CliError> {
+    let counts = queue.counts.unwrap_or_default();
+    let lines = [
+        ("name", queue.name.clone()),
+        ("type", kind(queue).to_owned()),
+        ("topics", or_none(&queue.topics.join(", "))),
+        ("partitions", queue.partitions.to_string()),
+        ("lease", format_millis(queue.lease_ms.into())),
+        ("max deliveries", max_deliveries(queue)),
+        ("dead-letter topic", or_none(&queue.dead_letter_topic)),
+        ("available", (counts.available + counts.unread).to_string()),
+        ("in flight", counts.in_flight.to_string()),
+        ("delayed", counts.delayed.to_string()),
+        ("waiting to be moved", counts.moving.to_string()),
+        ("oldest message", age(&counts)),
+        ("acknowledged", counts.acknowledged.to_string()),
+        ("dead letters", counts.dead_lettered.to_string()),
+        ("dropped", counts.dropped.to_string()),
+    ];
+    let mut text: String =
+        lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
+    if !queue.settings.is_empty() {
+        text.push_str("settings:\n");
+    }
+    for (key, value) in queue.settings.iter().collect::<BTreeMap<_, _>>() {
+        text.push_str(&format!("  {}={}\n", escape(key), escape(value)));
+    }
+    table::object(form, &queue.name, &text, &json_of(queue))
+}

@@ -1,0 +1,254 @@
+//! `tidemill topic`.
+
+mod changes;
+mod compaction;
+pub(super) mod config;
+mod copies;
+mod extent;
+mod ownership;
+mod remove;
+mod tiers;
+
+use clap::Subcommand;
+use serde_json::json;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    from,
+    global::Global,
+    table::{self, Output, Row},
+};
+use tidemill_client::{Client, v1};
+
+use self::config::ConfigArgs;
+
+/// Below `tidemill topic`.
+#[derive(Debug, Subcommand)]
+pub enum TopicCommand {
+    /// Create a topic.
+    Create {
+        /// Topic name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
+        name: String,
+        /// Number of partitions. It can be increased later, but never reduced.
+        #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+        partitions: u32,
+        /// The topic's configuration.
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// Succeed if the topic already exists with the same partitions and configuration.
+        #[arg(long)]
+        if_not_exists: bool,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List topics.
+    List {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Show a topic's configuration, partitions and their owners.
+    Describe {
+        /// Topic name.
+        name: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Add partitions to a topic or change its configuration.
+    Alter {
+        /// Topic name.
+        name: String,
+        /// New number of partitions, at least the current one. [default: unchanged]
+        #[arg(long, short, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+        partitions: Option<u32>,
+        /// Add partitions even if a Kubernetes Topic manages the topic. That object then stalls until its spec.partitions
+        /// is raised to match.
+        #[arg(long)]
+        force: bool,
+        /// The topic's configuration.
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Upload all of a topic's records to the cluster's bucket now.
+    Offload {
+        /// Topic name.
+        name: String,
+        /// Wait until a restore from the bucket would include the records and the committed offsets.
+        #[arg(long)]
+        wait: bool,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Permanently delete a topic's oldest records. On a terminal, this asks for confirmation.
+    Truncate {
+        /// Topic name.
+        name: String,
+        /// Delete the records before this position: an offset, latest (all records), or a time such as -7d,
+        /// 2026-01-31, 2026-01-31T12:00:00Z or @UNIX_MS.
+        #[arg(long, value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
+        before: from::From,
+        /// Partitions to truncate, comma-separated or repeated. Required with an offset. [default: all partitions]
+        #[arg(long, value_name = "N", value_delimiter = ',')]
+        partition: Vec<u32>,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Permanently delete a topic and all its records. On a terminal, this asks for confirmation.
+    Delete {
+        /// Topic name.
+        name: String,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+/// Runs it.
+pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
+    connect::run(global, |client| async move {
+        let admin = client.admin();
+        match command {
+            TopicCommand::Create { name, partitions, config, if_not_exists, output } => {
+                let config = config.pairs();
+                let wanted = copies::given(&config);
+                let topic = admin
+                    .create_topic(&name, partitions, config, if_not_exists)
+                    .await
+                    .map_err(|e| failed(&e))?;
+                copies::warn(&client, wanted).await?;
+                print(output, vec![topic])
+            }
+            TopicCommand::Alter { name, partitions, force, config, output } => {
+                let config = config.pairs();
+                if partitions.is_none() && config.is_empty() {
+                    return Err(CliError::usage("topic alter", "no change was given")
+                        .help("give --partitions, --retention, --retention-bytes or --config"));
+                }
+                let wanted = copies::given(&config);
+                let warnings =
+                    ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
+                let before = admin.describe([&name]).await.map_err(|e| failed(&e))?.topics.pop();
+                let topic = admin
+                    .alter_topic(&name, partitions.unwrap_or(0), config.clone())
+                    .await
+                    .map_err(|e| failed(&e))?;
+                if let Some(before) = before.filter(|_| !global.quiet) {
+                    changes::lines(&before, &topic, &config)
+                        .iter()
+                        .for_each(|line| tidemill_cli_common::output::note(line));
+                }
+                for warning in warnings {
+                    tidemill_cli_common::output::note(&warning);
+                }
+                copies::warn(&client, wanted).await?;
+                print(output, vec![topic])
+            }
+            TopicCommand::Truncate { name, before, partition, yes, output } => {
+                remove::truncate(&client, &name, before.start, partition, yes, output).await
+            }
+            TopicCommand::Offload { name, wait, output } => {
+                tiers::offload(global, &client, &name, wait, output).await
+            }
+            TopicCommand::Delete { name, yes } => remove::delete(&client, &name, yes).await,
+            TopicCommand::List { output } => {
+                let all = admin.describe(Vec::<String>::new()).await.map_err(|e| failed(&e))?;
+                print(output, all.topics)
+            }
+            TopicCommand::Describe { name, output } => describe(&client, &name, output).await,
+        }
+    })
+}
+
+fn json_of(t: &v1::Topic) -> serde_json::Value {
+    let config: std::collections::BTreeMap<_, _> = t.config.iter().collect();
+    json!({
+        "name": t.name,
+        "id": t.id,
+        "createdMs": t.created_ms,
+        "config": config,
+        "partitions": t.partitions.iter().map(|p| json!({
+            "partition": p.index, "owner": p.owner, "ownerName": p.owner_name, "epoch": p.epoch,
+        })).collect::<Vec<_>>(),
+    })
+}
+
+fn config_text(t: &v1::Topic) -> String {
+    let mut pairs: Vec<String> = t.config.iter().map(|(k, v)| format!("{k}={v}")).collect();
+    pairs.sort();
+    pairs.join(" ")
+}
+
+fn print(form: Output, topics: Vec<v1::Topic>) -> Result<(), CliError> {
+    let rows = topics
+        .into_iter()
+        .map(|t| Row {
+            name: t.name.clone(),
+            columns: vec![
+                t.name.clone(),
+                t.partitions.len().to_string(),
+                t.partitions.iter().filter(|p| !p.owner.is_empty()).count().to_string(),
+            ],
+            wide: vec![t.id.to_string(), config_text(&t)],
+            json: json_of(&t),
+        })
+        .collect();
+    table::print(form, &["NAME", "PARTITIONS", "OWNED"], &["ID", "CONFIG"], rows)
+}
+
+async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
+    let answer = client.admin().describe([name]).await.map_err(|e| failed(&e))?;
+    let Some(topic) = answer.topics.into_iter().next() else {
+        return Err(failed(&tidemill_client::ClientError::new(
+            tidemill_types::ErrorCode::UnknownTopic,
+            format!("topic {name}: the topic does not exist"),
+        )));
+    };
+    let extents = extent::of(client, &topic).await;
+    let row = |p: &v1::Partition| {
+        let known = extents.get(&p.index).map(|(start, end, size)| {
+            [start.to_string(), end.to_string(), tidemill_cli_common::progress::bytes(*size)]
+        });
+        let owner = [p.index.to_string(), p.epoch.to_string(), p.owner_name.clone(), p.owner.clone()];
+        owner.into_iter().chain(known.unwrap_or_else(|| ["?"; 3].map(str::to_owned))).collect()
+    };
+    let config: std::collections::BTreeMap<_, _> = topic.config.iter().collect();
+    let text = format!(
+        "name: {}\nid: {}\nconfig:\n{}\n{}",
+        topic.name,
+        topic.id,
+        config
+            .iter()
+            .map(|(key, value)| format!("  {key}={}\n", tidemill_types::text::escape(value)))
+            .collect::<String>(),
+        table::columns(
+            &["PARTITION", "EPOCH", "OWNER", "ADDRESS", "START", "END", "LOCAL SIZE"],
+            topic.partitions.iter().map(row).collect()
+        )
+    );
+    let tiers = tiers::of(client, &topic).await;
+    let text = text + &tiers::section(&tiers);
+    let compaction = compaction::of(client, &topic).await;
+    let mut json = json_of(&topic);
+    for (position, p) in topic.partitions.iter().enumerate() {
+        if let Some((start, end, size)) = extents.get(&p.index) {
+            let fields = &mut json["partitions"][position];
+            (fields["logStart"], fields["logEnd"], fields["localBytes"]) =
+                (json!(start), json!(end), json!(size));
+        }
+    }
+    if !tiers.is_empty() {
+        json["tiers"] = tiers::json(&tiers);
+    }
+    json["compaction"] = compaction::json(&compaction);
+    table::object(form, &topic.name, &(text + &compaction::text(compaction)), &json)
+}

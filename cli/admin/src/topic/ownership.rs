@@ -1,0 +1,54 @@
+//! `topic alter` on a topic that a Kubernetes Topic or a manifest manages.
+
+use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_client::{Client, ErrorCode, v1};
+
+/// Returns the warnings to print after the change.
+///
+/// # Errors
+/// The change adds partitions to a Kubernetes Topic's topic and is not forced. Partitions cannot be removed, so the
+/// operator could not undo it.
+pub(super) async fn check(
+    client: &Client,
+    name: &str,
+    partitions: Option<u32>,
+    changes_config: bool,
+    force: bool,
+) -> Result<Vec<String>, CliError> {
+    let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
+    let found = client.control().list_topics(request).await.map_err(|e| failed(&e))?;
+    let Some(v1::TopicState { claim: Some(claim), partitions: current, .. }) =
+        found.topics.into_iter().next()
+    else {
+        return Ok(Vec::new());
+    };
+    let in_kubernetes = !tidemill_crd::plan::is_manifest_uid(&claim.uid);
+    let (source, reverts) = if in_kubernetes {
+        ("the Kubernetes object", "the operator")
+    } else {
+        ("the manifest", "the next `tidemill apply`")
+    };
+    let owner = format!("{source} {}", claim.owner);
+    let mut warnings = Vec::new();
+    if let Some(partitions) = partitions.filter(|wanted| *wanted > current) {
+        if in_kubernetes && !force {
+            let why = format!(
+                "it is managed by {owner}, which would stall because partitions cannot be removed again"
+            );
+            return Err(CliError::new(
+                format!("add partitions to topic {name}"),
+                why,
+                ErrorCode::TopicClaimed,
+            )
+            .help("raise spec.partitions of that object instead, or add --force"));
+        }
+        warnings
+            .push(format!("warning: {owner} is rejected until you set its spec.partitions to {partitions}"));
+    }
+    if changes_config {
+        warnings.push(format!(
+            "warning: topic {name} is managed by {owner}; {reverts} will revert this configuration change"
+        ));
+    }
+    Ok(warnings)
+}

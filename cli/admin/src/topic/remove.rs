@@ -1,0 +1,151 @@
+//! `topic truncate` and `topic delete`. On a terminal, both show what will be deleted and ask first.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tidemill_cli_common::{
+    connect::failed,
+    error::CliError,
+    from::now_ms,
+    output,
+    partitions::{offsets, partitions},
+    progress::count,
+    table::{self, Output, Row},
+};
+use tidemill_client::{At, Client, ErrorCode, Start, TopicPartition};
+
+use crate::confirm;
+
+/// A time this far in the future is more likely a typo than a request to delete everything.
+const FAR_FUTURE_MS: i64 = 366 * 86_400_000;
+/// How long `delete` waits for the record count. An unavailable topic must still be deletable.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Partitions listed before the question.
+const LISTED: usize = 20;
+
+pub(super) async fn delete(client: &Client, name: &str, yes: bool) -> Result<(), CliError> {
+    if !yes && confirm::is_interactive() {
+        let contents = match tokio::time::timeout(COUNT_TIMEOUT, contents(client, name)).await {
+            Ok(Ok(contents)) => contents,
+            Ok(Err(e)) => format!("all its records (they cannot be counted: {})", e.why),
+            Err(_) => "all its records (counting them timed out)".to_owned(),
+        };
+        confirm::ask_async(format!("this permanently deletes topic {name} with {contents}")).await?;
+    }
+    client.admin().delete_topic(name).await.map_err(|e| failed(&e))
+}
+
+async fn contents(client: &Client, name: &str) -> Result<String, CliError> {
+    let all = partitions(client, name).await?;
+    let (starts, ends) =
+        (known_offsets(client, &all, At::Earliest).await?, known_offsets(client, &all, At::Latest).await?);
+    Ok(format!("{} partitions and up to {} records", all.len(), count(records(&starts, &ends))))
+}
+
+pub(super) async fn truncate(
+    client: &Client,
+    name: &str,
+    before: Start,
+    chosen: Vec<u32>,
+    yes: bool,
+    form: Output,
+) -> Result<(), CliError> {
+    match before {
+        Start::Offset(_) if chosen.is_empty() => {
+            return Err(CliError::usage("--before OFFSET", "an offset applies to a single partition")
+                .help("choose one with --partition, or give a time or latest"));
+        }
+        Start::Timestamp(ms) if !yes && ms > now_ms().saturating_add(FAR_FUTURE_MS) => {
+            return Err(CliError::usage("--before", "the time is more than a year in the future")
+                .help("use --before latest to delete all records, or add --yes if the time is right"));
+        }
+        _ => {}
+    }
+    let selected = select(name, partitions(client, name).await?, &chosen)?;
+    let cuts = cuts(client, &selected, before).await?;
+    if !yes && confirm::is_interactive() {
+        preview(client, name, &selected, &cuts).await?;
+    }
+    let mut rows = Vec::new();
+    for (&TopicPartition { partition, .. }, cut) in selected.iter().zip(cuts) {
+        let done = client.admin().delete_records(name, partition, Some(cut)).await.map_err(|e| failed(&e))?;
+        rows.push(Row {
+            name: format!("{name}/{partition}"),
+            columns: vec![partition.to_string(), done.log_start.to_string(), done.high_watermark.to_string()],
+            wide: Vec::new(),
+            json: json!({
+                "topic": name, "partition": partition, "logStart": done.log_start, "highWatermark": done.high_watermark,
+            }),
+        });
+    }
+    table::print(form, &["PARTITION", "LOG START", "HIGH WATERMARK"], &[], rows)
+}
+
+/// The chosen partitions, or all. One that does not exist fails the command before anything is deleted.
+fn select(name: &str, all: Vec<TopicPartition>, chosen: &[u32]) -> Result<Vec<TopicPartition>, CliError> {
+    if chosen.is_empty() {
+        return Ok(all);
+    }
+    let find = |index: &u32| {
+        all.get(*index as usize).cloned().ok_or_else(|| {
+            let why = format!("topic {name:?} has partitions 0 to {}", all.len().saturating_sub(1));
+            CliError::new(format!("invalid partition {index}"), why, ErrorCode::UnknownPartition)
+        })
+    };
+    chosen.iter().map(find).collect()
+}
+
+/// The first offset that each partition keeps. The ends are read first, so records that arrive later always survive.
+async fn cuts(client: &Client, selected: &[TopicPartition], before: Start) -> Result<Vec<i64>, CliError> {
+    let ends = known_offsets(client, selected, At::Latest).await?;
+    match before {
+        Start::Earliest => Ok(vec![0; ends.len()]),
+        Start::Latest => Ok(ends),
+        Start::Offset(offset) => match selected.iter().zip(&ends).find(|(_, end)| offset > **end) {
+            None => Ok(vec![offset; ends.len()]),
+            Some((partition, end)) => {
+                let why = format!("partition {partition} ends at offset {end}");
+                Err(CliError::new(format!("invalid offset {offset}"), why, ErrorCode::OffsetOutOfRange)
+                    .help("use --before latest to delete all records; a Unix time needs a leading @"))
+            }
+        },
+        Start::Timestamp(ms) => {
+            let found = offsets(client, selected, At::Timestamp(ms)).await?;
+            Ok(found.into_iter().zip(ends).map(|(first, end)| first.unwrap_or(end)).collect())
+        }
+    }
+}
+
+async fn preview(
+    client: &Client,
+    name: &str,
+    selected: &[TopicPartition],
+    cuts: &[i64],
+) -> Result<(), CliError> {
+    let starts = known_offsets(client, selected, At::Earliest).await?;
+    let affected: Vec<_> =
+        selected.iter().zip(starts.iter().zip(cuts)).filter(|(_, (start, cut))| start < cut).collect();
+    if affected.is_empty() {
+        return Ok(());
+    }
+    for (partition, (start, cut)) in affected.iter().take(LISTED) {
+        output::note(&format!("{partition}: offsets {start} to {}", *cut - 1));
+    }
+    if affected.len() > LISTED {
+        output::note(&format!("and {} more partitions", affected.len() - LISTED));
+    }
+    confirm::ask_async(format!(
+        "this permanently deletes up to {} records of topic {name}",
+        count(records(&starts, cuts))
+    ))
+    .await
+}
+
+async fn known_offsets(client: &Client, selected: &[TopicPartition], at: At) -> Result<Vec<i64>, CliError> {
+    Ok(offsets(client, selected, at).await?.into_iter().map(Option::unwrap_or_default).collect())
+}
+
+/// An upper bound, because compaction leaves gaps between offsets.
+fn records(starts: &[i64], ends: &[i64]) -> u64 {
+    starts.iter().zip(ends).map(|(start, end)| u64::try_from(end - start).unwrap_or(0)).sum()
+}

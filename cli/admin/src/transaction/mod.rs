@@ -1,0 +1,52 @@
+//! `tidemill transaction`.
+
+mod show;
+
+use clap::Subcommand;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    global::Global,
+    output,
+    table::Output,
+};
+use tidemill_types::text::escape;
+
+/// Below `tidemill transaction`.
+#[derive(Debug, Subcommand)]
+pub enum TransactionCommand {
+    /// List transactional ids and the state of their transactions.
+    List {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Show the state of a transactional id, and what its open transaction has written to.
+    Describe {
+        /// Transactional id.
+        id: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Abort an open transaction now instead of waiting for its timeout.
+    Abort {
+        /// Transactional id.
+        id: String,
+    },
+}
+
+/// Runs it.
+pub fn run(global: &Global, command: TransactionCommand) -> Result<(), CliError> {
+    connect::run(global, |client| async move {
+        match command {
+            TransactionCommand::List { output } => show::list(&client, output).await,
+            TransactionCommand::Describe { id, output } => show::describe(&client, &id, output).await,
+            TransactionCommand::Abort { id } => {
+                let aborted = client.transactions().abort(&id).await.map_err(|e| failed(&e))?;
+                let result = if aborted { "aborted" } else { "has no open transaction" };
+                output::print(&format!("{} {result}\n", escape(&id)))
+            }
+        }
+    })
+}

@@ -1,0 +1,159 @@
+//! `tidemill user` and `tidemill auth`.
+
+mod settings;
+mod show;
+
+use clap::Subcommand;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    global::Global,
+    output,
+    table::Output,
+};
+use tidemill_client::{Client, v1};
+
+use self::{
+    settings::{Additions, Removals},
+    show::SecretOutput,
+};
+use crate::confirm;
+
+/// Below `tidemill user`.
+#[derive(Debug, Subcommand)]
+pub enum UserCommand {
+    /// Create a user. It gets a generated token, which is shown only once, unless it has another identity.
+    Create {
+        /// User name: 1 to 253 letters, digits and '.', '_', '-' or '@'.
+        name: String,
+        /// Grants, identities and quotas to add.
+        #[command(flatten)]
+        additions: Additions,
+        /// Output format. "token" prints only the token, and always generates one.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: SecretOutput,
+    },
+    /// Add or remove a user's grants and identities, or change its quotas.
+    Update {
+        /// User name.
+        name: String,
+        /// Grants, identities and quotas to add.
+        #[command(flatten)]
+        additions: Additions,
+        /// Grants and identities to remove.
+        #[command(flatten)]
+        removals: Removals,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Generate a new token and SQS secret key for a user. The previous ones stop working at once.
+    Rotate {
+        /// User name.
+        name: String,
+        /// Output format. "token" prints only the token.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: SecretOutput,
+    },
+    /// List the users.
+    List {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Show a user's identities, grants and quotas.
+    Describe {
+        /// User name.
+        name: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Delete a user and end its open requests.
+    Delete {
+        /// User name.
+        name: String,
+        /// Do not ask for confirmation on a terminal.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+/// Below `tidemill auth`.
+#[derive(Debug, Subcommand)]
+pub enum AuthCommand {
+    /// Show which user the credentials belong to, with its grants and quotas.
+    Whoami {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+}
+
+/// Runs `tidemill user`.
+pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
+    if let UserCommand::Update { additions, removals, .. } = &command
+        && *additions == Additions::default()
+        && *removals == Removals::default()
+    {
+        return Err(CliError::usage("update user", "nothing to change").help(
+            "give --allow, --revoke, an identity or a quota; `tidemill user update --help` lists them",
+        ));
+    }
+    connect::run(global, |client| execute(client, command, global.quiet))
+}
+
+/// Runs `tidemill auth`.
+pub fn run_auth(global: &Global, command: &AuthCommand) -> Result<(), CliError> {
+    let AuthCommand::Whoami { output } = *command;
+    connect::run(global, |client| async move {
+        show::caller(&client.users().whoami().await.map_err(|e| failed(&e))?, output)
+    })
+}
+
+async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<(), CliError> {
+    let users = client.users();
+    let apply = async |user: v1::User, credential: v1::CredentialAction, expected: Option<v1::User>| {
+        // Without its claim, the broker refuses to change a user that a Kubernetes object manages.
+        let user = Some(v1::User { claim: None, ..user });
+        let credential = credential.into();
+        let create_only = expected.is_none();
+        let request =
+            v1::ApplyUserRequest { user, credential, create_only, update_only: !create_only, expected };
+        users.apply(request).await.map_err(|e| failed(&e))
+    };
+    let describe = async |name: &str| users.describe(name).await.map_err(|e| failed(&e));
+    match command {
+        UserCommand::Create { name, additions, output } => {
+            let mut user = v1::User { name, ..v1::User::default() };
+            additions.add_to(&mut user);
+            let generates = user.identities.is_empty() || output == SecretOutput::Token;
+            let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
+            show::with_secrets(apply(user, action, None).await?, output, quiet)
+        }
+        UserCommand::Update { name, additions, removals, output } => {
+            let before = describe(&name).await?;
+            let mut user = before.clone();
+            removals.remove_from(&mut user)?;
+            additions.add_to(&mut user);
+            let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
+            removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
+            show::one(&user, output)
+        }
+        UserCommand::Rotate { name, output } => {
+            let user = describe(&name).await?;
+            let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
+            show::with_secrets(applied, output, quiet)
+        }
+        UserCommand::List { output } => show::all(&users.list().await.map_err(|e| failed(&e))?, output),
+        UserCommand::Describe { name, output } => show::one(&describe(&name).await?, output),
+        UserCommand::Delete { name, yes } => {
+            if !yes && confirm::is_interactive() {
+                describe(&name).await?;
+                confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;
+            }
+            users.delete(&name, None).await.map_err(|e| failed(&e))?;
+            output::print(&format!("user {name} deleted\n"))
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! The flags that change a user's grants, identities and quotas.
+
+use clap::Args;
+use tidemill_cli_common::error::CliError;
+use tidemill_client::v1::{self, user_identity::Kind};
+use tidemill_types::{units, user::Grant};
+
+use super::show;
+
+/// What `user create` and `user update` add or set.
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+pub struct Additions {
+    /// Grant PERMISSION:KIND:NAME, such as write:topic:orders or 'read:group:billing-*'. Permissions: describe, read, write,
+    /// manage, all. Kinds: topic, group, queue, transaction, and cluster without a name. Repeatable. [default: none]
+    #[arg(long, value_name = "GRANT", value_parser = grants)]
+    allow: Vec<Grants>,
+    /// Let a Kubernetes ServiceAccount authenticate as this user. Repeatable. [default: none]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account)]
+    service_account: Vec<Kind>,
+    /// Let a subject of an OIDC issuer authenticate as this user. Repeatable. [default: none]
+    #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
+    oidc: Vec<Kind>,
+    /// Let client certificates with this common name authenticate as this user. Repeatable. [default: none]
+    #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
+    certificate: Vec<Kind>,
+    /// Request bytes per second on each broker, such as 10MiB, or "unlimited". [default: unchanged, or unlimited]
+    #[arg(long, value_name = "SIZE", value_parser = byte_rate)]
+    quota_bytes_in: Option<u64>,
+    /// Response bytes per second on each broker, or "unlimited". [default: unchanged, or unlimited]
+    #[arg(long, value_name = "SIZE", value_parser = byte_rate)]
+    quota_bytes_out: Option<u64>,
+    /// Requests per second on each broker, or "unlimited". [default: unchanged, or unlimited]
+    #[arg(long, value_name = "N", value_parser = count)]
+    quota_requests: Option<u64>,
+    /// Open connections to each broker, or "unlimited". [default: unchanged, or unlimited]
+    #[arg(long, value_name = "N", value_parser = count)]
+    quota_connections: Option<u64>,
+}
+
+/// What `user update` takes away.
+#[derive(Clone, Debug, Default, PartialEq, Args)]
+pub struct Removals {
+    /// Remove a grant. Repeatable. [default: none]
+    #[arg(long, value_name = "GRANT", value_parser = grants)]
+    revoke: Vec<Grants>,
+    /// Remove a ServiceAccount. Repeatable. [default: none]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account)]
+    remove_service_account: Vec<Kind>,
+    /// Remove a subject of an OIDC issuer. Repeatable. [default: none]
+    #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
+    remove_oidc: Vec<Kind>,
+    /// Remove a certificate's common name. Repeatable. [default: none]
+    #[arg(long, value_name = "COMMON_NAME", value_parser = certificate)]
+    remove_certificate: Vec<Kind>,
+    /// Revoke the generated token and SQS secret key.
+    #[arg(long)]
+    remove_token: bool,
+}
+
+/// The grants that one value stands for.
+#[derive(Clone, Debug, PartialEq)]
+struct Grants(Vec<Grant>);
+
+fn grants(text: &str) -> Result<Grants, String> {
+    let grants = Grant::parse(text).map_err(|e| format!("expected {}", e.allowed))?;
+    let is_topic_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
+    let is_list = |name: &str| name.split(',').skip(1).any(|rest| Grant::parse(rest).is_ok());
+    for grant in &grants {
+        let name = grant.pattern.text();
+        if is_list(name) {
+            return Err("expected one grant; repeat the flag for each".to_owned());
+        }
+        if grant.kind == tidemill_types::user::ResourceKind::Topic && !is_topic_name(name) {
+            return Err("expected a topic name of letters, digits and . _ -, which may end in *".to_owned());
+        }
+    }
+    Ok(Grants(grants))
+}
+
+fn service_account(text: &str) -> Result<Kind, String> {
+    match text.split('/').collect::<Vec<_>>()[..] {
+        [namespace, name] if !namespace.is_empty() && !name.is_empty() => {
+            Ok(Kind::ServiceAccount(text.to_owned()))
+        }
+        _ => Err("expected NAMESPACE/NAME, such as shop/checkout".to_owned()),
+    }
+}
+
+/// An issuer's URL has no fragment, so the first `#` ends it.
+fn oidc(text: &str) -> Result<Kind, String> {
+    match text.split_once('#') {
+        Some((issuer, subject)) if !issuer.is_empty() && !subject.is_empty() => {
+            Ok(Kind::Oidc(v1::OidcSubject { issuer: issuer.to_owned(), subject: subject.to_owned() }))
+        }
+        _ => Err("expected ISSUER#SUBJECT, such as https://login.example.com#alice".to_owned()),
+    }
+}
+
+fn certificate(text: &str) -> Result<Kind, String> {
+    match text.strip_prefix("CN=").unwrap_or(text) {
+        "" => Err("expected the common name of a certificate".to_owned()),
+        name => Ok(Kind::Certificate(name.to_owned())),
+    }
+}
+
+fn byte_rate(text: &str) -> Result<u64, String> {
+    if text == "unlimited" {
+        return Ok(0);
+    }
+    units::parse_size(text.strip_suffix("/s").unwrap_or(text)).map_err(|e| e.to_string()).and_then(positive)
+}
+
+fn count(text: &str) -> Result<u64, String> {
+    if text == "unlimited" {
+        return Ok(0);
+    }
+    let number = text.strip_suffix("/s").unwrap_or(text).parse();
+    number.map_err(|_| "expected a whole number, or \"unlimited\"".to_owned()).and_then(positive)
+}
+
+/// The API takes 0 for no limit, which is the opposite of what someone who types it may want.
+fn positive(quota: u64) -> Result<u64, String> {
+    if quota == 0 { Err("expected at least 1, or \"unlimited\"".to_owned()) } else { Ok(quota) }
+}
+
+impl Additions {
+    /// The broker drops duplicates.
+    pub(super) fn add_to(self, user: &mut v1::User) {
+        user.grants.extend(self.allow.iter().flat_map(|grants| &grants.0).map(Grant::to_string));
+        let identities = [self.service_account, self.oidc, self.certificate].into_iter().flatten();
+        user.identities.extend(identities.map(|kind| v1::UserIdentity { kind: Some(kind) }));
+        let quotas = user.quotas.get_or_insert_default();
+        quotas.bytes_in_per_second = self.quota_bytes_in.unwrap_or(quotas.bytes_in_per_second);
+        quotas.bytes_out_per_second = self.quota_bytes_out.unwrap_or(quotas.bytes_out_per_second);
+        quotas.requests_per_second = self.quota_requests.unwrap_or(quotas.requests_per_second);
+        quotas.connections = self.quota_connections.unwrap_or(quotas.connections);
+    }
+}
+
+impl Removals {
+    /// Fails if a value matches nothing, because a typo would leave the access in place.
+    pub(super) fn remove_from(&self, user: &mut v1::User) -> Result<(), CliError> {
+        let before = user.clone();
+        let missing = |what: String| {
+            CliError::usage(format!("update user {}", before.name), format!("it has no {what}"))
+                .help(format!("`tidemill user describe {}` shows what it has", before.name))
+        };
+        for Grants(grants) in &self.revoke {
+            let texts: Vec<String> = grants.iter().map(Grant::to_string).collect();
+            if !texts.iter().any(|text| before.grants.contains(text)) {
+                return Err(missing(format!("grant {}", texts.join(" or "))));
+            }
+            user.grants.retain(|grant| !texts.contains(grant));
+        }
+        let kinds = [&self.remove_service_account, &self.remove_oidc, &self.remove_certificate];
+        for kind in kinds.into_iter().flatten() {
+            let identity = v1::UserIdentity { kind: Some(kind.clone()) };
+            if !before.identities.contains(&identity) {
+                return Err(missing(format!("identity {}", show::identity(&identity))));
+            }
+            user.identities.retain(|other| *other != identity);
+        }
+        Ok(())
+    }
+
+    pub(super) fn credential(&self) -> v1::CredentialAction {
+        if self.remove_token { v1::CredentialAction::Remove } else { v1::CredentialAction::Unspecified }
+    }
+
+    /// A warning for each revoked grant that a wider one includes.
+    pub(super) fn still_allowed(&self, user: &v1::User) -> Vec<String> {
+        let held: Vec<Grant> =
+            user.grants.iter().filter_map(|text| Grant::parse(text).ok()).flatten().collect();
+        let warning = |revoked: &Grant| {
+            let wider = held.iter().find(|grant| grant.covers(revoked))?;
+            Some(format!("warning: {wider} still allows {revoked}"))
+        };
+        self.revoke.iter().flat_map(|grants| &grants.0).filter_map(warning).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quotas_have_units_and_zero_is_refused() {
+        assert_eq!([byte_rate("1MiB/s"), byte_rate("unlimited"), count("50")], [Ok(1 << 20), Ok(0), Ok(50)]);
+        assert!(byte_rate("0").is_err() && count("0").is_err() && count("1.5").is_err());
+        assert!(byte_rate("-1").is_err() && count("-1").is_err());
+    }
+
+    #[test]
+    fn a_grant_that_can_match_nothing_is_refused() {
+        for text in ["write:topic:a,read:topic:b", "read:group:g,read:topic:b", "write:topic:a b"] {
+            assert!(grants(text).is_err(), "{text}");
+        }
+        assert!(grants("read,write:topic:a-*").is_ok() && grants("read:group:a,b").is_ok());
+    }
+
+    #[test]
+    fn a_revocation_that_changes_nothing_is_reported() {
+        let held = ["write:topic:a", "write:topic:*"].map(str::to_owned).to_vec();
+        let mut user = v1::User { grants: held, ..v1::User::default() };
+        let revoke = |text| Removals { revoke: vec![grants(text).unwrap()], ..Removals::default() };
+        assert!(revoke("write:topic:b").remove_from(&mut user).is_err());
+        let removals = revoke("write:topic:a");
+        removals.remove_from(&mut user).unwrap();
+        assert_eq!(user.grants, ["write:topic:*"]);
+        assert_eq!(removals.still_allowed(&user), ["warning: write:topic:* still allows write:topic:a"]);
+    }
+}

@@ -1,0 +1,184 @@
+//! Prints users.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::ValueEnum;
+use serde_json::{Value, json};
+use tidemill_cli_common::{
+    error::CliError,
+    output,
+    table::{self, Output, Row},
+};
+use tidemill_client::v1::{self, user_identity::Kind};
+use tidemill_types::{text::escape, units};
+
+/// Grants in a row of `user list`.
+const LISTED_GRANTS: usize = 3;
+
+pub(super) fn all(users: &[v1::User], form: Output) -> Result<(), CliError> {
+    let row = |user: &v1::User| {
+        let mut grants: Vec<String> = user.grants.iter().take(LISTED_GRANTS).cloned().collect();
+        if user.grants.len() > LISTED_GRANTS {
+            grants.push(format!("+{}", user.grants.len() - LISTED_GRANTS));
+        }
+        Row {
+            name: user.name.clone(),
+            columns: vec![user.name.clone(), cell(&identities(user)), cell(&grants)],
+            wide: vec![cell(&quotas(user.quotas)), cell(&owner(user))],
+            json: document(user),
+        }
+    };
+    table::print(
+        form,
+        &["NAME", "IDENTITIES", "GRANTS"],
+        &["QUOTAS", "OWNER"],
+        users.iter().map(row).collect(),
+    )
+}
+
+pub(super) fn one(user: &v1::User, form: Output) -> Result<(), CliError> {
+    table::object(form, &user.name, &description(user), &document(user))
+}
+
+/// Prints a user with the secrets that were just generated, if there are any.
+pub(super) fn with_secrets(
+    applied: v1::ApplyUserResponse,
+    form: SecretOutput,
+    quiet: bool,
+) -> Result<(), CliError> {
+    let form = match form {
+        SecretOutput::Token => return output::print(&format!("{}\n", applied.token)),
+        SecretOutput::Table => Output::Table,
+        SecretOutput::Json => Output::Json,
+        SecretOutput::Yaml => Output::Yaml,
+    };
+    let user = applied.user.unwrap_or_default();
+    let (mut text, mut value) = (description(&user), document(&user));
+    if applied.token.is_empty() {
+        return table::object(form, &user.name, &text, &value);
+    }
+    for (label, key, secret) in [
+        ("Token", "token", applied.token),
+        ("SQS access key id", "sqsAccessKeyId", user.name.clone()),
+        ("SQS secret key", "sqsSecretKey", applied.sqs_secret_key),
+    ] {
+        text += &field(label, std::slice::from_ref(&secret));
+        value[key] = secret.into();
+    }
+    table::object(form, &user.name, &text, &value)?;
+    if form == Output::Table && !quiet {
+        output::note("save the token and the secret key now: they are not shown again");
+    }
+    Ok(())
+}
+
+pub(super) fn caller(me: &v1::WhoAmIResponse, form: Output) -> Result<(), CliError> {
+    let mut text = field("Name", std::slice::from_ref(&me.name))
+        + &field("Method", std::slice::from_ref(&me.method))
+        + &field("Grants", &me.grants)
+        + &field("Quotas", &quotas(me.quotas));
+    // The formatter fails beyond the year 9999.
+    let expires = u64::try_from(me.expires_ms).ok().filter(|ms| (1..253_402_300_800_000).contains(ms));
+    if let Some(ms) = expires {
+        let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms));
+        text += &field("Expires", &[time.to_string()]);
+    }
+    let value = json!({
+        "name": me.name,
+        "method": me.method,
+        "grants": me.grants,
+        "quotas": quotas_document(me.quotas),
+        "expiresMs": (me.expires_ms > 0).then_some(me.expires_ms),
+    });
+    table::object(form, &me.name, &text, &value)
+}
+
+fn description(user: &v1::User) -> String {
+    let text = field("Name", std::slice::from_ref(&user.name))
+        + &field("Identities", &identities(user))
+        + &field("Grants", &user.grants)
+        + &field("Quotas", &quotas(user.quotas));
+    if user.claim.is_some() { text + &field("Owner", &owner(user)) } else { text }
+}
+
+/// A label with one value on each line.
+fn field(label: &str, values: &[String]) -> String {
+    const WIDTH: usize = 20;
+    let values: Vec<_> = values.iter().map(|value| escape(value)).collect();
+    let text = if values.is_empty() { "none".to_owned() } else { values.join(&format!("\n{:WIDTH$}", "")) };
+    format!("{:WIDTH$}{text}\n", format!("{label}:"))
+}
+
+fn cell(values: &[String]) -> String {
+    if values.is_empty() { "-".to_owned() } else { values.join(",") }
+}
+
+fn owner(user: &v1::User) -> Vec<String> {
+    user.claim.iter().map(|claim| claim.owner.clone()).collect()
+}
+
+fn identities(user: &v1::User) -> Vec<String> {
+    let token = (!user.credential_id.is_empty()).then(|| format!("token:{}", user.credential_id));
+    token.into_iter().chain(user.identities.iter().map(identity)).collect()
+}
+
+pub(super) fn identity(identity: &v1::UserIdentity) -> String {
+    match &identity.kind {
+        Some(Kind::ServiceAccount(name)) => format!("service-account:{name}"),
+        Some(Kind::Oidc(oidc)) => format!("oidc:{}#{}", oidc.issuer, oidc.subject),
+        Some(Kind::Certificate(name)) => format!("certificate:{name}"),
+        None => "unknown".to_owned(),
+    }
+}
+
+fn quotas(quotas: Option<v1::UserQuotas>) -> Vec<String> {
+    let q = quotas.unwrap_or_default();
+    let rate = |bytes| format!("{}B/s", units::format_size(bytes));
+    let all = [
+        (q.bytes_in_per_second, format!("bytes-in={}", rate(q.bytes_in_per_second))),
+        (q.bytes_out_per_second, format!("bytes-out={}", rate(q.bytes_out_per_second))),
+        (q.requests_per_second, format!("requests={}/s", q.requests_per_second)),
+        (q.connections, format!("connections={}", q.connections)),
+    ];
+    all.into_iter().filter(|(limit, _)| *limit > 0).map(|(_, text)| text).collect()
+}
+
+fn quotas_document(quotas: Option<v1::UserQuotas>) -> Value {
+    let (q, limit) = (quotas.unwrap_or_default(), |value: u64| (value > 0).then_some(value));
+    json!({
+        "bytesInPerSecond": limit(q.bytes_in_per_second),
+        "bytesOutPerSecond": limit(q.bytes_out_per_second),
+        "requestsPerSecond": limit(q.requests_per_second),
+        "connections": limit(q.connections),
+    })
+}
+
+fn document(user: &v1::User) -> Value {
+    let identity = |identity: &v1::UserIdentity| match &identity.kind {
+        Some(Kind::ServiceAccount(name)) => json!({ "serviceAccount": name }),
+        Some(Kind::Oidc(oidc)) => json!({ "oidc": { "issuer": oidc.issuer, "subject": oidc.subject } }),
+        Some(Kind::Certificate(name)) => json!({ "certificate": name }),
+        None => json!({}),
+    };
+    json!({
+        "name": user.name,
+        "identities": user.identities.iter().map(identity).collect::<Vec<_>>(),
+        "credentialId": Some(&user.credential_id).filter(|id| !id.is_empty()),
+        "grants": user.grants,
+        "quotas": quotas_document(user.quotas),
+        "owner": user.claim.as_ref().map(|claim| &claim.owner),
+    })
+}
+
+/// `-o` of a command that can generate a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum SecretOutput {
+    /// The user and its credentials.
+    Table,
+    /// Only the token.
+    Token,
+    /// One JSON document.
+    Json,
+    /// YAML.
+    Yaml,
+}

@@ -1,0 +1,155 @@
+//! `tidemill bench repair`: how fast copies are made again, and what that costs those who write meanwhile.
+//!
+//! A bookie is drained: the auditor has everything that it holds copied to others, as after a loss, and nothing is at risk. Then it is
+//! writable again. Each round has records of its own: a bookie that once had a ledger may still hold it, and would copy nothing.
+
+use std::time::{Duration, Instant};
+
+use bytesize::ByteSize;
+use clap::Args;
+use serde_json::{Value, json};
+use tidemill_cli_common::{
+    connect::failed,
+    error::CliError,
+    progress::{bytes, per_second, span},
+    table::json_text,
+};
+use tidemill_client::{Client, v1};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    args::LoadArgs,
+    beside::{self, Bench, Beside, BesideArgs, PATIENCE},
+    setup::ensure,
+};
+
+/// Size of the records that are copied.
+const RECORD: ByteSize = ByteSize::kib(1);
+/// Ledgers of a bookie are repaired side by side: there have to be some.
+const LEDGER_BYTES: &str = "16777216";
+
+/// Flags of `bench repair`.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct RepairArgs {
+    /// Number of drains, each between two baseline periods.
+    #[arg(long, default_value_t = 6, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
+    rounds: u32,
+    /// Data to write to a temporary topic for each drain.
+    #[arg(long, default_value = "512MiB", value_name = "SIZE", value_parser = tidemill_cli_common::values::size)]
+    bytes: ByteSize,
+    /// Number of partitions per temporary topic.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    partitions: u32,
+    #[command(flatten)]
+    beside: BesideArgs,
+    /// Print the report as JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+/// A bookie that was emptied.
+struct Emptied {
+    took: Duration,
+    bytes: u64,
+}
+
+/// Runs it; the report as text or JSON.
+pub(super) async fn run(
+    args: &RepairArgs,
+    client: &Client,
+    stop: &CancellationToken,
+) -> Result<String, CliError> {
+    let bench = Bench { name: "bench repair", client, stop };
+    let run = uuid::Uuid::new_v4().simple().to_string();
+    let mut beside = Beside::new(&bench, &args.beside).await?;
+    let mut all = Vec::new();
+    for n in 0..args.rounds {
+        let topic = format!("tidemill-bench-repair-{run}-{n}");
+        let done = round(args, &bench, &mut beside, &topic).await;
+        let deleted = client.admin().delete_topic(&topic).await;
+        all.push(done?);
+        deleted.map_err(|e| failed(&e))?;
+    }
+    let took: Duration = all.iter().map(|e| e.took).sum();
+    let copied: u64 = all.iter().map(|e| e.bytes).sum();
+    let mut report = json!({
+        "bench": "repair",
+        "settings": { "rounds": args.rounds, "bytes": args.bytes.as_u64(), "partitions": args.partitions },
+        "seconds": all.iter().map(|e| e.took.as_secs_f64()).collect::<Vec<_>>(),
+        "copiedBytes": copied,
+        "bytesPerSecond": per_second(copied, took),
+    });
+    beside.add_to(&mut report);
+    if args.json { json_text(&report) } else { Ok(text(&report)) }
+}
+
+async fn round(
+    args: &RepairArgs,
+    bench: &Bench<'_>,
+    beside: &mut Beside<'_>,
+    topic: &str,
+) -> Result<Emptied, CliError> {
+    let config = [("roll.bytes".to_owned(), LEDGER_BYTES.to_owned())];
+    bench.client.admin().create_topic(topic, args.partitions, config, false).await.map_err(|e| failed(&e))?;
+    ensure(bench.client, topic, args.partitions).await?;
+    let records = args.bytes.as_u64().div_ceil(RECORD.as_u64());
+    let fill = LoadArgs { record_bytes: RECORD, ..args.beside.fill(topic, args.partitions, records) };
+    bench.write(&fill, bench.stop).await?;
+    beside.calm().await?;
+    let fullest = fullest(bench.client).await?;
+    let id = fullest.member.map(|m| m.id).unwrap_or_default();
+    bench.client.admin().drain_bookie(&id, false).await.map_err(|e| failed(&e))?;
+    let emptied = empty(bench, beside, &id, fullest.bytes).await;
+    // Whatever came of it: it was writable before.
+    let undone = bench.client.admin().drain_bookie(&id, true).await;
+    let emptied = emptied?;
+    undone.map_err(|e| failed(&e))?;
+    Ok(emptied)
+}
+
+/// The writable bookie with the most to copy.
+async fn fullest(client: &Client) -> Result<v1::BookieNeeds, CliError> {
+    let status = client.admin().cluster_status().await.map_err(|e| failed(&e))?;
+    let mut fullest = v1::BookieNeeds::default();
+    for b in status.members.iter().filter(|m| m.role == "bookie" && m.live && m.state == "rw") {
+        let needs = client.admin().describe_bookie(&b.id).await.map_err(|e| failed(&e))?;
+        if needs.bytes >= fullest.bytes {
+            fullest = needs;
+        }
+    }
+    Ok(fullest)
+}
+
+/// Measures from the first copy on, until nothing needs the bookie.
+async fn empty(
+    bench: &Bench<'_>,
+    beside: &mut Beside<'_>,
+    bookie: &str,
+    bytes: u64,
+) -> Result<Emptied, CliError> {
+    let ask = async |done: fn(&v1::BookieNeeds) -> bool| {
+        let needs = bench.client.admin().describe_bookie(bookie).await?;
+        Ok(done(&needs).then_some(()))
+    };
+    let repairing = |b: &v1::BookieNeeds| b.named == 0 || b.needs.iter().any(|n| n.why == "repairing");
+    bench.until((PATIENCE, "no repair started"), async || ask(repairing).await).await?;
+    let begin = Instant::now();
+    let copied = async {
+        bench.until((PATIENCE, "the repairs did not finish"), async || ask(|b| b.named == 0).await).await?;
+        Ok(begin.elapsed())
+    };
+    let short = "a drain finished before write latency could be measured; increase --bytes";
+    Ok(Emptied { took: beside.during(short, copied).await?, bytes })
+}
+
+fn text(r: &Value) -> String {
+    let n = |v: &Value| v.as_u64().unwrap_or_default();
+    let took = r["seconds"].as_array().into_iter().flatten();
+    format!(
+        "bench repair: {} bookies emptied, {} copied in {}: {}/s\n",
+        r["settings"]["rounds"],
+        bytes(n(&r["copiedBytes"])),
+        span(Duration::from_secs_f64(took.filter_map(Value::as_f64).sum())),
+        bytes(n(&r["bytesPerSecond"])),
+    ) + &beside::text(r, "repair")
+}

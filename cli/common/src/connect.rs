@@ -1,0 +1,302 @@
+//! From flags to a client, and from a client's errors to what the user sees.
+
+use std::future::Future;
+
+use futures::future::{BoxFuture, LocalBoxFuture};
+use tidemill_client::{Client, ClientConfig, ClientError};
+use tidemill_types::ErrorCode;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    error::{CliError, Exit, code_at_end},
+    global::Global,
+    logs,
+};
+
+/// A running command. It is boxed so that the code around it is compiled once, and not once for each command.
+type Running<'a> = LocalBoxFuture<'a, Result<(), CliError>>;
+
+/// Runs a client command to its end; SIGINT ends it with 130.
+pub fn run<F>(global: &Global, command: impl FnOnce(Client) -> F) -> Result<(), CliError>
+where
+    F: Future<Output = Result<(), CliError>>,
+{
+    run_without_client(global, connected(global, command))
+}
+
+/// As [`run`], for a command that talks to others than brokers.
+pub fn run_without_client(
+    global: &Global,
+    command: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    until_interrupted(global, Box::pin(command))
+}
+
+fn until_interrupted(global: &Global, command: Running<'_>) -> Result<(), CliError> {
+    logs::start(global, logs::level(global, "error"))?;
+    crate::runtime::runtime()?.block_on(async {
+        // A task of its own, because the command may be blocked on a full pipe.
+        tokio::spawn(async {
+            if tokio::signal::ctrl_c().await.is_ok() {
+                crate::output::interrupt();
+            }
+        });
+        tokio::select! {
+            done = command => done,
+            interrupted = tokio::signal::ctrl_c() => {
+                let why = if interrupted.is_ok() { "received a signal" } else { "cannot listen for signals" };
+                Err(CliError::new("interrupted", why, ErrorCode::OutcomeUnknown).exit(Exit::Interrupted))
+            }
+        }
+    })
+}
+
+/// The signals as a command sees them that has something to finish and something to tell.
+#[derive(Clone, Debug)]
+pub struct Signals {
+    /// The first one came: nothing new is begun.
+    pub stop: CancellationToken,
+    /// The second one came: nothing is waited for any more.
+    pub now: CancellationToken,
+}
+
+/// As [`run`], for a command that has something to finish: the first signal only cancels the token, the second one
+/// ends the process at once.
+pub fn run_stoppable<F>(
+    global: &Global,
+    command: impl FnOnce(Client, CancellationToken) -> F,
+) -> Result<(), CliError>
+where
+    F: Future<Output = Result<(), CliError>>,
+{
+    stoppable(global, None, Box::new(|client, stop| Box::pin(command(client, stop))))
+}
+
+/// As [`run_stoppable`], for a command whose report must not be lost: only the third signal ends the process at once.
+pub fn run_reporting<F>(global: &Global, command: impl FnOnce(Client, Signals) -> F) -> Result<(), CliError>
+where
+    F: Future<Output = Result<(), CliError>>,
+{
+    let now = CancellationToken::new();
+    stoppable(
+        global,
+        Some(now.clone()),
+        Box::new(|client, stop| Box::pin(command(client, Signals { stop, now }))),
+    )
+}
+
+fn stoppable<'a>(
+    global: &Global,
+    second: Option<CancellationToken>,
+    command: Box<dyn FnOnce(Client, CancellationToken) -> Running<'a> + 'a>,
+) -> Result<(), CliError> {
+    logs::start(global, logs::level(global, "error"))?;
+    crate::runtime::runtime()?.block_on(async {
+        let stop = CancellationToken::new();
+        watch(std::iter::once(stop.clone()).chain(second).collect())?;
+        let client = tokio::select! {
+            client = open(global) => client?,
+            () = stop.cancelled() => return Err(interrupted("connect", "interrupted by a signal")),
+        };
+        command(client, stop).await
+    })
+}
+
+/// A command that a signal ended.
+pub fn interrupted(what: impl Into<String>, why: impl Into<String>) -> CliError {
+    CliError::new(what, why, ErrorCode::OutcomeUnknown).exit(Exit::Interrupted)
+}
+
+/// Each signal cancels the next token; the one behind the last ends the process.
+fn watch(tokens: Vec<CancellationToken>) -> Result<(), CliError> {
+    let fail = |e: std::io::Error| CliError::new("signals", e.to_string(), ErrorCode::Internal);
+    let mut int = signal(SignalKind::interrupt()).map_err(fail)?;
+    let mut term = signal(SignalKind::terminate()).map_err(fail)?;
+    tokio::spawn(async move {
+        for token in tokens.into_iter().map(Some).chain([None]) {
+            tokio::select! {
+                _ = int.recv() => {}
+                _ = term.recv() => {}
+            }
+            crate::output::interrupt();
+            if let Some(token) = token {
+                token.cancel();
+            }
+        }
+        std::process::exit(i32::from(Exit::Interrupted as u8));
+    });
+    Ok(())
+}
+
+async fn connected<F>(global: &Global, command: impl FnOnce(Client) -> F) -> Result<(), CliError>
+where
+    F: Future<Output = Result<(), CliError>>,
+{
+    command(open(global).await?).await
+}
+
+/// A client of its own, which has talked to a broker.
+pub fn open(global: &Global) -> BoxFuture<'_, Result<Client, CliError>> {
+    Box::pin(async move {
+        let config = ClientConfig {
+            timeout: global.timeout,
+            connect_to: global.connect_to.clone(),
+            ..ClientConfig::new(global.server.clone())
+        };
+        let security = crate::security::of(global)?;
+        let connected = tokio::select! {
+            connected = Client::connect_with(config.clone(), security) => connected,
+            never = crate::reachability::report(&config) => match never {},
+        };
+        connected.map_err(|e| connect_failed(&e))
+    })
+}
+
+fn connect_failed(e: &ClientError) -> CliError {
+    // tonic reports a plain HTTP response only in the text of its status.
+    if e.message.contains("mapped from HTTP status code 404") {
+        let why = "the address is not a broker's gRPC port: it returned HTTP 404";
+        return CliError::new("connect", why, ErrorCode::Unsupported)
+            .help("give a broker's gRPC address (port 7450 by default) with --server or TIDEMILL_SERVER");
+    }
+    let error = failed(e);
+    match e.code {
+        Some(ErrorCode::Unauthenticated | ErrorCode::PermissionDenied) => error,
+        // The message names the address or the file that cannot be used.
+        Some(ErrorCode::InvalidArgument) if !e.message.contains("invalid address") => error,
+        _ if security_help(&e.message).is_some() || e.message.contains("(QUOTA_EXCEEDED)") => error,
+        _ => error.help(crate::reachability::HELP),
+    }
+}
+
+/// A client's error as the user sees it.
+pub fn failed(e: &ClientError) -> CliError {
+    let code = e.code.unwrap_or(ErrorCode::NotReady);
+    let (what, why) = e.message.split_once(": ").unwrap_or(("request", e.message.as_str()));
+    let mut error = CliError::new(what, why, code);
+    // A timeout ends with the error that was retried.
+    if code == ErrorCode::DeadlineExceeded && code_at_end(why) == Some(ErrorCode::DiskFull) {
+        return error.help(
+            "free space on the bookies' disks or add bookies; until then, `consume` without --group, \
+             `topic truncate`, `topic delete`, `queue delete` and `queue purge` of a queue with its own topic \
+             still work",
+        );
+    }
+    let retried = code_at_end(why).filter(|last| *last == ErrorCode::QuotaExceeded);
+    if let Some(help) = security_help(why).or_else(|| help(retried.unwrap_or(code))) {
+        error = error.help(help);
+    }
+    if code == ErrorCode::UnknownTopic && crate::security::has_credentials() {
+        error = error.help(
+            "it may exist without a grant that lets you see it; `tidemill topic list` shows your topics, \
+             `tidemill auth whoami` your grants",
+        );
+    }
+    error
+}
+
+/// Several causes share one code, so the reason selects the help.
+fn security_help(why: &str) -> Option<&'static str> {
+    const HELP: [(&str, &str); 8] = [
+        (
+            "is built in",
+            "use another user; to replace this one's token, change the file and restart the brokers",
+        ),
+        ("not signed by a trusted CA", "give the cluster's CA with --ca-file or TIDEMILL_CA_FILE"),
+        (
+            "not valid for name",
+            "connect to a name that the certificate has, or give one with --tls-server-name",
+        ),
+        ("the server's certificate was rejected", "check the broker's certificate and this machine's clock"),
+        ("rejected the client certificate", "use a current certificate from a CA that the brokers trust"),
+        (
+            "does not use TLS",
+            "unset TIDEMILL_CA_FILE, TIDEMILL_TOKEN and the other TLS settings, or check the address in --server",
+        ),
+        (
+            "listener requires TLS",
+            "set TIDEMILL_CA_FILE and TIDEMILL_TOKEN; `tidemill up --secure` writes tls/ca.crt and admin.token into its data directory",
+        ),
+        (
+            "no user has the identity",
+            "an administrator adds it with `tidemill user create NAME` and --service-account, --oidc or --certificate",
+        ),
+    ];
+    HELP.iter().find(|(reason, _)| why.contains(reason)).map(|(_, help)| *help)
+}
+
+/// What to do about an error with this code.
+pub fn help(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::Unauthenticated => {
+            "give a valid token with TIDEMILL_TOKEN or --token-file, or a certificate with --cert-file and --key-file"
+        }
+        ErrorCode::PermissionDenied => {
+            "`tidemill auth whoami` shows your grants; an administrator adds one with `tidemill user update NAME --allow GRANT`"
+        }
+        ErrorCode::QuotaExceeded => "`tidemill auth whoami` shows your quotas",
+        ErrorCode::UnknownUser => "`tidemill user list` shows the users",
+        ErrorCode::UserExists => {
+            "`tidemill user update` changes it, `tidemill user rotate` replaces its token"
+        }
+        ErrorCode::UserClaimed => "`tidemill user describe NAME` shows which object owns it",
+        ErrorCode::UnknownTopic => {
+            "`tidemill topic list` shows the topics, `tidemill topic create NAME` creates one"
+        }
+        ErrorCode::UnknownGroup => "`tidemill group list` shows the groups",
+        ErrorCode::UnknownQueue => {
+            "`tidemill queue list` shows the queues, `tidemill queue create NAME` creates one"
+        }
+        ErrorCode::QueueExists => {
+            "`tidemill queue describe NAME` shows it, `tidemill queue alter` changes it"
+        }
+        ErrorCode::ReceiptExpired => "receive the message again, and extend its lease while you work on it",
+        ErrorCode::UnknownTransaction => "`tidemill transaction list` shows the transactional ids",
+        ErrorCode::GroupNotEmpty => "stop its consumers first: `tidemill group describe NAME` shows them",
+        ErrorCode::TopicExists => {
+            "`tidemill topic describe NAME` shows it, `tidemill topic alter` changes it"
+        }
+        ErrorCode::TopicClaimed => {
+            "`tidemill describe topic NAME` shows which object owns it; change or delete that object"
+        }
+        ErrorCode::TopicTombstoned => {
+            "`tidemill apply` restores it, `tidemill topic delete NAME` deletes it permanently"
+        }
+        ErrorCode::NotEnoughBookies => "`tidemill cluster members` shows which bookies are writable",
+        ErrorCode::DiskFull => "free space on the bookies' disks or add bookies; writes resume automatically",
+        ErrorCode::NotReady | ErrorCode::QuorumUnavailable | ErrorCode::NoOwner => {
+            "the cluster is starting or a member is down; check `tidemill cluster status` and retry"
+        }
+        ErrorCode::DeadlineExceeded => {
+            "check that the brokers and a majority of the metadata quorum are running, or raise --timeout; \
+             a change may still have been applied"
+        }
+        ErrorCode::OutcomeUnknown => "the change may have been applied; check before you retry",
+        ErrorCode::UnknownBookie => "`tidemill cluster members -o wide` shows the bookies",
+        ErrorCode::UnknownPartition => "`tidemill topic describe NAME` shows the topic's partitions",
+        ErrorCode::MessageTooLarge => "send smaller records, or raise the topic's `max.message.bytes`",
+        ErrorCode::KeyRequired => "give every record a key, for example with --key-separator",
+        ErrorCode::GroupClaimed => "change or delete the object that owns the group",
+        ErrorCode::InstanceInUse => "stop the other member, or wait for its session to expire",
+        ErrorCode::Overloaded => "retry later, or send less at once",
+        ErrorCode::WrongCluster => "check the address in --server or TIDEMILL_SERVER",
+        ErrorCode::FeatureLevelTooLow => "upgrade all members, then run `tidemill admin feature-level raise`",
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_on_full_disks_says_what_still_works() {
+        let help = |last: &str| {
+            let message = format!("join group g: timed out; last error: refused ({last})");
+            failed(&ClientError::new(ErrorCode::DeadlineExceeded, message)).help.unwrap()
+        };
+        assert!(help("DISK_FULL").contains("`consume` without --group"));
+        assert!(help("NOT_READY").contains("raise --timeout"));
+    }
+}

@@ -1,0 +1,98 @@
+//! The TLS settings and credentials of a client, from flags, variables or a context.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use tidemill_types::user::Secret;
+
+/// The variables of these settings. They are read here and not by clap, so that roles never parse them and help never shows them.
+pub const VARIABLES: [&str; 6] = [
+    "TIDEMILL_CA_FILE",
+    "TIDEMILL_TOKEN",
+    "TIDEMILL_TOKEN_FILE",
+    "TIDEMILL_CERT_FILE",
+    "TIDEMILL_KEY_FILE",
+    "TIDEMILL_TLS_SERVER_NAME",
+];
+
+/// The TLS settings and credentials from one source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args, Serialize, Deserialize)]
+#[command(next_help_heading = "TLS and credentials")]
+#[serde(default, rename_all = "camelCase")]
+pub struct ClientSettings {
+    /// CA certificates that sign the brokers' certificates. This and each of the next four flags turns TLS on. Also
+    /// `TIDEMILL_CA_FILE`. [default: the system's CAs]
+    #[arg(long, global = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
+    /// A bearer token. It has no flag, so that it never appears in a list of processes.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<Secret<String>>,
+    /// File with a bearer token. It is read again when it changes. Also `TIDEMILL_TOKEN_FILE`, or the token itself in
+    /// `TIDEMILL_TOKEN`. [default: none]
+    #[arg(long, global = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_file: Option<PathBuf>,
+    /// Client certificate, with --key-file. Also `TIDEMILL_CERT_FILE`. [default: none]
+    #[arg(long, global = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cert_file: Option<PathBuf>,
+    /// Private key of the client certificate. Also `TIDEMILL_KEY_FILE`. [default: none]
+    #[arg(long, global = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_file: Option<PathBuf>,
+    /// Name that every broker's certificate must have. Also `TIDEMILL_TLS_SERVER_NAME`. [default: the broker's host]
+    #[arg(long, global = true, value_name = "NAME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_server_name: Option<String>,
+}
+
+/// The settings of the context in use.
+#[derive(Clone, Debug)]
+pub struct Saved {
+    /// The settings apply only to these servers.
+    pub servers: Vec<String>,
+    /// The saved TLS settings and credentials.
+    pub settings: ClientSettings,
+    /// `--context` named it, so it takes precedence over variables.
+    pub is_named: bool,
+}
+
+impl ClientSettings {
+    pub(crate) fn from_env() -> Self {
+        let [ca, token, token_file, certificate, key, name] =
+            VARIABLES.map(|name| std::env::var_os(name).filter(|value| !value.is_empty()));
+        let text = |value: std::ffi::OsString| value.to_string_lossy().into_owned();
+        Self {
+            ca_file: ca.map(PathBuf::from),
+            token: token.map(text).map(Secret),
+            token_file: token_file.map(PathBuf::from),
+            cert_file: certificate.map(PathBuf::from),
+            key_file: key.map(PathBuf::from),
+            tls_server_name: name.map(text),
+        }
+    }
+
+    /// Fills the gaps from `other`. All credentials come from one source, or a token would override a certificate.
+    pub(crate) fn or(self, other: Self) -> Self {
+        let has_credentials = self.token.is_some()
+            || self.token_file.is_some()
+            || self.cert_file.is_some()
+            || self.key_file.is_some();
+        let ca_file = self.ca_file.clone().or_else(|| other.ca_file.clone());
+        let tls_server_name = self.tls_server_name.clone().or_else(|| other.tls_server_name.clone());
+        Self { ca_file, tls_server_name, ..if has_credentials { self } else { other } }
+    }
+
+    /// The kind of credentials: `token`, `token-file`, `certificate` or `none`.
+    pub fn credentials(&self) -> &'static str {
+        match (&self.token, &self.token_file, &self.cert_file) {
+            (Some(_), ..) => "token",
+            (_, Some(_), _) => "token-file",
+            (.., Some(_)) => "certificate",
+            _ => "none",
+        }
+    }
+}

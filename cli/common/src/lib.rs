@@ -1,0 +1,20 @@
+//! What the commands of `tidemill` share: global flags, errors, output, and connecting to a cluster.
+
+pub mod connect;
+pub mod credentials;
+pub mod error;
+pub mod files;
+pub mod from;
+pub mod global;
+pub mod json;
+pub mod logs;
+pub mod output;
+pub mod partitions;
+pub mod progress;
+mod reachability;
+pub mod runtime;
+pub mod security;
+pub mod store;
+pub mod table;
+pub mod tls;
+pub mod values;

@@ -1,0 +1,114 @@
+//! How the CLI verifies brokers and authenticates: flags, variables and the settings of a context.
+
+use std::{
+    path::Path,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use tidemill_client::{ClientTls, Pem, Security};
+use tidemill_runtime::net::Dialer;
+use tidemill_types::role::Role;
+
+use crate::{credentials::ClientSettings, error::CliError, global::Global};
+
+static HAS_CREDENTIALS: AtomicBool = AtomicBool::new(false);
+
+impl ClientSettings {
+    fn merged(global: &Global, variables: Self) -> Result<Self, CliError> {
+        let flags = global.client.clone();
+        let all = match global.saved.clone().filter(|saved| saved.servers == global.server) {
+            Some(saved) if saved.is_named => flags.or(saved.settings).or(variables),
+            Some(saved) => flags.or(variables).or(saved.settings),
+            None => flags.or(variables),
+        };
+        if all.token.is_some() && all.token_file.is_some() {
+            return Err(CliError::usage("credentials", "both a token and a token file are set")
+                .help("unset TIDEMILL_TOKEN or TIDEMILL_TOKEN_FILE"));
+        }
+        if all.cert_file.is_some() != all.key_file.is_some() {
+            return Err(CliError::usage("credentials", "a client certificate needs its key").help(
+                "give both --cert-file and --key-file, or both TIDEMILL_CERT_FILE and TIDEMILL_KEY_FILE",
+            ));
+        }
+        Ok(all)
+    }
+
+    /// The settings in effect with absolute paths, for a context.
+    pub fn to_save(global: &Global) -> Result<Self, CliError> {
+        let mut all = Self::merged(global, Self::from_env())?;
+        let paths = [&mut all.ca_file, &mut all.token_file, &mut all.cert_file, &mut all.key_file];
+        for path in paths.into_iter().flatten() {
+            let absolute = |path: &Path| path.metadata().and_then(|_| std::path::absolute(path));
+            *path = absolute(path).map_err(|e| crate::error::unreadable(path, &e))?;
+        }
+        Ok(all)
+    }
+}
+
+/// The TLS settings and credentials of every connection to a broker. Without any, a process with `--tls-dir` uses its role.
+pub fn of(global: &Global) -> Result<Security, CliError> {
+    let all = ClientSettings::merged(global, ClientSettings::from_env())?;
+    if all == ClientSettings::default() {
+        let role = Dialer::to(Role::Broker);
+        let is_https = global.server.iter().any(|server| server.starts_with("https://"));
+        let security = Security::default();
+        return Ok(if is_https && !role.is_encrypted() { security } else { security.dialer(role) });
+    }
+    HAS_CREDENTIALS.store(all.credentials() != "none", Ordering::Relaxed);
+    let security = Security::default().tls(ClientTls {
+        ca: all.ca_file.map(Pem::File),
+        certificate: all.cert_file.map(Pem::File).zip(all.key_file.map(Pem::File)),
+        server_name: all.tls_server_name,
+    });
+    Ok(match (all.token, all.token_file) {
+        (Some(token), _) => security.token(token.0),
+        (None, Some(path)) => security.token_file(path),
+        (None, None) => security,
+    })
+}
+
+/// Whether this process has connected as a user, who sees only what its grants allow.
+pub fn has_credentials() -> bool {
+    HAS_CREDENTIALS.load(Ordering::Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use tidemill_types::user::Secret;
+
+    use super::*;
+    use crate::credentials::Saved;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        global: Global,
+    }
+
+    fn token(text: &str) -> ClientSettings {
+        ClientSettings { token: Some(Secret(text.to_owned())), ..ClientSettings::default() }
+    }
+
+    fn merged(flags: &str, is_named: bool, variables: ClientSettings) -> Result<ClientSettings, CliError> {
+        let mut global = Line::parse_from(format!("tidemill {flags}").split_whitespace()).global;
+        global.saved = Some(Saved { servers: vec!["a:1".to_owned()], settings: token("saved"), is_named });
+        ClientSettings::merged(&global, variables)
+    }
+
+    #[test]
+    fn a_saved_token_goes_only_to_its_servers() {
+        let none = ClientSettings::default;
+        assert_eq!(merged("--server a:1", true, none()).unwrap(), token("saved"));
+        assert_eq!(merged("--server b:1", true, none()).unwrap(), none());
+    }
+
+    #[test]
+    fn credentials_come_from_the_source_with_the_highest_precedence() {
+        assert_eq!(merged("--server a:1", true, token("variable")).unwrap(), token("saved"));
+        assert_eq!(merged("--server a:1", false, token("variable")).unwrap(), token("variable"));
+        let flags = merged("--server a:1 --cert-file c --key-file k", true, token("variable")).unwrap();
+        assert_eq!(flags.credentials(), "certificate");
+        assert!(merged("--cert-file c", true, token("variable")).is_err());
+    }
+}

@@ -1,0 +1,77 @@
+//! The flags of `tidemill consume`.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use clap::{Args, ValueEnum};
+use tidemill_cli_common::from::{self, From};
+
+use super::{
+    format::{self, Format},
+    idle::IdleArgs,
+};
+
+/// `tidemill consume`.
+#[derive(Clone, Debug, Args)]
+pub struct ConsumeArgs {
+    /// Topics to read.
+    #[arg(required = true, value_name = "TOPIC")]
+    pub(super) topics: Vec<String>,
+    /// Read only this partition of a single topic. [default: all partitions]
+    #[arg(long, short)]
+    pub(super) partition: Option<u32>,
+    /// Read as a member of this consumer group. Reading resumes at the committed offsets, and only the start
+    /// position and printed records are committed. [default: no group]
+    #[arg(long, short, conflicts_with = "partition")]
+    pub(super) group: Option<String>,
+    /// With --group, reassign this member's partitions after this long without a heartbeat, 100ms to 1h. [default:
+    /// the group's setting, or 45s]
+    #[arg(long, value_name = "DURATION", requires = "group", value_parser = session)]
+    pub(super) session_timeout: Option<Duration>,
+    /// Where to start: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
+    /// @UNIX_MS. With --group, this applies only to partitions without a committed offset.
+    #[arg(long, default_value = "earliest", value_name = "POSITION", value_parser = from::parse, allow_hyphen_values = true)]
+    pub(super) from: From,
+    /// Print the last N records of each partition, and exit. [default: start at --from]
+    #[arg(long, value_name = "N", conflicts_with_all = ["from", "group"], value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub(super) last: Option<u32>,
+    /// With --last, keep waiting for new records.
+    #[arg(long, short, conflicts_with = "until_end")]
+    pub(super) follow: bool,
+    /// Exit at the current end of each partition.
+    #[arg(long)]
+    pub(super) until_end: bool,
+    /// Exit after this many records. [default: no limit]
+    #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) max: Option<u64>,
+    /// Which records of transactions to read.
+    #[arg(long, value_enum, default_value = "read_committed")]
+    pub(super) isolation: IsolationArg,
+    #[command(flatten)]
+    pub(super) idle: IdleArgs,
+    /// Output format, one record per line: value, json, or a template with %t (topic), %p (partition), %o (offset),
+    /// %k (key), %v (value), %h (headers), %T (timestamp in ms), %% and the escapes `\t`, `\r`, `\0`, `\\` and
+    /// `\n`.
+    #[arg(long, short, default_value = "value", value_name = "value|json|FORMAT", value_parser = format::parse)]
+    pub(super) output: Format,
+}
+
+/// `--isolation`.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+pub(super) enum IsolationArg {
+    /// Skip aborted records, and wait for open transactions.
+    #[value(alias = "read-committed")]
+    ReadCommitted,
+    /// Read every acknowledged record.
+    #[value(alias = "read-uncommitted")]
+    ReadUncommitted,
+}
+
+/// Shortest and longest session: the client library's.
+const SESSION: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_hours(1);
+
+/// The value of `--session-timeout`.
+fn session(text: &str) -> Result<Duration, String> {
+    let time = tidemill_types::units::parse_duration(text).map_err(|e| e.to_string())?;
+    if SESSION.contains(&time) { Ok(time) } else { Err("expected 100ms to 1h".to_owned()) }
+}

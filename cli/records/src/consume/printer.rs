@@ -1,0 +1,134 @@
+//! What is read, on standard output; gaps and troubles beside it.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use tidemill_cli_common::{error::CliError, output};
+use tidemill_client::{ConsumedBatch, Event, GapKind};
+
+use super::format::Format;
+use crate::events::{gap_text, trouble};
+
+/// Output is written once there is so much of it, and whenever nothing more is there.
+const OUT_BYTES: usize = 64 << 10;
+
+/// Turns events into output.
+pub(super) struct Printer {
+    pub(super) form: Format,
+    /// Records that may still be printed.
+    pub(super) left: Option<u64>,
+    /// Records on standard output.
+    pub(super) printed: Arc<AtomicU64>,
+    pub(super) out: Vec<u8>,
+    /// Records in `out`.
+    pub(super) held: u64,
+    /// Why standard output takes no more: what was given since is printed by nobody.
+    pub(super) broken: Option<CliError>,
+    /// Offsets of gaps by data loss.
+    pub(super) lost: u64,
+}
+
+impl Printer {
+    /// Prints it; true when it was the last one wanted.
+    pub(super) fn event(&mut self, event: Event) -> Result<bool, CliError> {
+        match event {
+            Event::Batch(batch) => self.batch(&batch),
+            Event::Gap(gap) => {
+                if gap.kind == GapKind::DataLoss {
+                    self.lost = self.lost.saturating_add(gap.to.abs_diff(gap.from));
+                }
+                self.write()?;
+                output::note(&gap_text(&gap));
+                Ok(false)
+            }
+            other => {
+                self.write()?;
+                trouble(other).map(|()| false)
+            }
+        }
+    }
+
+    fn batch(&mut self, batch: &ConsumedBatch) -> Result<bool, CliError> {
+        let mut n = 0u64;
+        for record in batch.records.iter() {
+            if self.left.is_some_and(|left| n >= left) {
+                break;
+            }
+            self.form.write(&mut self.out, batch, &record);
+            n += 1;
+            self.held += 1;
+            if self.out.len() >= OUT_BYTES {
+                self.write()?;
+            }
+        }
+        if let Some(left) = &mut self.left {
+            *left -= n;
+        }
+        Ok(self.left == Some(0))
+    }
+
+    /// Everything given so far is on standard output.
+    pub(super) fn write(&mut self) -> Result<(), CliError> {
+        if let Some(e) = &self.broken {
+            return Err(e.clone());
+        }
+        if self.out.is_empty() {
+            return Ok(());
+        }
+        let done = output::write(&self.out);
+        self.wrote(&done);
+        done
+    }
+
+    /// Only what is written counts.
+    fn wrote(&mut self, done: &Result<(), CliError>) {
+        self.out.clear();
+        let held = std::mem::take(&mut self.held);
+        match done {
+            Ok(()) => drop(self.printed.fetch_add(held, Ordering::Relaxed)),
+            Err(e) => self.broken = Some(e.clone()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_client::{ConsumedRecord, ErrorCode, TopicPartition};
+
+    use super::*;
+    use crate::consume::format;
+
+    fn source() -> TopicPartition {
+        TopicPartition { topic: "t".into(), partition: 3 }
+    }
+
+    #[test]
+    fn a_maximum_ends_within_a_batch() {
+        let record = |offset| ConsumedRecord {
+            offset,
+            timestamp: 1,
+            key: None,
+            value: Some(format!("v{offset}").into()),
+            headers: Vec::new(),
+        };
+        let batch = |from| {
+            let records = (from..from + 3).map(record).collect();
+            Event::Batch(ConsumedBatch { source: source(), append_time: 0, high_watermark: 9, records })
+        };
+        let form = format::parse("value").unwrap();
+        let (out, printed) = (Vec::new(), Arc::new(AtomicU64::new(0)));
+        let mut p = Printer { form, left: Some(4), printed, out, held: 0, broken: None, lost: 0 };
+        assert!(!p.event(batch(0)).unwrap());
+        assert!(p.event(batch(3)).unwrap());
+        assert_eq!(p.out, b"v0\nv1\nv2\nv3\n");
+        assert_eq!((p.held, p.printed.load(Ordering::Relaxed)), (4, 0), "counted once they are written");
+        p.wrote(&Ok(()));
+        assert_eq!(p.printed.load(Ordering::Relaxed), 4);
+        p.held = 3;
+        p.wrote(&Err(CliError::new("standard output", "full", ErrorCode::Internal)));
+        assert_eq!(p.printed.load(Ordering::Relaxed), 4);
+        assert!(p.write().is_err(), "and nothing more is written");
+    }
+}

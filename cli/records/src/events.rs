@@ -1,0 +1,61 @@
+//! Messages for the events of a consumer that are not records.
+
+use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_client::{ErrorCode, Event, Gap, GapKind};
+
+/// What is said about a gap.
+pub fn gap_text(gap: &Gap) -> String {
+    let why = match gap.kind {
+        GapKind::Trimmed => "removed by retention or truncation",
+        GapKind::Compacted => "removed by compaction",
+        GapKind::DataLoss => "lost",
+    };
+    format!("gap: {}: offsets {} to {} were {why}", gap.source, gap.from, gap.to.saturating_sub(1))
+}
+
+/// What an event that is neither records nor a gap comes to: an error, or a note when the client goes on trying.
+pub fn trouble(event: Event) -> Result<(), CliError> {
+    match event {
+        Event::Batch(_) | Event::Gap(_) => Ok(()),
+        Event::Corrupt { source, offset, next_offset, message } => {
+            Err(CliError::new(format!("read {source} at offset {offset}"), message, ErrorCode::Corrupt).help(
+                format!("`--partition {} --from {next_offset}` skips the corrupt batch", source.partition),
+            ))
+        }
+        Event::OutOfRange { source, offset, log_start, log_end } => Err(CliError::new(
+            format!("read {source} at offset {offset}"),
+            format!("the partition has offsets {log_start} to {log_end} (exclusive)"),
+            ErrorCode::OffsetOutOfRange,
+        )
+        .help("use --from earliest or --from latest; a Unix time needs a leading @")),
+        Event::Failed { source, error } if error.retryable => {
+            output::note(&format!("warning: {source}: {error}; retrying"));
+            Ok(())
+        }
+        Event::Failed { error, .. } => Err(failed(&error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_client::TopicPartition;
+
+    use super::*;
+
+    fn source() -> TopicPartition {
+        TopicPartition { topic: "t".into(), partition: 3 }
+    }
+
+    #[test]
+    fn troubles_name_place_and_way_on() {
+        let e =
+            trouble(Event::Corrupt { source: source(), offset: 5, next_offset: 9, message: "crc".into() });
+        let e = e.unwrap_err();
+        assert_eq!(e.code, "CORRUPT");
+        assert!(e.to_string().contains("t/3 at offset 5") && e.to_string().contains("--from 9"));
+        let e = trouble(Event::OutOfRange { source: source(), offset: 50, log_start: 2, log_end: 9 });
+        assert_eq!(e.unwrap_err().code, "OFFSET_OUT_OF_RANGE");
+        let gap = Gap { source: source(), kind: GapKind::DataLoss, from: 2, to: 5 };
+        assert_eq!(gap_text(&gap), "gap: t/3: offsets 2 to 4 were lost");
+    }
+}

@@ -1,0 +1,14 @@
+//! The commands of `tidemill` that handle every record: `produce`, `consume`, `copy`, `verify` and `queue send`.
+//!
+//! Release builds optimise this crate. Each command starts in a plain function, so that its code is compiled here.
+
+pub mod consume;
+pub mod copy;
+mod ends;
+pub mod events;
+pub mod pace;
+pub mod produce;
+pub mod send;
+pub mod source;
+pub mod transactions;
+pub mod verify;

@@ -1,0 +1,37 @@
+//! What the commands that write in transactions share.
+
+use std::time::Duration;
+
+use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_client::{ErrorCode, TransactionError};
+
+/// The value of `--transaction-timeout`.
+pub fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = tidemill_types::units::parse_duration(text).map_err(|e| e.to_string())?;
+    let allowed = Duration::from_secs(1)..=Duration::from_mins(15);
+    if allowed.contains(&timeout) { Ok(timeout) } else { Err("expected 1s to 15m".to_owned()) }
+}
+
+/// A failed transaction as the user sees it.
+pub fn transaction_failed(what: &str, id: &str, error: &TransactionError) -> CliError {
+    let cause = error.cause();
+    let code = cause.code.unwrap_or(ErrorCode::NotWritten);
+    let describe = |result: &str, code| CliError::new(what, format!("{result}: {}", cause.message), code);
+    match error {
+        TransactionError::Aborted(_) if code == ErrorCode::TransactionAborted => {
+            describe("nothing was committed", code)
+                .help("it is safe to retry; if the transaction timed out, raise --transaction-timeout")
+        }
+        TransactionError::Aborted(_) if cause.outcome_unknown() => {
+            describe("the transaction was aborted", ErrorCode::NotWritten)
+        }
+        TransactionError::Aborted(_) => describe("the transaction was aborted", code),
+        TransactionError::InDoubt(_) => {
+            describe("the outcome of the commit is unknown", ErrorCode::OutcomeUnknown)
+                .help(format!("`tidemill transaction describe {id}` shows whether it was committed"))
+        }
+        TransactionError::Fenced(_) => describe("this producer has been replaced", code)
+            .help("run only one process for each --transactional-id"),
+        _ => failed(cause),
+    }
+}

@@ -1,0 +1,80 @@
+//! Runs the command that was typed.
+
+use clap::ArgMatches;
+use tidemill_cli_admin::{
+    admin, bookie_drain, bookie_inspect, cluster, context, group, ledger, manifest, offload, queue, top,
+    topic, transaction, user,
+};
+use tidemill_cli_common::{error::CliError, global::Global, table};
+use tidemill_cli_records::{consume, copy, produce, send, verify};
+
+use crate::{
+    args::{BookieArgs, BookieCommand, Cli, ClientCommand, Command, QueueCommand},
+    completion, roles, up, version,
+};
+
+/// Runs what was typed.
+pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
+    if cli.global.no_headers {
+        table::hide_headers();
+    }
+    if matches!(
+        &cli.command,
+        Command::Client(_) | Command::Completion(_) | Command::Bookie(BookieArgs { command: Some(_), .. })
+    ) {
+        context::apply(&mut cli.global, matches)?;
+    }
+    if !matches!(cli.command, Command::Up(_)) {
+        cli.global.role.install()?;
+    }
+    match cli.command {
+        Command::Up(args) => up::run(&cli.global, args),
+        Command::Meta(flags) => roles::run::<roles::meta::Meta>(&cli.global, flags, matches),
+        Command::Bookie(args) => match args.command {
+            Some(BookieCommand::Inspect { data_dir, check, output }) => {
+                bookie_inspect::run(&data_dir, check, output)
+            }
+            Some(BookieCommand::Drain { bookie, undo, no_wait }) => {
+                bookie_drain::run(&cli.global, &bookie, undo, !no_wait)
+            }
+            Some(BookieCommand::Describe { bookie, output }) => {
+                bookie_drain::describe(&cli.global, &bookie, output)
+            }
+            None => roles::run::<roles::bookie::Bookie>(&cli.global, args.role, matches),
+        },
+        Command::Broker(flags) => roles::run::<roles::broker::Broker>(&cli.global, flags, matches),
+        Command::Client(command) => client(&cli.global, command),
+        Command::Context(command) => context::run(&cli.global, command),
+        Command::Completion(args) => completion::run(&cli.global, &args),
+    }
+}
+
+fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
+    match command {
+        ClientCommand::Apply(a) => manifest::apply(global, a),
+        ClientCommand::Get(a) => manifest::get(global, a),
+        ClientCommand::Describe(a) => manifest::describe(global, a),
+        ClientCommand::Delete(a) => manifest::delete(global, a),
+        ClientCommand::Diff(a) => manifest::diff(global, a),
+        ClientCommand::Topic(c) => topic::run(global, c),
+        ClientCommand::Produce(a) => produce::run(global, a),
+        ClientCommand::Consume(a) => consume::run(global, a),
+        ClientCommand::Group(c) => group::run(global, c),
+        ClientCommand::Queue(QueueCommand::Send(a)) => send::run(global, a),
+        ClientCommand::Queue(QueueCommand::Work(a)) => queue::work(global, a),
+        ClientCommand::Queue(QueueCommand::Request(r)) => queue::run(global, r),
+        ClientCommand::Copy(a) => copy::run(global, a),
+        ClientCommand::Transaction(c) => transaction::run(global, c),
+        ClientCommand::User(c) => user::run(global, c),
+        ClientCommand::Auth(c) => user::run_auth(global, &c),
+        ClientCommand::Verify(a) => verify::run(global, a),
+        ClientCommand::Cluster(c) => cluster::run(global, c),
+        ClientCommand::Ledger(c) => ledger::run(global, c),
+        ClientCommand::Partition(c) => ledger::run_partition(global, c),
+        ClientCommand::Offload(c) => offload::run(global, c),
+        ClientCommand::Admin(c) => admin::run(global, c),
+        ClientCommand::Bench(c) => tidemill_cli_bench::run(global, c),
+        ClientCommand::Top(a) => top::run(global, &a),
+        ClientCommand::Version { output } => version::version(global, output),
+    }
+}

@@ -1,0 +1,113 @@
+//! The flags of `tidemill up`.
+
+use std::{net::SocketAddr, path::PathBuf};
+
+use clap::Args;
+use tidemill_cli_common::store::StoreArgs;
+use tidemill_offload::Location;
+use tidemill_types::units;
+
+use super::{child::Restart, listeners::Listen};
+
+/// `tidemill up`.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct UpArgs {
+    /// Directory for the cluster's data.
+    #[arg(long, default_value = "./tidemill-data", env = "TIDEMILL_DATA_DIR")]
+    pub(crate) data_dir: PathBuf,
+    /// Listen address of the first broker. Other brokers use free ports.
+    #[arg(long, default_value = "127.0.0.1:7450", value_parser = units::parse_listen_address)]
+    pub(crate) listen: SocketAddr,
+    /// HTTP address for the console at /ui/, /metrics, /livez and /readyz.
+    #[arg(long, default_value = "127.0.0.1:7451", value_parser = units::parse_listen_address)]
+    pub(crate) http: SocketAddr,
+    /// Address on which the first broker serves the Kafka protocol, or "off". [default: 127.0.0.1:9092 if that port is free]
+    #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
+    pub(crate) kafka: Option<Listen>,
+    /// Address on which the first broker serves the SQS API, or "off". [default: 127.0.0.1:9324 if that port is free]
+    #[arg(long, value_name = "IP:PORT|off", value_parser = Listen::parse)]
+    pub(crate) sqs: Option<Listen>,
+    /// Serve TLS only and require credentials. Writes tls/ca.crt and admin.token into the data directory.
+    #[arg(long)]
+    pub(crate) secure: bool,
+    /// Number of bookies, 1 to 32. With fewer than 3, the replication factor is reduced to match.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=32))]
+    pub(crate) bookies: u8,
+    /// Number of brokers, 1 to 32.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32))]
+    pub(crate) brokers: u8,
+    /// Size of the metadata quorum: 1, 3 or 5. A larger value adds members to an existing quorum. [default: the
+    /// size stored in the data directory, or 1]
+    #[arg(long, value_parser = parse_metas)]
+    pub(crate) metas: Option<u8>,
+    /// Run each member as a separate process with its own log and pid file.
+    #[arg(long)]
+    pub(crate) processes: bool,
+    /// With --processes, whether to restart a member that exits.
+    #[arg(long, value_enum, default_value = "always")]
+    pub(crate) restart: Restart,
+    /// Set a configuration key for all members of a role, such as bookie.gc-pass-ms=1m. Repeatable. [default: none]
+    #[arg(long = "set", value_name = "ROLE.KEY=VALUE", value_parser = parse_set)]
+    pub(crate) set: Vec<Setting>,
+    /// Manifests to apply once the cluster is ready. Repeatable. [default: none]
+    #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-")]
+    pub(crate) manifests: Vec<PathBuf>,
+    #[command(flatten)]
+    pub(crate) bucket: BucketArgs,
+}
+
+/// One `--set`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Setting {
+    pub(crate) role: String,
+    pub(crate) key: String,
+    pub(crate) value: String,
+}
+
+fn parse_set(text: &str) -> Result<Setting, String> {
+    let (left, value) = text.split_once('=').ok_or("expected ROLE.KEY=VALUE")?;
+    let (role, key) = left.split_once('.').ok_or("expected ROLE.KEY=VALUE")?;
+    if !["meta", "bookie", "broker"].contains(&role) {
+        return Err(format!("unknown role {role:?}: expected meta, bookie or broker"));
+    }
+    Ok(Setting { role: role.to_owned(), key: key.to_owned(), value: value.to_owned() })
+}
+
+fn parse_metas(text: &str) -> Result<u8, String> {
+    match text {
+        "1" => Ok(1),
+        "3" => Ok(3),
+        "5" => Ok(5),
+        _ => Err("expected 1, 3 or 5".to_owned()),
+    }
+}
+
+/// The flags of tiered storage.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Tiered storage")]
+pub(crate) struct BucketArgs {
+    /// Offload topics to s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or a folder. Give it at every start.
+    /// [default: none]
+    #[arg(long, value_name = "URL", env = "TIDEMILL_OFFLOAD")]
+    pub(super) offload: Option<Location>,
+    #[command(flatten)]
+    pub(super) store: StoreArgs,
+    /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
+    #[arg(long, value_name = "URL")]
+    pub(super) restore_from: Option<Location>,
+    /// Rebuild this cluster's lost metadata quorum from an exported file, or from its bucket. [default: none]
+    #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
+    pub(super) restore_metadata: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings() {
+        let want = Setting { role: "bookie".into(), key: "segment-bytes".into(), value: "1".into() };
+        assert_eq!(parse_set("bookie.segment-bytes=1"), Ok(want));
+        assert!(parse_set("x.y=1").is_err() && parse_set("bookie=1").is_err() && parse_metas("2").is_err());
+    }
+}

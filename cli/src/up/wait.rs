@@ -1,0 +1,42 @@
+//! Waiting for the members of the quorum while the cluster starts.
+
+use std::time::Duration;
+
+use tidemill_cli_common::error::CliError;
+use tidemill_meta_client::{MetaClient, MetaStatus};
+use tidemill_runtime::Supervisor;
+use tidemill_types::ErrorCode;
+
+pub(super) async fn all_statuses(
+    client: &MetaClient,
+    addresses: &[String],
+    sup: &Supervisor,
+) -> Result<Vec<MetaStatus>, CliError> {
+    let mut out = Vec::new();
+    for address in addresses {
+        loop {
+            match client.status_of(address).await {
+                Ok(status) => {
+                    out.push(status);
+                    break;
+                }
+                Err(e) => sup.health().waits_for("quorum", &e.to_string()),
+            }
+            tokio::select! {
+                () = sup.token().cancelled() => return Err(stopped(sup)),
+                () = tokio::time::sleep(Duration::from_millis(20)) => {}
+            }
+        }
+    }
+    sup.health().has("quorum");
+    Ok(out)
+}
+
+/// The run was ended before the cluster served.
+pub(crate) fn stopped(sup: &Supervisor) -> CliError {
+    match crate::roles::ended(sup) {
+        Err(e) => e,
+        Ok(()) => CliError::new("start", "interrupted", ErrorCode::NotReady)
+            .exit(tidemill_cli_common::error::Exit::Interrupted),
+    }
+}
