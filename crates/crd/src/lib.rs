@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! shared     conditions and the verdict table, cluster references, sizes, durations, parts of pod templates
+//! object     the metadata that every object has
 //! cluster    kind Cluster
 //! topic      kind Topic, and what the data plane is asked for
 //! group      kind ConsumerGroup
@@ -13,11 +14,16 @@
 //! ```
 //!
 //! Nothing here does I/O. The schema, its defaults and its CEL rules are derived from the types; what a derive cannot say is
-//! added by [`generate`].
+//! added by `generate`.
+//!
+//! The feature `kube` makes the kinds Kubernetes resources and adds `generate`. Without it the crate reads, validates and
+//! plans manifests, and compiles no Kubernetes library.
 
 pub mod cluster;
+#[cfg(feature = "kube")]
 pub mod generate;
 pub mod group;
+pub mod object;
 pub mod plan;
 mod shared;
 pub mod structure;

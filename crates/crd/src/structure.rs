@@ -3,8 +3,6 @@
 
 use serde_json::{Map, Value};
 
-use crate::generate::{GenerateError, definitions};
-
 /// A place in a manifest that is not as the definition says.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
@@ -17,13 +15,29 @@ pub struct Problem {
 /// Most problems that are told of one manifest.
 const MAX_PROBLEMS: usize = 20;
 
-/// The schema of a kind; `None`: no such kind.
+/// A definition in `crds/` is not valid YAML.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read the definition of {kind}: {why}")]
+pub struct SchemaError {
+    kind: String,
+    why: String,
+}
+
+/// The schema of a kind; `None`: no such kind. It is read from the generated definition, so that no Kubernetes library is needed.
 ///
 /// # Errors
-/// [`GenerateError`], a mistake in this crate.
-pub fn schema_of(kind: &str) -> Result<Option<Value>, GenerateError> {
-    let found = definitions()?.into_iter().find(|d| d.object["spec"]["names"]["kind"] == kind);
-    Ok(found.map(|d| d.object["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()))
+/// [`SchemaError`], a mistake in this crate.
+pub fn schema_of(kind: &str) -> Result<Option<Value>, SchemaError> {
+    let text = match kind {
+        "Cluster" => include_str!("../../../crds/clusters.yaml"),
+        "ConsumerGroup" => include_str!("../../../crds/consumergroups.yaml"),
+        "Topic" => include_str!("../../../crds/topics.yaml"),
+        "User" => include_str!("../../../crds/users.yaml"),
+        _ => return Ok(None),
+    };
+    let definition: Value = serde_saphyr::from_str(text)
+        .map_err(|e| SchemaError { kind: kind.to_owned(), why: e.to_string() })?;
+    Ok(Some(definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"].clone()))
 }
 
 /// Everything in `manifest` that is not of the form of `schema`: unknown fields, wrong types, missing fields, values outside

@@ -257,7 +257,7 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
     Ok(Manifest { at, name, namespace, object, unmanaged_export })
 }
 
-/// Generating a schema takes far longer than checking a manifest against it, so each is generated once.
+/// Parsing a schema takes far longer than checking a manifest against it, so each is parsed once.
 fn schema(kind: Kind) -> &'static Result<Value, String> {
     static SCHEMAS: [OnceLock<Result<Value, String>>; 4] = [const { OnceLock::new() }; 4];
     let slot = match kind {

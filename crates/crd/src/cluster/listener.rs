@@ -2,21 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use kube::KubeSchema;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::LocalRef;
 
 /// A port of the client Service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Listener {
     /// Name of the port.
-    #[schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 15))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 15))
+    )]
     pub name: String,
     /// Port number.
-    #[schemars(range(min = 1, max = 65_535))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 65_535)))]
     pub port: i32,
     /// Protocol of the port. Defaults to GRPC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,7 +43,8 @@ impl Listener {
 }
 
 /// The protocol of a listener.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum Protocol {
     /// Tidemill's gRPC services.
     #[default]
@@ -55,7 +58,8 @@ pub enum Protocol {
 }
 
 /// Services that expose a listener: CLUSTER-LISTENER for any broker, and CLUSTER-LISTENER-ID for each broker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct External {
     /// Type of the Services.
@@ -67,23 +71,27 @@ pub struct External {
     /// Host name that each broker gives to Kafka clients, where `{id}` is the broker's ordinal, such as `kafka-{id}.example.com`. Required
     /// with LoadBalancer. With NodePort it defaults to the IPv4 address of the broker's node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^([a-zA-Z0-9.-]|[{]id[}])+$"), length(min = 1, max = 253))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^([a-zA-Z0-9.-]|[{]id[}])+$"), length(min = 1, max = 253))
+    )]
     pub advertised_host: Option<String>,
     /// Node port of the Service for any broker. Broker N gets this port + 1 + N. Required for Kafka with NodePort.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 65_535))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 65_535)))]
     pub node_port: Option<i32>,
     /// Annotations of the Services. In values, `{id}` becomes the broker's ordinal, or `bootstrap` on the Service for any broker.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
     /// Address ranges that may connect to a LoadBalancer, such as 10.0.0.0/8. Defaults to all addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 43)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 43))))]
     pub source_ranges: Vec<String>,
 }
 
 /// Type of an external Service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum ExternalType {
     /// A load balancer for each Service.
     LoadBalancer,
@@ -92,14 +100,15 @@ pub enum ExternalType {
 }
 
 /// Where the certificate comes from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
-    .message("tls needs exactly one of secretName and issuerRef"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
+    .message("tls needs exactly one of secretName and issuerRef")))]
 pub struct ListenerTls {
     /// Name of a Secret of type kubernetes.io/tls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub secret_name: Option<String>,
     /// A cert-manager issuer.
     #[serde(default, skip_serializing_if = "Option::is_none")]

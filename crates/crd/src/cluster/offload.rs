@@ -2,39 +2,38 @@
 
 use std::collections::BTreeMap;
 
-use kube::KubeSchema;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::LocalRef;
 
 /// A bucket for closed ledgers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.bucket == oldSelf.bucket && has(self.prefix) == has(oldSelf.prefix) && (!has(self.prefix) || self.prefix == oldSelf.prefix)")
-    .message("bucket and prefix are immutable, because offloaded data is stored there"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.bucket == oldSelf.bucket && has(self.prefix) == has(oldSelf.prefix) && (!has(self.prefix) || self.prefix == oldSelf.prefix)")
+    .message("bucket and prefix are immutable, because offloaded data is stored there")))]
 pub struct Offload {
     /// Kind of object store. Defaults to S3, which includes compatible services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<OffloadProvider>,
     /// Name of the bucket, or of the Azure container. Immutable.
-    #[schemars(length(min = 3, max = 63))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 3, max = 63)))]
     pub bucket: String,
     /// Prefix of all object keys. No other cluster may write to it. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 256))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 256)))]
     pub prefix: Option<String>,
     /// Name of the storage account. Required for Azure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[a-z0-9]+$"), length(min = 3, max = 24))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-z0-9]+$"), length(min = 3, max = 24)))]
     pub storage_account: Option<String>,
     /// Region of the bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 64))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 64)))]
     pub region: Option<String>,
     /// URL of an S3-compatible service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^https?://"), length(max = 512))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^https?://"), length(max = 512)))]
     pub endpoint: Option<String>,
     /// Where the brokers get their credentials. There is no default: set exactly one source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,7 +63,8 @@ impl Offload {
 }
 
 /// Kind of object store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum OffloadProvider {
     /// Amazon S3 or a compatible service.
     #[default]
@@ -77,7 +77,8 @@ pub enum OffloadProvider {
 }
 
 /// The source of credentials for the bucket.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct OffloadCredentials {
     /// Secret with the credentials. For S3 its keys are `accesskey` and `secretkey`, or `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`; for
@@ -93,7 +94,8 @@ pub struct OffloadCredentials {
 }
 
 /// The cloud identity of the brokers' ServiceAccount.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkloadIdentity {
     /// Annotations of the ServiceAccount, such as `eks.amazonaws.com/role-arn`.
@@ -102,15 +104,16 @@ pub struct WorkloadIdentity {
 }
 
 /// Where brokers may connect to reach the bucket and the identity service.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct OffloadEgress {
     /// Address ranges, such as 10.0.0.0/8. Defaults to all addresses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 43)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 43))))]
     pub cidrs: Vec<String>,
     /// TCP ports. Defaults to 443 and the port of `endpoint`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(range(min = 1, max = 65_535)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 16), inner(range(min = 1, max = 65_535))))]
     pub ports: Vec<i32>,
 }

@@ -1,12 +1,12 @@
 //! Authentication of clients, and what other namespaces may grant.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Quantity;
 
 /// Authentication and authorization of clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Security {
     /// If true, clients may also connect in plain text, without credentials and with full access. Use it while clients migrate.
@@ -14,7 +14,7 @@ pub struct Security {
     pub open_listeners: bool,
     /// Audience that ServiceAccount and OIDC tokens must name. Defaults to NAME.NAMESPACE.tidemill.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[!-~]+$"), length(min = 1, max = 256))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[!-~]+$"), length(min = 1, max = 256)))]
     pub audience: Option<String>,
     /// OpenID Connect providers whose tokens are accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -24,11 +24,11 @@ pub struct Security {
     pub client_ca: Option<CaRef>,
     /// Address ranges of the Kubernetes API server and the OIDC issuers. Only used with `offload.egress`. Defaults to all addresses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(length(min = 1, max = 43)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 43))))]
     pub egress_cidrs: Vec<String>,
     /// Other namespaces that may declare Users of this Cluster, and the most that those Users may have.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub delegations: Vec<Delegation>,
 }
 
@@ -41,11 +41,15 @@ impl Security {
 }
 
 /// OpenID Connect providers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Oidc {
     /// Issuer URLs, exactly as in the tokens' `iss` claim.
-    #[schemars(length(min = 1, max = 8), inner(regex(pattern = "^https://[^,\\s]+$"), length(max = 512)))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(length(min = 1, max = 8), inner(regex(pattern = "^https://[^,\\s]+$"), length(max = 512)))
+    )]
     pub issuers: Vec<String>,
     /// CA certificates of the issuers' HTTPS servers. Defaults to the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,27 +57,29 @@ pub struct Oidc {
 }
 
 /// PEM certificates in a ConfigMap in the Cluster's namespace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CaRef {
     /// Name of the ConfigMap.
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub name: String,
     /// Key in the ConfigMap. Defaults to ca.crt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[-._a-zA-Z0-9]+$"), length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[-._a-zA-Z0-9]+$"), length(min = 1, max = 253)))]
     pub key: Option<String>,
 }
 
 /// What the Users of one namespace may have.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Delegation {
     /// The namespace.
-    #[schemars(length(min = 1, max = 63))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 63)))]
     pub namespace: String,
     /// Grants as PERMISSION:KIND:NAME, such as `write:topic:shop-*`. Each grant of a User must be covered by one of them.
-    #[schemars(length(max = 64), inner(length(min = 1, max = 300)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 300))))]
     pub grants: Vec<String>,
     /// Highest quotas of each User.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -81,7 +87,8 @@ pub struct Delegation {
 }
 
 /// Limits of one user on each broker. An omitted limit is unlimited.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserQuotas {
     /// Bytes published per second, such as 10Mi.
@@ -92,10 +99,10 @@ pub struct UserQuotas {
     pub bytes_out_per_second: Option<Quantity>,
     /// Requests per second.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1_000_000_000)))]
     pub requests_per_second: Option<i32>,
     /// Open connections.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1_000_000_000)))]
     pub connections: Option<i32>,
 }

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterStatus, Listener, Offload, Security, Storage, StoragePolicy, Tls, Updates, defaults};
 use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
 
+#[cfg(not(feature = "kube"))]
+crate::object::kind!(
+    "A Tidemill cluster: metadata quorum, bookies and brokers.",
+    Cluster,
+    ClusterSpec,
+    ClusterStatus
+);
+
 /// A Tidemill cluster.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
-#[kube(
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::CustomResource, kube::KubeSchema))]
+#[cfg_attr(feature = "kube", kube(
     group = "tidemill.dev",
     version = "v1alpha1",
     kind = "Cluster",
@@ -45,34 +52,40 @@ use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
         .message("a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool").field_path(".spec.meta.storage"),
     validation = Rule::new("self.spec.bookiePools.all(p, oldSelf.spec.bookiePools.all(o, o.name != p.name || quantity(p.storage.size).compareTo(quantity(o.storage.size)) >= 0) || (has(oldSelf.status) && has(oldSelf.status.pools) && oldSelf.status.pools.exists(s, s.name == p.name && has(s.volumeSize) && quantity(p.storage.size).compareTo(quantity(s.volumeSize)) >= 0)))")
         .message("a volume can grow but not shrink: only bookies can move to smaller volumes, by replacing their pool").field_path(".spec.bookiePools")
-)]
+))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("!(has(self.image) && has(self.version))")
-    .message("version and image are mutually exclusive: image is a full reference, and version sets only the tag of the default image"))]
-#[x_kube(validation = Rule::new("has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) || self.restoreFrom == oldSelf.restoreFrom)")
-    .message("restoreFrom is immutable and cannot be added or removed: create a new Cluster instead"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("!(has(self.image) && has(self.version))")
+    .message("version and image are mutually exclusive: image is a full reference, and version sets only the tag of the default image")))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.restoreFrom) == has(oldSelf.restoreFrom) && (!has(self.restoreFrom) || self.restoreFrom == oldSelf.restoreFrom)")
+    .message("restoreFrom is immutable and cannot be added or removed: create a new Cluster instead")))]
 pub struct ClusterSpec {
     /// Tidemill version, such as 0.2.0. Defaults to the operator's version when the Cluster is created, and then stays pinned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9._-]*$"), length(min = 1, max = 128))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[A-Za-z0-9_][A-Za-z0-9._-]*$"), length(min = 1, max = 128))
+    )]
     pub version: Option<String>,
     /// Full image reference. Mutually exclusive with `version`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 512))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 512)))]
     pub image: Option<String>,
     /// Image pull policy: Always, IfNotPresent or Never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^(Always|IfNotPresent|Never)$"), length(max = 12))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^(Always|IfNotPresent|Never)$"), length(max = 12))
+    )]
     pub image_pull_policy: Option<String>,
     /// Secrets with credentials for the image registry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 8)))]
     pub image_pull_secrets: Vec<LocalRef>,
     /// The metadata quorum, which records topics, ledgers and partition owners.
     #[serde(default)]
     pub meta: Meta,
     /// Pools of bookies, which store the records. A pool that is removed from the list is drained and then deleted.
-    #[schemars(length(min = 1, max = 16))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 16)))]
     pub bookie_pools: Vec<BookiePool>,
     /// The brokers, which serve clients and store no data.
     #[serde(default)]
@@ -83,14 +96,14 @@ pub struct ClusterSpec {
     /// URL of another cluster's bucket and prefix, such as `s3://bucket/old`, from which this Cluster is restored when it is created. It is
     /// read with the endpoint and credentials of `offload`, and is never changed. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^(s3|gs|az)://[^/]"), length(max = 512))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^(s3|gs|az)://[^/]"), length(max = 512)))]
     pub restore_from: Option<String>,
     /// Pod placement.
     #[serde(default)]
     pub placement: Placement,
     /// Ports of the client Service. If none has the protocol GRPC, port 7450 is added with the name grpc.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 8))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 8)))]
     pub listeners: Vec<Listener>,
     /// Certificates, and encryption between the roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -113,8 +126,8 @@ pub struct ClusterSpec {
     pub topic_defaults: Option<TopicDefaults>,
     /// Server configuration as ROLE.KEY, such as `broker.roll-bytes` or `bookie.gc-pass-ms`. A change restarts that role's pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[x_kube(validation = Rule::new("self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))")
-        .message("keys must be ROLE.KEY, where ROLE is meta, bookie or broker, such as broker.roll-bytes"))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.all(k, k.matches('^(meta|bookie|broker)[.][a-z][a-z0-9-]*$'))")
+        .message("keys must be ROLE.KEY, where ROLE is meta, bookie or broker, such as broker.roll-bytes")))]
     pub config: BTreeMap<String, String>,
     /// If true, the operator stops reconciling this Cluster. Its pods keep running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -122,15 +135,16 @@ pub struct ClusterSpec {
 }
 
 /// The metadata quorum.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.replicas >= oldSelf.replicas")
-    .message("the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.replicas >= oldSelf.replicas")
+    .message("the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5")))]
 pub struct Meta {
     /// Number of quorum members: 1, 3 or 5. It can only be increased.
     #[serde(default = "defaults::default_meta")]
-    #[schemars(range(min = 1, max = 5))]
-    #[x_kube(validation = Rule::new("self in [1, 3, 5]").message("the quorum must have 1, 3 or 5 members"))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 5)))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self in [1, 3, 5]").message("the quorum must have 1, 3 or 5 members")))]
     pub replicas: i32,
     /// Persistent volume of each member.
     #[serde(default = "meta_storage")]
@@ -154,21 +168,25 @@ impl Default for Meta {
 }
 
 /// A group of bookies with the same kind of volume.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BookiePool {
     /// Name of the pool. Its pods are named CLUSTER-bookie-NAME-N.
-    #[schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 20))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"), length(min = 1, max = 20))
+    )]
     pub name: String,
     /// Number of bookies. Scaling in drains and removes the pods with the highest ordinals.
     #[serde(default = "defaults::bookies")]
-    #[schemars(range(min = 1, max = 1000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1000)))]
     pub replicas: i32,
     /// Persistent volume of each bookie.
     pub storage: Storage,
     /// Zones in which the pods may run. Defaults to all zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), inner(length(min = 1, max = 63)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 32), inner(length(min = 1, max = 63))))]
     pub zones: Vec<String>,
     /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -179,12 +197,13 @@ pub struct BookiePool {
 }
 
 /// The brokers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Brokers {
     /// Number of brokers. Omit it if an autoscaler manages it.
     #[serde(default = "defaults::default_brokers")]
-    #[schemars(range(min = 0, max = 1000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1000)))]
     pub replicas: i32,
     /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -201,12 +220,13 @@ impl Default for Brokers {
 }
 
 /// Pod placement.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Placement {
     /// Node label that identifies the failure zone. Pods and replicas are spread across its values.
     #[serde(default = "defaults::topology_key")]
-    #[schemars(length(min = 1, max = 316))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 316)))]
     pub topology_key: String,
 }
 
@@ -217,28 +237,30 @@ impl Default for Placement {
 }
 
 /// Who may use the Cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Access {
     /// Other namespaces whose Topics and ConsumerGroups may refer to this Cluster. `*` allows all.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), inner(length(min = 1, max = 63)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 63))))]
     pub topic_namespaces: Vec<String>,
 }
 
 /// For Topics that do not say otherwise.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("!has(self.copies) || !has(self.ackQuorum) || self.copies >= self.ackQuorum")
-    .message("ackQuorum must not exceed copies"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("!has(self.copies) || !has(self.ackQuorum) || self.copies >= self.ackQuorum")
+    .message("ackQuorum must not exceed copies")))]
 pub struct TopicDefaults {
     /// Replication factor: the number of bookies that store each record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 7))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 7)))]
     pub copies: Option<i32>,
     /// Number of replicas that must be on disk before a record is acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 7))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 7)))]
     pub ack_quorum: Option<i32>,
     /// How long records are kept, such as 7d.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,18 +1,18 @@
 //! What the operator says. Nothing here moves by itself (rule 3): live numbers are metrics.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SecurityStatus;
 use crate::{Condition, Quantity};
 
 /// Observed state of a Cluster.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ClusterStatus {
     /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = -1))]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1)))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -28,14 +28,14 @@ pub struct ClusterStatus {
     pub image: Option<String>,
     /// Unused. It is declared so that older operators, which set it, can still write the status.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 10_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 10_000)))]
     pub template_revision: Option<i32>,
     /// Quorum members and bookies, as recorded by the metadata quorum.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
     /// State of each bookie pool.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256)))]
     pub pools: Vec<PoolStatus>,
     /// Size with which the quorum's volumes are provisioned. `spec.meta.storage.size` cannot be decreased below it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -54,7 +54,7 @@ pub struct ClusterStatus {
     pub plan: Option<PlanStatus>,
     /// Number of broker pods, for the scale subresource.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 1_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000)))]
     pub replicas: Option<i32>,
     /// Label selector of the broker pods, for the scale subresource.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,7 +62,8 @@ pub struct ClusterStatus {
 }
 
 /// A member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
     /// UUID stored on the member's volume.
@@ -77,17 +78,18 @@ pub struct MemberStatus {
 }
 
 /// A pool of bookies.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PoolStatus {
     /// Name of the pool.
-    #[schemars(length(max = 63))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 63)))]
     pub name: String,
     /// Number of pods.
-    #[schemars(range(min = 0, max = 1_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000)))]
     pub replicas: i32,
     /// Number of ready pods.
-    #[schemars(range(min = 0, max = 1_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000)))]
     pub ready: i32,
     /// Bookies that are being drained.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -98,7 +100,8 @@ pub struct PoolStatus {
 }
 
 /// An address for clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint {
     /// Name of the listener.
@@ -108,7 +111,8 @@ pub struct Endpoint {
 }
 
 /// A plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PlanStatus {
     /// Identifies the plan. Set `spec.updates.approvedPlan` to this value to approve it.
@@ -118,7 +122,8 @@ pub struct PlanStatus {
 }
 
 /// A step of a plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PlanStep {
     /// The action, such as ReplacePod.

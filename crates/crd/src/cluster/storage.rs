@@ -1,27 +1,27 @@
 //! Volumes.
 
-use kube::KubeSchema;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Quantity;
 
 /// A volume per pod. It may grow; its class never changes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)")
-    .message("class is immutable: only bookies can move to another class, by replacing their pool"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)")
+    .message("class is immutable: only bookies can move to another class, by replacing their pool")))]
 pub struct Storage {
     /// Size of each volume, such as 100Gi. It can be increased, but not decreased below the size that the volumes have.
     pub size: Quantity,
     /// Name of the StorageClass. Defaults to the default class. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub class: Option<String>,
 }
 
 /// What becomes of volumes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct StoragePolicy {
     /// Retain keeps the volumes, so that an accidental prune loses no data. Delete deletes them with the Cluster.
@@ -29,7 +29,8 @@ pub struct StoragePolicy {
 }
 
 /// Fate of the volumes of a deleted Cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum WhenDeleted {
     /// They stay.
     #[default]

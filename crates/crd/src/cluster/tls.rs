@@ -1,17 +1,16 @@
 //! Certificates and encryption.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::KubeSchema;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Duration;
+use crate::object::Time;
 
 /// Certificates and encryption.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("!(has(self.secretName) && has(self.issuerRef))")
-    .message("secretName and issuerRef are mutually exclusive"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("!(has(self.secretName) && has(self.issuerRef))")
+    .message("secretName and issuerRef are mutually exclusive")))]
 pub struct Tls {
     /// Whether brokers, bookies, the quorum and the operator use mutual TLS with each other. If omitted, a new Cluster that runs the
     /// operator's default image has it, and an existing Cluster stays as it is. A change takes two rolling updates.
@@ -28,30 +27,37 @@ pub struct Tls {
     pub ca: Option<CaSource>,
     /// Secret with the `tls.crt` and `tls.key` that clients see. By default, they see a certificate of the Cluster's CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub secret_name: Option<String>,
     /// A cert-manager issuer of the certificate that clients see.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer_ref: Option<IssuerRef>,
     /// Additional DNS names and IP addresses in the brokers' certificate, such as those of a load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(
-        length(max = 64),
-        inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253))
+    #[cfg_attr(
+        feature = "kube",
+        schemars(
+            length(max = 64),
+            inner(regex(pattern = "^([*][.])?[a-zA-Z0-9.:-]+$"), length(min = 1, max = 253))
+        )
     )]
     pub hosts: Vec<String>,
 }
 
 /// Where the Cluster's CA comes from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
-    .message("ca needs exactly one of secretName and issuerRef"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.secretName) != has(self.issuerRef)")
+    .message("ca needs exactly one of secretName and issuerRef")))]
 pub struct CaSource {
     /// Secret in the operator's namespace with the CA's `tls.crt` and `tls.key`, and optionally its root in `ca.crt`. The Secret's
     /// annotation `tidemill.dev/ca-for` must list this Cluster as NAMESPACE/NAME.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$"), length(min = 1, max = 253))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$"), length(min = 1, max = 253))
+    )]
     pub secret_name: Option<String>,
     /// A cluster-wide cert-manager issuer that signs an intermediate CA for this Cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,41 +65,47 @@ pub struct CaSource {
 }
 
 /// A cluster-wide cert-manager issuer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterIssuerRef {
     /// Name of the issuer.
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub name: String,
     /// Kind of the issuer, which must end in ClusterIssuer. Defaults to ClusterIssuer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[A-Za-z0-9]*ClusterIssuer$"), length(min = 1, max = 63))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[A-Za-z0-9]*ClusterIssuer$"), length(min = 1, max = 63))
+    )]
     pub kind: Option<String>,
     /// API group of the issuer. Defaults to cert-manager.io.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub group: Option<String>,
 }
 
 /// A cert-manager issuer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct IssuerRef {
     /// Name of the issuer.
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub name: String,
     /// Kind of the issuer, such as ClusterIssuer. Defaults to Issuer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 63))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 63)))]
     pub kind: Option<String>,
     /// API group of the issuer. Defaults to cert-manager.io.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub group: Option<String>,
 }
 
 /// State of encryption and authentication.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct SecurityStatus {
     /// Mutual TLS between the roles in the current pod templates: off, optional or required.

@@ -1,6 +1,5 @@
 //! The fields of a ConsumerGroup that become the settings of its queue.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use tidemill_queue::{OptionError, Options, keys};
@@ -9,12 +8,16 @@ use super::{ConsumerGroupSpec, GroupMode};
 use crate::{Duration, topic::Violation};
 
 /// Selects the records that become messages of the queue. A record must match both `keys` and `headers`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Filter {
     /// Key patterns, of which one must match, such as `orders.*.eu`. Words are separated by dots; `*` matches one word and `#` any number.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 64), inner(regex(pattern = "^[^,]+$"), length(min = 1, max = 255)))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(length(max = 64), inner(regex(pattern = "^[^,]+$"), length(min = 1, max = 255)))
+    )]
     pub keys: Vec<String>,
     /// Values that headers must have, by header name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -25,7 +28,8 @@ pub struct Filter {
 }
 
 /// How many header conditions must hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum HeaderMatch {
     /// Every one.
     All,
@@ -34,7 +38,8 @@ pub enum HeaderMatch {
 }
 
 /// Where a deduplication ID must be unique.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum DedupScope {
     /// In the whole queue.
     Queue,

@@ -2,80 +2,95 @@
 
 use std::collections::BTreeMap;
 
-use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ConsumerGroupStatus, DedupScope, Filter};
 use crate::{ClusterRef, Duration};
 
+#[cfg(not(feature = "kube"))]
+crate::object::kind!(
+    "A consumer group of a Tidemill cluster.",
+    ConsumerGroup,
+    ConsumerGroupSpec,
+    ConsumerGroupStatus
+);
+
 /// A consumer group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
-#[kube(
-    group = "tidemill.dev",
-    version = "v1alpha1",
-    kind = "ConsumerGroup",
-    namespaced,
-    doc = "A consumer group of a Tidemill cluster.",
-    status = "ConsumerGroupStatus",
-    derive = "PartialEq",
-    shortname = "tmcg",
-    category = "tidemill",
-    printcolumn(
-        name = "Ready",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type=='Ready')].status"
-    ),
-    printcolumn(
-        name = "Reason",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type=='Ready')].reason"
-    ),
-    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
-    printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
-    printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
-    printcolumn(name = "Lag", type_ = "string", json_path = ".status.lagBucket"),
-    printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
-    printcolumn(
-        name = "Message",
-        type_ = "string",
-        json_path = ".status.conditions[?(@.type=='Ready')].message",
-        priority = 1
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::CustomResource, kube::KubeSchema))]
+#[cfg_attr(
+    feature = "kube",
+    kube(
+        group = "tidemill.dev",
+        version = "v1alpha1",
+        kind = "ConsumerGroup",
+        namespaced,
+        doc = "A consumer group of a Tidemill cluster.",
+        status = "ConsumerGroupStatus",
+        derive = "PartialEq",
+        shortname = "tmcg",
+        category = "tidemill",
+        printcolumn(
+            name = "Ready",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type=='Ready')].status"
+        ),
+        printcolumn(
+            name = "Reason",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type=='Ready')].reason"
+        ),
+        printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterRef.name"),
+        printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
+        printcolumn(name = "State", type_ = "string", json_path = ".status.state"),
+        printcolumn(name = "Lag", type_ = "string", json_path = ".status.lagBucket"),
+        printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+        printcolumn(
+            name = "Message",
+            type_ = "string",
+            json_path = ".status.conditions[?(@.type=='Ready')].message",
+            priority = 1
+        )
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.groupName) == has(oldSelf.groupName) && (!has(self.groupName) || self.groupName == oldSelf.groupName)")
-    .message("groupName is immutable and cannot be added or removed: create a new ConsumerGroup instead"))]
-#[x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.delivery)")
-    .message("delivery requires mode Queue or FifoQueue"))]
-#[x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.filter)")
-    .message("filter requires mode Queue or FifoQueue"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.groupName) == has(oldSelf.groupName) && (!has(self.groupName) || self.groupName == oldSelf.groupName)")
+    .message("groupName is immutable and cannot be added or removed: create a new ConsumerGroup instead")))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.delivery)")
+    .message("delivery requires mode Queue or FifoQueue")))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.mode != 'Stream' || !has(self.filter)")
+    .message("filter requires mode Queue or FifoQueue")))]
 pub struct ConsumerGroupSpec {
     /// The Cluster that the group belongs to. Immutable.
-    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new ConsumerGroup instead"))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new ConsumerGroup instead")))]
     pub cluster_ref: ClusterRef,
     /// Name of the group. Defaults to the name of this object. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
     pub group_name: Option<String>,
     /// Topics that the group reads, by their names in the Cluster. A queue without topics reads the topic with the group's name, and
     /// messages that are sent to a queue go to its first topic.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), inner(length(min = 1, max = 249)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 249))))]
     pub topics: Vec<String>,
     /// How records are delivered. Stream assigns each partition to one member. Queue leases each message to any worker. FifoQueue does
     /// the same, in order for each key. Immutable.
     #[serde(default)]
-    #[x_kube(validation = Rule::new("self == oldSelf").message("mode is immutable: create a new ConsumerGroup instead"))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("mode is immutable: create a new ConsumerGroup instead")))]
     pub mode: GroupMode,
     /// How partitions are assigned to members. Set either `strategy` or `static`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignment: Option<Assignment>,
     /// Where to start if there is no committed offset: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(
-        regex(pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"),
-        length(max = 40)
+    #[cfg_attr(
+        feature = "kube",
+        schemars(
+            regex(
+                pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"
+            ),
+            length(max = 40)
+        )
     )]
     pub start_at: Option<String>,
     /// Lease and dead-letter settings, for the modes Queue and FifoQueue only.
@@ -100,7 +115,8 @@ pub struct ConsumerGroupSpec {
 }
 
 /// How records are handed out.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum GroupMode {
     /// Each partition to one member, in order.
     #[default]
@@ -112,7 +128,8 @@ pub enum GroupMode {
 }
 
 /// Who reads which partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Assignment {
     /// Assignment strategy. cooperative-sticky balances with as few moves as possible, range assigns adjacent partitions together, and
@@ -125,14 +142,17 @@ pub struct Assignment {
 }
 
 /// Partitions of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct MemberPartitions(
-    #[schemars(length(min = 1, max = 1000), inner(length(min = 1, max = 260)))] pub Vec<String>,
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 1000), inner(length(min = 1, max = 260))))]
+    pub Vec<String>,
 );
 
 /// How partitions are spread over members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Strategy {
     /// Evenly, moving as few as possible while the others go on.
@@ -144,7 +164,8 @@ pub enum Strategy {
 }
 
 /// Leases and dead letters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Delivery {
     /// How long a member may process a message before it is delivered again.
@@ -152,14 +173,14 @@ pub struct Delivery {
     pub lease_duration: Option<Duration>,
     /// Number of deliveries before a message moves to the dead-letter topic.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1000)))]
     pub max_deliveries: Option<i32>,
     /// Delay before a released message is delivered again.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backoff: Option<Duration>,
     /// Topic for messages that exceed `maxDeliveries`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
     pub dead_letter_topic: Option<String>,
     /// Period during which messages with the same deduplication ID are accepted only once.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -184,31 +205,38 @@ pub struct Delivery {
     pub dead_letter_expired: Option<bool>,
     /// Maximum number of leased messages in each partition.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1, max = 1_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1_000_000)))]
     pub max_in_flight: Option<i32>,
 }
 
 /// When the group counts as behind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct GroupLimits {
     /// Maximum acceptable lag, in records.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 9_007_199_254_740_991i64))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 9_007_199_254_740_991i64)))]
     pub max_lag: Option<i64>,
 }
 
 /// Moves the committed offsets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Reset {
     /// Identifies the reset. Change it to reset again; applying the same ID again has no effect.
-    #[schemars(length(min = 1, max = 64))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 64)))]
     pub id: String,
     /// New position: earliest, latest, or a time such as 2026-01-31T00:00:00Z.
-    #[schemars(
-        regex(pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"),
-        length(max = 40)
+    #[cfg_attr(
+        feature = "kube",
+        schemars(
+            regex(
+                pattern = "^(earliest|latest|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+(Z|[+-][0-9]{2}:[0-9]{2}))$"
+            ),
+            length(max = 40)
+        )
     )]
     pub to: String,
     /// If true, the reset waits until the group has no members. If false, the members are removed first and rejoin automatically.
@@ -221,7 +249,8 @@ fn yes() -> bool {
 }
 
 /// What becomes of the group when its object is deleted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum GroupDeletionPolicy {
     /// Offsets and configuration stay.
     #[default]

@@ -1,17 +1,17 @@
 //! What the operator says.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Condition;
 
 /// Observed state of a ConsumerGroup.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConsumerGroupStatus {
     /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = -1))]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1)))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -24,7 +24,7 @@ pub struct ConsumerGroupStatus {
     pub state: Option<String>,
     /// Number of members.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 1_000_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 1_000_000)))]
     pub members: Option<i32>,
     /// Partitions of each member, limited to 100 members and 1000 partitions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -39,7 +39,8 @@ pub struct ConsumerGroupStatus {
 }
 
 /// Partitions of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AssignmentStatus {
     /// Name of the member.
@@ -49,7 +50,8 @@ pub struct AssignmentStatus {
 }
 
 /// A completed reset.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LastReset {
     /// ID of the reset.

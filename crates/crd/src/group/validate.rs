@@ -1,6 +1,5 @@
 //! The rules of the definition once more (rule 13), for the operator and for clusters without Kubernetes.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tidemill_types::{GroupName, StartAt, TopicName};
 
 use super::{ConsumerGroup, GroupMode};
@@ -15,8 +14,8 @@ pub fn parse_position(text: &str) -> Option<StartAt> {
         "earliest" => Some(StartAt::Earliest),
         "latest" => Some(StartAt::Latest),
         time => {
-            let time: Time = serde_json::from_value(serde_json::Value::String(time.to_owned())).ok()?;
-            Some(StartAt::Timestamp(time.0.as_millisecond()))
+            let time: jiff::Timestamp = time.parse().ok()?;
+            Some(StartAt::Timestamp(time.as_millisecond()))
         }
     }
 }

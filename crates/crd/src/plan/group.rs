@@ -327,8 +327,9 @@ pub fn shown_start(at: Option<StartAt>) -> String {
         None => String::new(),
         Some(StartAt::Earliest) => "earliest".to_owned(),
         Some(StartAt::Latest) => "latest".to_owned(),
-        Some(StartAt::Timestamp(ms)) => k8s_openapi::jiff::Timestamp::from_millisecond(ms)
-            .map_or_else(|_| format!("{ms} ms"), |t| t.to_string()),
+        Some(StartAt::Timestamp(ms)) => {
+            jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |t| t.to_string())
+        }
     }
 }
 

@@ -1,25 +1,29 @@
 //! Conditions: one entry per type; the transition time moves only when the status does (rule 3).
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::object::Time;
+
 /// One aspect of an object's state.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
     /// Type of the condition, such as Ready.
     #[serde(rename = "type")]
-    #[schemars(length(min = 1, max = 316))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 316)))]
     pub type_: String,
     /// True, False or Unknown.
-    #[schemars(regex(pattern = "^(True|False|Unknown)$"), length(max = 7))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^(True|False|Unknown)$"), length(max = 7)))]
     pub status: String,
     /// Machine-readable reason.
-    #[schemars(regex(pattern = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"), length(min = 1, max = 1024))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$"), length(min = 1, max = 1024))
+    )]
     pub reason: String,
     /// Human-readable message.
-    #[schemars(length(max = 32768))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 32768)))]
     pub message: String,
     /// The generation that this condition describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Quantity;
 
 /// Additions to the pods of a role. Names and selectors stay the operator's.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct PodTemplate {
     /// Additional pod labels. They cannot override the operator's labels.
@@ -22,11 +22,11 @@ pub struct PodTemplate {
     pub node_selector: BTreeMap<String, String>,
     /// Tolerations of the pods.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 16)))]
     pub tolerations: Vec<Toleration>,
     /// Name of the pods' PriorityClass.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub priority_class_name: Option<String>,
     /// Whether the pods run as user and group 65532, which is the default. Set it to false if the platform assigns them, as OpenShift does.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -34,33 +34,38 @@ pub struct PodTemplate {
 }
 
 /// A tolerated taint.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Toleration {
     /// Key of the taint. Omit it, with the operator Exists, to match all keys.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 316))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 316)))]
     pub key: Option<String>,
     /// How the value is compared: Exists or Equal.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^(Exists|Equal)$"), length(max = 6))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^(Exists|Equal)$"), length(max = 6)))]
     pub operator: Option<String>,
     /// Value of the taint.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 63)))]
     pub value: Option<String>,
     /// Effect to match: NoSchedule, PreferNoSchedule or NoExecute. Defaults to all effects.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^(NoSchedule|PreferNoSchedule|NoExecute)$"), length(max = 16))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(regex(pattern = "^(NoSchedule|PreferNoSchedule|NoExecute)$"), length(max = 16))
+    )]
     pub effect: Option<String>,
     /// How long a NoExecute taint is tolerated, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 31_536_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 31_536_000)))]
     pub toleration_seconds: Option<i64>,
 }
 
 /// Processor and memory of a pod.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Resources {
     /// Resource requests, such as `cpu` and `memory`.

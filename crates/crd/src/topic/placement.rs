@@ -1,31 +1,41 @@
 //! Where a topic should be stored and served, and where it is served.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tidemill_proto::v1;
 
 use crate::ConditionChange;
 
 /// Preferred bookies and brokers. Others are used while too few of these are available.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Placement {
     /// Names of the Cluster's bookie pools that should store new records. Existing ledgers do not move.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(length(max = 16), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))
+    )]
     pub bookie_pools: Vec<String>,
     /// Zones whose brokers should own the partitions.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(length(max = 16), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))
+    )]
     pub zones: Vec<String>,
     /// Brokers that should own the partitions, by pod name, in addition to those in `zones`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))]
+    #[cfg_attr(
+        feature = "kube",
+        schemars(length(max = 32), inner(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 63)))
+    )]
     pub brokers: Vec<String>,
 }
 
 /// The partitions that one broker owns.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct BrokerAssignment {
     /// Name of the broker's pod.

@@ -1,17 +1,19 @@
 //! What a user asks for.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::collections::BTreeMap;
 
-use kube::{CustomResource, KubeSchema};
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
 use super::{Placement, TopicStatus};
 use crate::{ClusterRef, Duration, Quantity};
 
+#[cfg(not(feature = "kube"))]
+crate::object::kind!("A topic of a Tidemill cluster.", Topic, TopicSpec, TopicStatus);
+
 /// A topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
-#[kube(
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::CustomResource, kube::KubeSchema))]
+#[cfg_attr(feature = "kube", kube(
     group = "tidemill.dev",
     version = "v1alpha1",
     kind = "Topic",
@@ -35,24 +37,24 @@ use crate::{ClusterRef, Duration, Quantity};
     ),
     validation = Rule::new("has(self.spec.topicName) || self.metadata.name.size() <= 249")
         .message("a topic name must have at most 249 characters: set a shorter one in spec.topicName")
-)]
+))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)")
-    .message("topicName is immutable and cannot be added or removed: create a new Topic instead"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)")
+    .message("topicName is immutable and cannot be added or removed: create a new Topic instead")))]
 pub struct TopicSpec {
     /// The Cluster that stores the topic. Immutable.
-    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new Topic instead"))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new Topic instead")))]
     pub cluster_ref: ClusterRef,
     /// Name of the topic. Defaults to the name of this object. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249))]
-    #[x_kube(validation = Rule::new("self != '.' && self != '..' && !self.startsWith('__')")
-        .message("a topic name must not be '.' or '..', and names that start with two underscores are reserved"))]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[a-zA-Z0-9._-]+$"), length(min = 1, max = 249)))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self != '.' && self != '..' && !self.startsWith('__')")
+        .message("a topic name must not be '.' or '..', and names that start with two underscores are reserved")))]
     pub topic_name: Option<String>,
     /// Number of partitions. It can only be increased.
     #[serde(default = "one")]
-    #[schemars(range(min = 1, max = 100_000))]
-    #[x_kube(validation = Rule::new("self >= oldSelf").message("partitions cannot be decreased, because records never move between partitions"))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 100_000)))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self >= oldSelf").message("partitions cannot be decreased, because records never move between partitions")))]
     pub partitions: i32,
     /// Replication factor and ack quorum. Defaults to the Cluster's `topicDefaults`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -107,18 +109,19 @@ fn purge_after() -> Duration {
 }
 
 /// Copies of each record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::KubeSchema))]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.copies >= self.ackQuorum")
-    .message("ackQuorum must not exceed copies (the replication factor)"))]
+#[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self.copies >= self.ackQuorum")
+    .message("ackQuorum must not exceed copies (the replication factor)")))]
 pub struct Replication {
     /// Replication factor: the number of bookies that store each record.
     #[serde(default = "copies")]
-    #[schemars(range(min = 1, max = 7))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 7)))]
     pub copies: i32,
     /// Number of replicas that must be on disk before a record is acknowledged.
     #[serde(default = "ack_quorum")]
-    #[schemars(range(min = 1, max = 7))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 7)))]
     pub ack_quorum: i32,
 }
 
@@ -131,7 +134,8 @@ fn ack_quorum() -> i32 {
 }
 
 /// Offload to object storage.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicOffload {
     /// Whether closed ledgers are offloaded. Defaults to true if the Cluster has a bucket.
@@ -146,7 +150,8 @@ pub struct TopicOffload {
 }
 
 /// How long records stay.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Retention {
     /// Maximum age of a record, such as 7d, or Unlimited.
@@ -172,8 +177,9 @@ macro_rules! or_unlimited {
             }
         }
 
-        impl JsonSchema for $name {
-            fn schema_name() -> Cow<'static, str> {
+        #[cfg(feature = "kube")]
+        impl schemars::JsonSchema for $name {
+            fn schema_name() -> std::borrow::Cow<'static, str> {
                 stringify!($name).into()
             }
 
@@ -181,8 +187,8 @@ macro_rules! or_unlimited {
                 true
             }
 
-            fn json_schema(_: &mut SchemaGenerator) -> Schema {
-                json_schema!({"type": "string", "maxLength": 32, "pattern": $pattern})
+            fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                schemars::json_schema!({"type": "string", "maxLength": 32, "pattern": $pattern})
             }
         }
     };
@@ -200,7 +206,8 @@ or_unlimited!(
 );
 
 /// What becomes of old records.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum CleanupPolicy {
     /// They go by retention.
     #[default]
@@ -212,7 +219,8 @@ pub enum CleanupPolicy {
 }
 
 /// What happens when the topic is there already and nobody claims it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum Adoption {
     /// A conflict.
     #[default]
@@ -224,7 +232,8 @@ pub enum Adoption {
 }
 
 /// What becomes of the topic when its object is deleted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 pub enum DeletionPolicy {
     /// It goes; its records stay for `purgeAfter`.
     #[default]

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::BrokerAssignment;
 use crate::Condition;
 
 /// Observed state of a Topic.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicStatus {
     /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = -1))]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1)))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -30,7 +30,7 @@ pub struct TopicStatus {
     pub topic_name: Option<String>,
     /// Current number of partitions.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0, max = 100_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 100_000)))]
     pub partitions: Option<i32>,
     /// Placement of the partitions when this status last changed. `tidemill topic describe` shows the current owners.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,15 +47,17 @@ pub struct TopicStatus {
 }
 
 /// Where the partitions of a topic are, coarsely.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct TopicPlacement {
     /// Number of brokers that owned at least one partition.
-    #[schemars(range(min = 0, max = 100_000))]
+    #[cfg_attr(feature = "kube", schemars(range(min = 0, max = 100_000)))]
     pub brokers: i32,
 }
 
 /// Configuration in effect: all keys with their values, as the data plane writes them.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(transparent)]
 pub struct EffectiveConfig(pub BTreeMap<String, String>);

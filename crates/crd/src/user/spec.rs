@@ -1,15 +1,17 @@
 //! The desired state of a User.
 
-use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::UserStatus;
 use crate::{ClusterRef, cluster::UserQuotas};
 
+#[cfg(not(feature = "kube"))]
+crate::object::kind!("A user of a Tidemill cluster, with its grants and quotas.", User, UserSpec, UserStatus);
+
 /// A user.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
-#[kube(
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(kube::CustomResource, kube::KubeSchema))]
+#[cfg_attr(feature = "kube", kube(
     group = "tidemill.dev",
     version = "v1alpha1",
     kind = "User",
@@ -41,25 +43,31 @@ use crate::{ClusterRef, cluster::UserQuotas};
         json_path = ".status.conditions[?(@.type=='Ready')].message",
         priority = 1
     )
-)]
+))]
 #[serde(rename_all = "camelCase")]
 pub struct UserSpec {
     /// The Cluster that the user belongs to. Immutable.
-    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new User instead"))]
+    #[cfg_attr(feature = "kube", x_kube(validation = Rule::new("self == oldSelf").message("clusterRef is immutable: create a new User instead")))]
     pub cluster_ref: ClusterRef,
     /// A ServiceAccount in this namespace whose tokens authenticate as this user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(
-        regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
-        length(min = 1, max = 253)
+    #[cfg_attr(
+        feature = "kube",
+        schemars(
+            regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
+            length(min = 1, max = 253)
+        )
     )]
     pub service_account_name: Option<String>,
     /// A Secret in this namespace that the operator creates with a generated credential. Defaults to the name of this object if the
     /// User has no other identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(
-        regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
-        length(min = 1, max = 253)
+    #[cfg_attr(
+        feature = "kube",
+        schemars(
+            regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"),
+            length(min = 1, max = 253)
+        )
     )]
     pub secret_name: Option<String>,
     /// An OpenID Connect subject whose tokens authenticate as this user. Allowed only in the Cluster's namespace.
@@ -67,11 +75,11 @@ pub struct UserSpec {
     pub oidc: Option<OidcSubject>,
     /// Common name of the client certificates that authenticate as this user. Allowed only in the Cluster's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub certificate_common_name: Option<String>,
     /// What the user may do, as PERMISSION:KIND:NAME, such as `write:topic:orders` or `read:group:billing-*`. Everything else is denied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 256), inner(length(min = 1, max = 300)))]
+    #[cfg_attr(feature = "kube", schemars(length(max = 256), inner(length(min = 1, max = 300))))]
     pub grants: Vec<String>,
     /// Limits on each broker. In a delegated namespace, the delegation's quotas are the defaults and the maximums.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -79,14 +87,15 @@ pub struct UserSpec {
 }
 
 /// The subject of an OpenID Connect issuer's tokens.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OidcSubject {
     /// The `iss` claim. The Cluster must list it in `spec.security.oidc.issuers`.
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub issuer: String,
     /// The `sub` claim.
-    #[schemars(length(min = 1, max = 253))]
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 253)))]
     pub subject: String,
 }
 

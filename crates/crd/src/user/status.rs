@@ -1,17 +1,17 @@
 //! The observed state of a User.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Condition;
 
 /// Observed state of a User.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserStatus {
     /// The generation that this status describes, or -1 before the first reconcile.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = -1))]
+    #[cfg_attr(feature = "kube", schemars(range(min = -1)))]
     pub observed_generation: Option<i64>,
     /// Conditions, one per type.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -31,7 +31,8 @@ pub struct UserStatus {
 }
 
 /// A generated credential that was written to a Secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct CredentialStatus {
     /// Public ID of the credential. It changes with each rotation.
