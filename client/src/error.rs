@@ -205,7 +205,8 @@ fn said(what: &str, message: &str) -> String {
     if named { message.to_owned() } else { format!("{what}: {message}") }
 }
 
-/// A broken HTTP/2 stream shows as `INTERNAL` with the transport's error as its source.
+/// A broken HTTP/2 stream shows as `INTERNAL` with the transport's error as its source. If the server saw it break, the
+/// status has crossed the network and lost its source, and only tonic's text is left.
 fn is_transport(status: &Status) -> bool {
     std::error::Error::source(status).is_some() || status.message().contains("h2 protocol error")
 }

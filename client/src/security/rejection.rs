@@ -49,7 +49,8 @@ impl Trust {
     }
 }
 
-/// The HTTP/2 layer keeps only the text of an I/O error, so the text is all there is to match.
+/// Matches text, because no typed error gets here. The dialer reports a failed handshake as an I/O error with a message. With
+/// TLS 1.3 the server's alert arrives after the handshake, and the `h2` crate keeps only the text of an I/O error.
 fn classify(text: &str) -> Option<(ErrorCode, String)> {
     if let Some(at) = text.find("the server's certificate was rejected") {
         return Some((ErrorCode::Unauthenticated, text[at..].to_owned()));

@@ -35,7 +35,7 @@ pub use cluster::{Cluster, ClusterSpec, ClusterStatus};
 pub use group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus};
 pub use shared::{
     ClusterRef, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodTemplate, Quantity,
-    Resources, Toleration, Verdict, apply_conditions, find, is_true,
+    Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,
 };
 pub use topic::{Topic, TopicSpec, TopicStatus};
 pub use user::{User, UserSpec, UserStatus};

@@ -1,6 +1,6 @@
 //! Errors of a pass.
 
-use tidemill_crd::{Outcome, Verdict};
+use tidemill_crd::{Outcome, Reason, Verdict};
 
 /// A pass that did not come to an end. It is tried again with back-off.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +36,7 @@ impl PassError {
     pub fn denied(&self) -> Option<Verdict> {
         let Self::Kube { what, source: kube::Error::Api(s) } = self else { return None };
         let why = format!("{what}: the operator does not have permission: {}", s.message);
-        (s.code == 403).then(|| Verdict::new(Outcome::Rejected, "Forbidden", why))
+        (s.code == 403).then(|| Verdict::new(Outcome::Rejected, Reason::Forbidden, why))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whether the Cluster of an object can be worked on.
 
-use crate::{Outcome, Verdict};
+use crate::{Outcome, Reason, Verdict};
 
 /// State of the Cluster that an object names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,12 +41,12 @@ impl ClusterGate {
             Self::Open => None,
             Self::Missing { cluster } => Some(Verdict::new(
                 Outcome::Working,
-                "WaitingForCluster",
+                Reason::WaitingForCluster,
                 format!("Cluster {cluster} does not exist"),
             )),
             Self::NotReady { why } => Some(Verdict::new(
                 Outcome::Working,
-                "WaitingForCluster",
+                Reason::WaitingForCluster,
                 format!("the Cluster is unavailable: {why}"),
             )),
             Self::NotDelegated { namespace, grant } => Some(Verdict::new(

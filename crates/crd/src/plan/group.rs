@@ -6,7 +6,7 @@ use tidemill_types::{Assignor, StartAt};
 
 use super::{Claim, ClusterGate};
 use crate::{
-    ConditionChange, ConsumerGroup, Outcome, Verdict,
+    ConditionChange, ConsumerGroup, Outcome, Reason, Verdict,
     group::{
         GroupDeletionPolicy, GroupMode, Strategy, parse_partition, parse_position, queue_settings, validate,
     },
@@ -138,7 +138,7 @@ pub struct GroupPlan {
 }
 
 impl GroupPlan {
-    fn new(outcome: Outcome, reason: &str, message: impl Into<String>) -> Self {
+    fn new(outcome: Outcome, reason: impl AsRef<str>, message: impl Into<String>) -> Self {
         Self::of(Verdict::new(outcome, reason, message))
     }
 
@@ -341,7 +341,7 @@ fn delete(object: GroupObject<'_>, seen: &GroupObserved) -> GroupPlan {
         ClusterGate::Missing { cluster } => return done(&format!("Cluster {cluster} no longer exists")),
         ClusterGate::NotReady { why } if !retain => {
             let why = format!("the group's deletion is waiting for the Cluster: {why}");
-            return GroupPlan::new(Outcome::Retrying, "WaitingForCluster", why);
+            return GroupPlan::new(Outcome::Retrying, Reason::WaitingForCluster, why);
         }
         ClusterGate::NotReady { .. } => return done("the configuration and committed offsets are kept"),
         // What was never allowed made nothing.

@@ -2,7 +2,7 @@
 
 use tidemill_types::ErrorCode;
 
-use crate::{Outcome, Verdict};
+use crate::{Outcome, Reason, Verdict};
 
 /// A refusal of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,16 +48,20 @@ pub fn refused(r: &Refusal) -> Verdict {
         Some(ErrorCode::UnknownTopic) => Verdict::new(Outcome::Working, "WaitingForTopic", message),
         Some(ErrorCode::TopicTombstoned) => rejected("Tombstoned"),
         Some(ErrorCode::TopicNotEmpty) => Verdict::new(Outcome::Working, "NotEmpty", message),
-        Some(ErrorCode::UnknownConfigKey | ErrorCode::Unsupported) => rejected("Unsupported"),
+        Some(ErrorCode::UnknownConfigKey | ErrorCode::Unsupported) => {
+            Verdict::new(Outcome::Rejected, Reason::Unsupported, message)
+        }
         Some(ErrorCode::InvalidArgument | ErrorCode::InvalidTopicName | ErrorCode::InvalidGroupName) => {
             rejected("InvalidSpec")
         }
         // This operator has lost its lead; the one that has it writes the next verdict.
         Some(ErrorCode::StaleOperatorEpoch) => Verdict::new(Outcome::Retrying, "StaleOperator", message),
-        Some(ErrorCode::FeatureLevelTooLow) => Verdict::new(Outcome::Working, "WaitingForUpgrade", message),
+        Some(ErrorCode::FeatureLevelTooLow) => {
+            Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, message)
+        }
         Some(code) if !code.retryable() && !r.retryable => {
             Verdict::new(Outcome::Rejected, "Refused", format!("{message} ({code})"))
         }
-        _ => Verdict::new(Outcome::Retrying, "ClusterUnavailable", message),
+        _ => Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, message),
     }
 }

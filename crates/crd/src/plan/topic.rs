@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{ClusterGate, difference::differences, is_former};
 use crate::{
-    ConditionChange, Outcome, Topic, Verdict,
+    ConditionChange, Outcome, Reason, Topic, Verdict,
     cluster::TopicDefaults,
     topic::{Adoption, DeletionPolicy, TopicConfigWish as TopicWish, validate, wish},
 };
@@ -323,7 +323,7 @@ fn delete(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
         // Nothing is known of the topic: not a reason to give up, nor to do anything.
         ClusterGate::NotReady { why } if spec.deletion_policy != DeletionPolicy::Retain => {
             let why = format!("the topic's deletion is waiting for the Cluster: {why}");
-            return TopicPlan::new(Verdict::new(Outcome::Retrying, "WaitingForCluster", why));
+            return TopicPlan::new(Verdict::new(Outcome::Retrying, Reason::WaitingForCluster, why));
         }
         _ => {}
     }

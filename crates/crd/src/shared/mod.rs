@@ -4,6 +4,7 @@ mod condition;
 mod duration;
 mod pod;
 mod quantity;
+mod reason;
 mod reference;
 mod verdict;
 
@@ -11,6 +12,7 @@ pub use condition::{Condition, ConditionChange, apply_conditions, find, is_true}
 pub use duration::Duration;
 pub use pod::{PodTemplate, Resources, Toleration};
 pub use quantity::Quantity;
+pub use reason::Reason;
 pub use reference::{ClusterRef, LocalRef};
 pub use verdict::{Outcome, Verdict};
 

@@ -9,7 +9,7 @@
 //! | transient failure being retried | False | True, with the error | - |
 //! | paused | as before | - | - |
 
-use super::condition::ConditionChange;
+use super::{condition::ConditionChange, reason::Reason};
 
 /// How a pass over an object ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,8 +40,14 @@ pub enum Outcome {
 impl Verdict {
     /// A verdict.
     #[must_use]
-    pub fn new(outcome: Outcome, reason: &str, message: impl Into<String>) -> Self {
-        Self { outcome, reason: reason.to_owned(), message: message.into() }
+    pub fn new(outcome: Outcome, reason: impl AsRef<str>, message: impl Into<String>) -> Self {
+        Self { outcome, reason: reason.as_ref().to_owned(), message: message.into() }
+    }
+
+    /// Whether it has this reason.
+    #[must_use]
+    pub fn is(&self, reason: Reason) -> bool {
+        self.reason == reason.as_ref()
     }
 
     /// The conditions Ready, Reconciling and Stalled for it.

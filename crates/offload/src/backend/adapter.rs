@@ -1,6 +1,6 @@
 //! [`Backend`] on the `object_store` crate.
 
-use std::{error::Error as _, ops::Range, sync::Arc};
+use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream::BoxStream};
@@ -9,11 +9,12 @@ use object_store::{
     path::Path,
 };
 
-use super::{Backend, Chunks, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload};
+use super::{
+    Backend, Chunks, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload,
+    failure::{convert, is_not_implemented},
+};
 use crate::StoreError;
 
-/// Longest error text that is kept. A proxy may respond with a whole web page.
-const MAX_MESSAGE_CHARS: usize = 600;
 /// The library streams a file in pieces of 8 KiB, each on another thread. One read of this size is much faster.
 const FILE_CHUNK_BYTES: u64 = 4 << 20;
 
@@ -47,7 +48,7 @@ impl Backend for Adapter {
             match self.store.put_opts(&self.path(key), bytes.clone().into(), PutMode::Create.into()).await {
                 Ok(_) | Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(()),
                 // Some compatible stores refuse a conditional request.
-                Err(e) if e.to_string().contains("501 Not Implemented") => self.put(key, vec![bytes]).await,
+                Err(e) if is_not_implemented(&e) => self.put(key, vec![bytes]).await,
                 Err(e) => Err(convert(&e)),
             }
         }
@@ -131,30 +132,4 @@ impl Upload for Multipart {
     fn abort(&mut self) -> Response<'_, ()> {
         self.0.abort().map(|r| r.map_err(|e| convert(&e))).boxed()
     }
-}
-
-fn convert(error: &Error) -> StoreError {
-    let text = error.to_string();
-    let message = message(error, &text);
-    // The library reports every 404 as `NotFound`, and every failure of a listing as `Generic`.
-    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    match error {
-        _ if has(&["NoSuchBucket", "ContainerNotFound"]) => StoreError::NoBucket(message),
-        Error::NotFound { path, .. } => StoreError::NotFound(path.clone()),
-        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => StoreError::Denied(message),
-        _ if has(&["403 Forbidden", "401 Unauthorized", "AccessDenied"]) => StoreError::Denied(message),
-        _ => StoreError::Unavailable(message),
-    }
-}
-
-/// The code and message of the store's XML response if there is one, and otherwise the error with its root cause.
-fn message(error: &Error, text: &str) -> String {
-    let element = |name: &str| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
-    let cause = std::iter::successors(error.source(), |&e| e.source()).last().map(ToString::to_string);
-    let full = match (element("Code"), element("Message"), cause) {
-        (Some(code), Some(message), _) => format!("{code}: {message}"),
-        (_, _, Some(cause)) if !text.contains(&cause) => format!("{text}: {cause}"),
-        _ => text.to_owned(),
-    };
-    full.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_MESSAGE_CHARS).collect()
 }

@@ -2,6 +2,7 @@
 
 mod adapter;
 mod connect;
+mod failure;
 #[cfg(feature = "test-util")]
 pub(crate) mod memory;
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use kube::{ResourceExt, runtime::controller::Action};
-use tidemill_crd::{Cluster, Outcome, Verdict};
+use tidemill_crd::{Cluster, Outcome, Reason, Verdict};
 
 use super::{finalize, say};
 use crate::{
@@ -176,7 +176,7 @@ fn verdict_of(errors: &[ApplyError]) -> Option<Verdict> {
         ApplyError::NamespaceEnds => {
             Verdict::new(Outcome::Working, "NamespaceTerminating", worst.to_string())
         }
-        ApplyError::Forbidden { .. } => Verdict::new(Outcome::Rejected, "Forbidden", worst.to_string()),
+        ApplyError::Forbidden { .. } => Verdict::new(Outcome::Rejected, Reason::Forbidden, worst.to_string()),
         ApplyError::Invalid { .. } => Verdict::new(Outcome::Rejected, "RefusedByServer", worst.to_string()),
         ApplyError::Transient { .. } => Verdict::new(Outcome::Retrying, "Retrying", worst.to_string()),
         ApplyError::NotSafe { .. } => Verdict::new(Outcome::Working, "NotSafeYet", worst.to_string()),

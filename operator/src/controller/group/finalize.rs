@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kube::{ResourceExt, runtime::controller::Action};
 use tidemill_crd::{
-    ConsumerGroup, Outcome, Verdict,
+    ConsumerGroup, Outcome, Reason, Verdict,
     group::GroupDeletionPolicy,
     plan::{ClusterGate, GroupObject, GroupObserved, GroupPlan, owner, plan_group},
 };
@@ -74,7 +74,7 @@ async fn work(group: &ConsumerGroup, shared: &Shared) -> Result<Verdict, PassErr
         Ok(_) => Verdict::new(Outcome::Done, "Deleted", "the group was released"),
         Err(Failed::NoAnswer(why)) => {
             let why = format!("retrying the deletion: {why}");
-            Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)
+            Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)
         }
         Err(Failed::Refused(refusal)) => tidemill_crd::plan::refused(&refusal),
     })

@@ -8,7 +8,7 @@ use std::{
 use kube::{ResourceExt, runtime::controller::Action};
 use tidemill_client::{ClientError, Groups, ResetTo};
 use tidemill_crd::{
-    Cluster, ConsumerGroup, Outcome, Verdict, is_true,
+    Cluster, ConsumerGroup, Outcome, Reason, Verdict, is_true,
     plan::{
         ClusterGate, GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, owner, plan_group,
         refused,
@@ -92,7 +92,7 @@ async fn pass(group: &ConsumerGroup, shared: &Shared) -> Result<Action, PassErro
     let again = match looked.plan.verdict.outcome {
         Outcome::Done => settled(shared),
         // The Cluster's change wakes it.
-        Outcome::Working if looked.plan.verdict.reason == "WaitingForCluster" => Duration::from_secs(600),
+        Outcome::Working if looked.plan.verdict.is(Reason::WaitingForCluster) => Duration::from_secs(600),
         Outcome::Working => Duration::from_secs(2),
         Outcome::Retrying => Duration::from_secs(5),
         // A conflict ends when the other one goes.
@@ -163,7 +163,7 @@ fn only(verdict: Verdict) -> GroupPlan {
 
 fn verdict_of(failed: Failed) -> Verdict {
     match failed {
-        Failed::NoAnswer(why) => Verdict::new(Outcome::Retrying, "ClusterUnavailable", why),
+        Failed::NoAnswer(why) => Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why),
         Failed::Refused(refusal) => refused(&refusal),
     }
 }

@@ -8,7 +8,7 @@ use std::{
 use kube::{ResourceExt, runtime::controller::Action};
 use tidemill_client::v1;
 use tidemill_crd::{
-    Cluster, ConditionChange, Outcome, Topic, Verdict, is_true,
+    Cluster, ConditionChange, Outcome, Reason, Topic, Verdict, is_true,
     plan::{self, ClusterGate, TopicObject, TopicObserved, TopicPlan, plan_topic},
     wire::{self, topic::Request},
 };
@@ -81,7 +81,7 @@ async fn pass(topic: &Topic, shared: &Shared) -> Result<Action, PassError> {
     let again = match judged.verdict.outcome {
         Outcome::Done => jittered(RESYNC),
         // The Cluster's change wakes it.
-        Outcome::Working if judged.verdict.reason == "WaitingForCluster" => jittered(RESYNC),
+        Outcome::Working if judged.verdict.is(Reason::WaitingForCluster) => jittered(RESYNC),
         Outcome::Working => Duration::from_secs(2),
         Outcome::Retrying => jittered(Duration::from_secs(5)),
         // A conflict ends when the other one goes; the feed tells, this is the safety net.
@@ -123,19 +123,21 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>) -> Ju
     let offload = topic.spec.offload.as_ref().and_then(|offload| offload.enabled);
     if offload == Some(true) && cluster.spec.offload.is_none() {
         let why = "spec.offload.enabled: the Cluster has no bucket; set its spec.offload first";
-        return Judged::only(Verdict::new(Outcome::Rejected, "Unsupported", why));
+        return Judged::only(Verdict::new(Outcome::Rejected, Reason::Unsupported, why));
     }
     let connection = shared.context.connection(cluster);
     let mut result = work(object, &connection).await;
     // A Cluster from before offload cannot store the opt-out, and does not need it.
-    let too_old =
-        |judged: &Judged| matches!(judged.verdict.reason.as_str(), "WaitingForUpgrade" | "Unsupported");
+    let too_old = |judged: &Judged| {
+        judged.verdict.is(Reason::WaitingForUpgrade) || judged.verdict.is(Reason::Unsupported)
+    };
     if offload == Some(false) && result.as_ref().is_ok_and(too_old) {
         let mut topic = topic.clone();
         topic.spec.offload = None;
         result = work(TopicObject { topic: &topic, ..object }, &connection).await;
     }
-    result.unwrap_or_else(|why| Judged::only(Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)))
+    result
+        .unwrap_or_else(|why| Judged::only(Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)))
 }
 
 /// Looks, plans, and carries out what there is to do; what the quorum makes of it is planned once more.
@@ -217,7 +219,7 @@ pub(super) async fn deletion(topic: &Topic, shared: &Shared) -> Result<Verdict, 
             },
             Err(e) => {
                 let why = format!("retrying the deletion: {e}");
-                Verdict::new(Outcome::Retrying, "ClusterUnavailable", why)
+                Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)
             }
         }),
         // Its claim is freed by the sweep (rule 8): nothing waits for that.

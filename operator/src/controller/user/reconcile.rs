@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{Api, ResourceExt, runtime::controller::Action};
 use tidemill_crd::{
-    Cluster, Outcome, User, UserStatus, Verdict, apply_conditions, is_true,
+    Cluster, Outcome, Reason, User, UserStatus, Verdict, apply_conditions, is_true,
     user::{Access, decide},
 };
 use tokio::time::Instant;
@@ -69,7 +69,7 @@ async fn run(cached: &User, shared: &Shared) -> Result<Action, PassError> {
             Verdict::new(Outcome::Retrying, "ApiError", error.to_string())
         }
     };
-    if verdict.reason == "Forbidden" {
+    if verdict.is(Reason::Forbidden) {
         shared.context.metrics.forbidden.inc();
     }
     if !is_in_grace(&user, shared, &verdict, &new) {
@@ -115,7 +115,7 @@ fn running_cluster(user: &User, shared: &Shared) -> Result<Arc<Cluster>, Verdict
     match (gate.verdict(), cluster) {
         (None, Some(cluster)) => Ok(cluster),
         (verdict, _) => Err(verdict.unwrap_or_else(|| {
-            Verdict::new(Outcome::Working, "WaitingForCluster", "the Cluster does not exist")
+            Verdict::new(Outcome::Working, Reason::WaitingForCluster, "the Cluster does not exist")
         })),
     }
 }
@@ -143,7 +143,7 @@ fn is_in_grace(user: &User, shared: &Shared, verdict: &Verdict, new: &UserStatus
     let is_settled = user.status.as_ref() == Some(new)
         && is_true(&new.conditions, "Ready")
         && new.observed_generation == user.metadata.generation;
-    if verdict.reason == "ClusterUnavailable" && is_settled {
+    if verdict.is(Reason::ClusterUnavailable) && is_settled {
         return since.entry(uid).or_insert_with(Instant::now).elapsed() < GRACE;
     }
     since.remove(&uid);

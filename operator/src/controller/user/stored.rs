@@ -5,7 +5,7 @@ use tidemill_client::{
     ClientError, ErrorCode, Users,
     v1::{self, CredentialAction},
 };
-use tidemill_crd::{Cluster, Outcome, User, Verdict, plan::refused, user::Allowed};
+use tidemill_crd::{Cluster, Outcome, Reason, User, Verdict, plan::refused, user::Allowed};
 use tidemill_types::user::USERS_LEVEL;
 
 use crate::{
@@ -13,8 +13,6 @@ use crate::{
     controller::group::Failed,
     metrics::ActionLabel,
 };
-
-const TOO_OLD: &str = "WaitingForUpgrade";
 
 /// Requests about the stored user of one User. Every failure is a verdict.
 pub(super) struct StoredUser<'a> {
@@ -86,7 +84,7 @@ impl<'a> StoredUser<'a> {
         match self.describe().await {
             Ok(Some(current)) if self.owns(&current) => {}
             // A Cluster that is too old has no users.
-            Err(verdict) if verdict.reason != TOO_OLD => return Err(verdict),
+            Err(verdict) if !verdict.is(Reason::WaitingForUpgrade) => return Err(verdict),
             _ => return Ok(()),
         }
         let (name, owner) = (self.user.username(), self.user.claim_owner());
@@ -126,14 +124,14 @@ fn if_exists<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError
 
 fn verdict(failed: Failed) -> Verdict {
     let refusal = match failed {
-        Failed::NoAnswer(why) => return Verdict::new(Outcome::Retrying, "ClusterUnavailable", why),
+        Failed::NoAnswer(why) => return Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why),
         Failed::Refused(refusal) => refusal,
     };
     match ErrorCode::from_wire(&refusal.code) {
         Some(ErrorCode::UserClaimed) => Verdict::new(Outcome::Rejected, "Conflict", refusal.message),
         Some(ErrorCode::FeatureLevelTooLow | ErrorCode::Unsupported) => {
             let why = format!("users need feature level {USERS_LEVEL}: finish the upgrade of the Cluster");
-            Verdict::new(Outcome::Working, TOO_OLD, why)
+            Verdict::new(Outcome::Working, Reason::WaitingForUpgrade, why)
         }
         _ => refused(&refusal),
     }
