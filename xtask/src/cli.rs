@@ -4,7 +4,8 @@ use clap::{Parser, Subcommand};
 
 use crate::workspace::Workspace;
 use crate::{
-    bench, build_size, chaos, e2e, features, image, kube, layers, model, pages, profile, sim, sizes, test,
+    bench, build_size, chaos, dist, e2e, features, image, kube, layers, model, pages, profile, sim, sizes,
+    test, version,
 };
 
 /// The command line.
@@ -24,6 +25,10 @@ enum Command {
     E2e(e2e::Args),
     /// Build the container image
     Image(image::Args),
+    /// Build the files of a release: image, binary archive, charts, install.yaml and checksums
+    Dist(dist::Args),
+    /// Set the version of the crates, charts, image and examples
+    Version(version::Args),
     /// A Kubernetes cluster on this machine
     Kube(kube::Args),
     /// Check that dependencies go downwards through the layers of the architecture
@@ -60,6 +65,8 @@ impl Cli {
             Command::Test(args) => test::run(&workspace, args),
             Command::E2e(args) => e2e::run(&workspace, args),
             Command::Image(args) => image::run(&workspace, args),
+            Command::Dist(args) => dist::run(&workspace, args),
+            Command::Version(args) => version::run(&workspace, args),
             Command::Kube(args) => kube::run(&workspace, args),
             Command::Layers => layers::run(&workspace),
             Command::Features => features::run(&workspace),

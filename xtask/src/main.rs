@@ -9,6 +9,7 @@ mod bench;
 mod build_size;
 mod chaos;
 mod cli;
+mod dist;
 mod e2e;
 mod features;
 mod go_program;
@@ -22,6 +23,7 @@ mod sim;
 mod sizes;
 mod test;
 mod tree;
+mod version;
 mod workspace;
 
 use std::process::ExitCode;

@@ -129,14 +129,14 @@ fn digest(bytes: &[u8]) -> String {
     hash.iter().fold("sha256:".to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
-fn compress(bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
+pub(super) fn compress(bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut to = GzBuilder::new().mtime(0).write(Vec::new(), Compression::new(6));
     to.write_all(bytes)?;
     to.finish().context("compression of the layer")
 }
 
 /// A tar archive of the entries, sorted by path, owned by root and as old as the epoch.
-fn tar(entries: &[Entry]) -> anyhow::Result<Vec<u8>> {
+pub(super) fn tar(entries: &[Entry]) -> anyhow::Result<Vec<u8>> {
     let mut sorted: Vec<&Entry> = entries.iter().collect();
     sorted.sort_by(|a, b| a.path.cmp(&b.path));
     let mut to = tar::Builder::new(Vec::new());

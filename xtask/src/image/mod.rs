@@ -4,6 +4,7 @@
 //! in. Equal input gives equal bytes: no clock, no user name and no order of a directory gets into them.
 
 mod archive;
+mod binary;
 #[cfg(test)]
 mod containerfile;
 mod libraries;
@@ -18,6 +19,7 @@ use anyhow::{Context, ensure};
 use crate::workspace::Workspace;
 use archive::Image;
 pub(crate) use archive::full_name;
+pub(crate) use binary::binary_archive;
 pub(crate) use root::{compile, single};
 
 /// Above this size an image is not what a node should have to fetch.
@@ -139,7 +141,8 @@ fn image<'a>(name: &'a str, version: &'a str, entries: &'a [root::Entry]) -> Ima
     Image { name, version, entrypoint: &["/usr/bin/tidemill"], user: "65532:65532", entries }
 }
 
-fn version(workspace: &Workspace) -> anyhow::Result<String> {
+/// The version of the workspace.
+pub(crate) fn version(workspace: &Workspace) -> anyhow::Result<String> {
     let metadata = workspace.metadata()?;
     let package = metadata.packages.into_iter().find(|package| package.name.as_str() == "tidemill");
     Ok(package.context("the workspace has no package `tidemill`")?.version.to_string())

@@ -33,7 +33,7 @@ impl Entry {
         Self { path: path.to_owned(), mode: 0o644, folder: false, bytes }
     }
 
-    fn program(path: &str, bytes: Vec<u8>) -> Self {
+    pub(super) fn program(path: &str, bytes: Vec<u8>) -> Self {
         Self { mode: 0o755, ..Self::file(path, bytes) }
     }
 }
@@ -141,8 +141,9 @@ pub(crate) fn compile(workspace: &Workspace, profile: Profile) -> anyhow::Result
 }
 
 /// A binary without its symbols, which are two thirds of it.
-fn stripped(path: &Path) -> anyhow::Result<Vec<u8>> {
-    let to = path.with_extension("stripped");
+pub(super) fn stripped(path: &Path) -> anyhow::Result<Vec<u8>> {
+    // Another command may be packing the same binary.
+    let to = path.with_extension(format!("stripped-{}", std::process::id()));
     let status =
         Command::new("strip").arg("-o").arg(&to).arg(path).status().context("strip (Debian: binutils)")?;
     ensure!(status.success(), "strip of {} ended with {status}", path.display());
@@ -151,12 +152,12 @@ fn stripped(path: &Path) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
+pub(super) fn read(path: &Path) -> anyhow::Result<Vec<u8>> {
     fs::read(path).with_context(|| path.display().to_string())
 }
 
 /// Adds the folders that the files lie in.
-fn with_parents(mut entries: Vec<Entry>) -> Vec<Entry> {
+pub(super) fn with_parents(mut entries: Vec<Entry>) -> Vec<Entry> {
     let mut missing: Vec<String> = Vec::new();
     for entry in &entries {
         let parents =

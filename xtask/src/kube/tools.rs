@@ -85,6 +85,15 @@ impl Tools {
         })
     }
 
+    /// Installs Helm if it is missing, and returns its path. Unlike [`Self::build`], this needs only micromamba.
+    pub(crate) fn helm(&self) -> anyhow::Result<PathBuf> {
+        fs::create_dir_all(&self.dir).with_context(|| self.dir.display().to_string())?;
+        let lock = fs::File::create(self.dir.join(".lock"))?;
+        lock.lock().context("lock of the programs")?;
+        self.install_packages()?;
+        Ok(self.program("helm"))
+    }
+
     /// Builds what a GitOps pipeline takes: Flux's controllers, their custom resources in `crds`, a bucket in `venv`.
     pub(crate) fn build_gitops(&self, workspace: &Workspace) -> anyhow::Result<()> {
         let lock = fs::File::create(self.dir.join(".lock"))?;

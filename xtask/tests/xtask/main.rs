@@ -7,3 +7,4 @@ mod generated;
 mod links;
 mod messages;
 mod safety;
+mod version;

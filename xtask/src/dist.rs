@@ -1,0 +1,131 @@
+//! `cargo xtask dist`: the files of a release, and their checksums.
+
+use std::env::consts::ARCH;
+use std::fmt::Write;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context;
+use sha2::{Digest, Sha256};
+
+use crate::image::{self, Profile};
+use crate::kube::{self, Tools};
+use crate::workspace::Workspace;
+
+/// The charts, in the order in which they are installed.
+const CHARTS: [&str; 2] = ["tidemill-crds", "tidemill-operator"];
+/// The operator's namespace in `install.yaml`.
+const NAMESPACE: &str = "tidemill-system";
+/// The oldest Kubernetes version that the charts support.
+const KUBERNETES: &str = "1.33.0";
+
+/// Flags of `cargo xtask dist`.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Use the binaries of the development build instead of the `dist` profile
+    #[arg(long)]
+    debug_binaries: bool,
+    /// Do not build; use the binaries that are in the target folder
+    #[arg(long)]
+    prebuilt: bool,
+    /// The image's name without its tag, in the image archive and in install.yaml
+    #[arg(long, value_name = "NAME", default_value = "tidemill")]
+    repository: String,
+    /// Where the files go; by default artifacts/VERSION in the target folder
+    #[arg(long, value_name = "DIR")]
+    output: Option<PathBuf>,
+}
+
+/// Runs the command.
+pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
+    // Helm comes first, so that a missing prerequisite is reported before the long build.
+    let helm = Tools::new(workspace)?.helm()?;
+    let profile = if args.debug_binaries { Profile::Dev } else { Profile::Dist };
+    if !args.prebuilt {
+        image::compile(workspace, profile)?;
+    }
+    let version = image::version(workspace)?;
+    let dir = match &args.output {
+        Some(dir) => dir.clone(),
+        None => workspace.target()?.join("artifacts").join(&version),
+    };
+    fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
+    let write = |name: &str, bytes: &[u8]| {
+        let path = dir.join(name);
+        fs::write(&path, bytes).with_context(|| path.display().to_string())
+    };
+
+    let stem = format!("tidemill-{version}-image-{ARCH}");
+    let mut files = vec![format!("{stem}.tar"), format!("{stem}.cdx.json")];
+    let name = format!("{}:{version}", args.repository);
+    image::build(workspace, profile, Some(&name), Some(&dir.join(&files[0])))?;
+
+    let folder = format!("tidemill-{version}-linux-{ARCH}");
+    let archive = format!("{folder}.tar.gz");
+    write(&archive, &image::binary_archive(workspace, profile, &folder)?)?;
+    files.push(archive);
+
+    let mut packages = Vec::new();
+    for chart in CHARTS {
+        let source = workspace.root().join("charts").join(chart);
+        kube::output(Command::new(&helm).arg("package").arg(source).arg("--destination").arg(&dir))?;
+        let package = format!("{chart}-{version}.tgz");
+        packages.push(dir.join(&package));
+        files.push(package);
+    }
+    write("install.yaml", install_manifest(&helm, &packages, &args.repository)?.as_bytes())?;
+    files.push("install.yaml".to_owned());
+
+    files.sort();
+    let sums = checksums(&dir, &files)?;
+    write("SHA256SUMS", sums.as_bytes())?;
+    print!("wrote {}\n{sums}", dir.display());
+    Ok(true)
+}
+
+/// The operator's namespace, and what the packages of [`CHARTS`] install with their default values.
+fn install_manifest(helm: &Path, packages: &[PathBuf], repository: &str) -> anyhow::Result<String> {
+    let mut manifest = format!(
+        "# Install with: kubectl apply --server-side -f install.yaml\n\
+         # `kubectl delete -f install.yaml` deletes the CRDs too, and with them every Cluster and Topic.\n\
+         apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {NAMESPACE}\n"
+    );
+    for (chart, package) in CHARTS.iter().zip(packages) {
+        let mut template = Command::new(helm);
+        template.args(["template", chart]).arg(package);
+        template.args(["--namespace", NAMESPACE, "--kube-version", KUBERNETES]);
+        template.arg(format!("--set-string=image.repository={repository}"));
+        manifest += &kube::output(&mut template)?;
+    }
+    Ok(manifest)
+}
+
+/// The lines that `sha256sum --check` reads, for `files` in `dir`.
+fn checksums(dir: &Path, files: &[String]) -> anyhow::Result<String> {
+    let mut lines = String::new();
+    for file in files {
+        let path = dir.join(file);
+        for byte in Sha256::digest(fs::read(&path).with_context(|| path.display().to_string())?) {
+            write!(lines, "{byte:02x}")?;
+        }
+        writeln!(lines, "  {file}")?;
+    }
+    Ok(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_have_the_format_of_sha256sum_and_need_every_file() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("a.txt"), "abc").unwrap();
+        assert_eq!(
+            checksums(dir.path(), &["a.txt".to_owned()]).unwrap(),
+            "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad  a.txt\n"
+        );
+        assert!(checksums(dir.path(), &["absent".to_owned()]).is_err());
+    }
+}

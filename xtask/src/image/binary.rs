@@ -1,0 +1,41 @@
+//! The archive for people who run `tidemill` without a container.
+
+use std::process::Command;
+
+use anyhow::ensure;
+
+use super::archive::{compress, tar};
+use super::root::{Entry, read, stripped, with_parents};
+use super::{Profile, version};
+use crate::kube;
+use crate::workspace::Workspace;
+
+/// The files of the checkout that go into the archive beside the binary.
+const FILES: [&str; 6] = [
+    "CHANGELOG.md",
+    "LICENSE",
+    "README.md",
+    "examples/quickstart/cluster.yaml",
+    "examples/quickstart/group.yaml",
+    "examples/quickstart/topic.yaml",
+];
+
+/// Returns a `.tar.gz` archive with everything in `folder`. The binary must be built, from the workspace's version.
+pub(crate) fn binary_archive(
+    workspace: &Workspace,
+    profile: Profile,
+    folder: &str,
+) -> anyhow::Result<Vec<u8>> {
+    let binary = workspace.target()?.join(profile.folder()).join("tidemill");
+    let (found, expected) = (kube::output(Command::new(&binary).arg("--version"))?, version(workspace)?);
+    ensure!(
+        found.split_whitespace().any(|word| word == expected),
+        "{} is not version {expected}: run the command without --prebuilt",
+        binary.display()
+    );
+    let mut entries = vec![Entry::program(&format!("{folder}/tidemill"), stripped(&binary)?)];
+    for file in FILES {
+        entries.push(Entry::file(&format!("{folder}/{file}"), read(&workspace.root().join(file))?));
+    }
+    compress(&tar(&with_parents(entries))?)
+}
