@@ -11,6 +11,9 @@
 //! The client finds each partition's owner and retries across failovers. It needs a Tokio runtime. `docs/client.md` describes its
 //! guarantees.
 //!
+//! Later versions add fields to the generated messages in [`v1`], so always build them with `..Default::default()`. Enums gain no
+//! variants unless they are `#[non_exhaustive]`: a new kind of failure keeps an existing [`ErrorCode`] and adds a [`Subcode`].
+//!
 //! ```no_run
 //! # async fn f() -> Result<(), Box<dyn std::error::Error>> {
 //! use tidemill_client::{Client, ClientConfig, ConsumerConfig, Event, ProducerConfig, SendRecord, Start};

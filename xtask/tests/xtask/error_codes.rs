@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use tidemill_types::{ErrorCode, StatusClass};
+use tidemill_types::{ErrorCode, StatusClass, Subcode};
 
 /// The rows of the table: code to (status, retry). The first column alone is code in backquotes.
 fn rows(page: &str) -> BTreeMap<String, (String, String)> {
@@ -37,7 +37,11 @@ fn status_name(class: StatusClass) -> String {
 #[test]
 fn every_error_code_has_a_line_and_no_line_is_left_over() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/errors/README.md");
-    let mut rows = rows(&fs::read_to_string(path).unwrap());
+    let page = fs::read_to_string(path).unwrap();
+    for subcode in Subcode::ALL {
+        assert!(page.contains(&format!("`{subcode}`")), "the subcode {subcode} is not described");
+    }
+    let mut rows = rows(&page);
     for &code in ErrorCode::ALL {
         let (status, retry) = rows.remove(code.wire()).unwrap_or_else(|| panic!("{code} has no line"));
         assert_eq!(status, status_name(code.class()), "status of {code}");

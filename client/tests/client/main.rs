@@ -1,0 +1,3 @@
+//! Tests of the client's public API.
+
+mod released_enums;
