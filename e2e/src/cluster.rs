@@ -97,9 +97,22 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`], or those of `fill`.
     pub fn with_data(options: Options, fill: impl FnOnce(&Path) -> Result<()>) -> Result<Self> {
+        Self::with_data_and_args(options, &[], fill)
+    }
+
+    /// The same, with further arguments for `tidemill up`.
+    ///
+    /// # Errors
+    /// As [`Cluster::with_data`].
+    pub fn with_data_and_args(
+        options: Options,
+        args: &[&str],
+        fill: impl FnOnce(&Path) -> Result<()>,
+    ) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("tidemill-e2e-").tempdir()?;
         fill(dir.path())?;
         let mut cluster = Self::new(dir, options)?;
+        cluster.set_args(args);
         cluster.up()?;
         Ok(cluster)
     }

@@ -12,14 +12,14 @@ fn help(command: &str) -> Result<String> {
     Ok(tidemill(&args, b"", LIMIT)?.ok().with_context(|| format!("tidemill {command} --help"))?.stdout)
 }
 
-/// The long flags and aliases that a help page defines. A flag that a description merely mentions does not count.
+/// The flags and aliases that a help page defines. A flag that a description merely mentions does not count.
 fn flags(help: &str) -> BTreeSet<&str> {
     let is_option = |line: &&str| line.starts_with("  -") || line.starts_with("      --");
     let options = help.lines().filter(is_option).filter_map(|line| line.trim_start().split("  ").next());
     let aliases = help.split("[alias").skip(1).filter_map(|rest| rest.split(']').next());
     let words =
         options.chain(aliases).flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-'));
-    words.filter(|word| word.starts_with("--") && *word != "--help").collect()
+    words.filter(|word| word.starts_with('-') && !["-", "-h", "--help"].contains(word)).collect()
 }
 
 /// The lines of `commands.tsv` for everything below `command`.

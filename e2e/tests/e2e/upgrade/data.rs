@@ -1,13 +1,18 @@
 //! A released data directory opens whole.
 
-use std::{collections::BTreeMap, fs::File, io::read_to_string};
+use std::{collections::BTreeMap, fs};
 
 use anyhow::{Context, Result, ensure};
-use flate2::read::GzDecoder;
 use serde_json::{Value, json};
+use tidemill_client::{Client, ClientConfig};
 use tidemill_e2e::{Cluster, Options, tidemill};
 
-use super::{LIMIT, for_each_release};
+use super::{
+    LIMIT, for_each_release,
+    unpacked::{Unpacked, recorded},
+};
+
+const CENTURY_MS: u64 = 100 * 365 * 86_400_000;
 
 /// What `tidemill up` starts by default.
 pub(super) fn options() -> Options {
@@ -20,7 +25,7 @@ pub(super) fn run(cluster: &Cluster, args: &[&str], input: &str) -> Result<Strin
     Ok(tidemill(&[args, &["--quiet", &server]].concat(), input.as_bytes(), LIMIT)?.ok()?.stdout)
 }
 
-fn json_lines(text: &str) -> Result<Vec<Value>> {
+pub(super) fn json_lines(text: &str) -> Result<Vec<Value>> {
     Ok(text.lines().map(serde_json::from_str).collect::<Result<_, _>>()?)
 }
 
@@ -39,16 +44,33 @@ pub(super) fn contents(cluster: &Cluster) -> Result<Vec<Value>> {
     latest.retain(|_, value| !value.is_null());
     lines.push(json!(latest));
 
-    let group: Value = serde_json::from_str(&run(cluster, &["group", "export", "billing"], "")?)?;
+    lines.push(offsets(cluster, "billing")?);
+    Ok(lines)
+}
+
+/// The topic, partition and offset of each commit of a group, in order.
+pub(super) fn offsets(cluster: &Cluster, group: &str) -> Result<Value> {
+    let group: Value = serde_json::from_str(&run(cluster, &["group", "export", group], "")?)?;
     let offsets = group["offsets"].as_array().context("offsets")?.iter();
     let mut offsets: Vec<_> =
         offsets.map(|o| (o["topic"].as_str(), o["partition"].as_u64(), o["offset"].as_i64())).collect();
     offsets.sort_unstable();
-    lines.push(json!(offsets));
-    Ok(lines)
+    Ok(json!(offsets))
 }
 
-fn ensure_same(found: &[Value], expected: &[Value]) -> Result<()> {
+/// Keeps the offsets of `billing` whatever the date. A release may have recorded them with the default retention of 7 days, and a broker
+/// first looks for expired offsets a minute after it has loaded them. Call this as soon as the cluster runs.
+pub(super) fn keep_offsets(cluster: &Cluster) -> Result<()> {
+    tokio::runtime::Runtime::new()?.block_on(async {
+        let groups = Client::connect(ClientConfig::new([cluster.server()])).await?.groups();
+        let (mut config, _) = groups.config("billing").await?.unwrap_or_default();
+        config.offsets_retention_ms = CENTURY_MS;
+        groups.configure("billing", Some(config), None).await?;
+        Ok(())
+    })
+}
+
+pub(super) fn ensure_same(found: &[Value], expected: &[Value]) -> Result<()> {
     for (line, (found, expected)) in (1..).zip(found.iter().zip(expected)) {
         ensure!(found == expected, "line {line}: found {found}, expected {expected}");
     }
@@ -59,12 +81,12 @@ fn ensure_same(found: &[Value], expected: &[Value]) -> Result<()> {
 #[test]
 fn a_released_data_directory_opens_whole_and_accepts_writes() -> Result<()> {
     for_each_release(|release| {
-        let unzip = |name| File::open(release.join(name)).map(GzDecoder::new);
-        let expected = json_lines(&read_to_string(unzip("contents.jsonl.gz")?)?)?;
-        let unpack = |root: &_| Ok(tar::Archive::new(unzip("data.tar.gz")?).unpack(root)?);
-        let mut cluster = Cluster::with_data(options(), unpack)?;
-        ensure_same(&contents(&cluster)?, &expected)?;
+        let expected = recorded(release, "contents.jsonl.gz")?;
+        let unpacked = Unpacked::new(release)?;
+        let mut cluster = unpacked.start(&[])?;
         run(&cluster, &["diff", "-f", &release.join("manifests.yaml").to_string_lossy()], "")?;
+        keep_offsets(&cluster)?;
+        ensure_same(&contents(&cluster)?, &expected)?;
 
         run(&cluster, &["produce", "orders"], "after the upgrade\n")?;
         cluster.stop()?;
@@ -80,18 +102,20 @@ fn a_released_data_directory_opens_whole_and_accepts_writes() -> Result<()> {
 #[test]
 fn a_released_data_directory_is_offloaded_and_restored_whole() -> Result<()> {
     for_each_release(|release| {
-        let unzip = |name| File::open(release.join(name)).map(GzDecoder::new);
-        let expected = json_lines(&read_to_string(unzip("contents.jsonl.gz")?)?)?;
-        let unpack = |root: &_| Ok(tar::Archive::new(unzip("data.tar.gz")?).unpack(root)?);
-        let bucket = tempfile::tempdir()?;
-        let url = bucket.path().to_str().context("the folder's name")?;
-        let mut old =
-            Cluster::with_data(Options { set: vec![format!("broker.offload={url}")], ..options() }, unpack)?;
+        let expected = recorded(release, "contents.jsonl.gz")?;
+        let unpacked = Unpacked::new(release)?;
+        // A release that has a bucket continues in it.
+        let bucket = unpacked.path("bucket");
+        fs::create_dir_all(&bucket)?;
+        let mut old = unpacked.start(&[])?;
+        keep_offsets(&old)?;
         for topic in ["orders", "changes"] {
             run(&old, &["topic", "offload", topic, "--wait"], "")?;
         }
         old.kill_all()?;
-        let restored = Cluster::with_args(options(), &["--restore-from", url], &[])?;
+        let source = format!("--restore-from={}", bucket.display());
+        let restored = Cluster::with_args(options(), &[&source], &[])?;
+        keep_offsets(&restored)?;
         ensure_same(&contents(&restored)?, &expected)
     })
 }

@@ -3,9 +3,11 @@
 mod api;
 mod commands;
 mod data;
+mod features;
 mod level_10;
 mod level_9;
 mod record;
+mod unpacked;
 
 use std::{
     fs,
