@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 use super::kubectl::{apply, await_change, condition, get, kubectl, list, ready};
@@ -23,8 +23,16 @@ impl Namespace {
     /// # Errors
     /// The API server refuses.
     pub fn create(prefix: &str) -> Result<Self> {
+        Self::named(&format!("{prefix}-{}", &uuid::Uuid::new_v4().simple().to_string()[..6]))
+    }
+
+    /// Creates one with exactly this name.
+    ///
+    /// # Errors
+    /// It exists, or the API server refuses.
+    pub fn named(name: &str) -> Result<Self> {
         let turn = Turn::shared();
-        let name = format!("{prefix}-{}", &uuid::Uuid::new_v4().simple().to_string()[..6]);
+        ensure!(get("default", "namespace", name)?.is_none(), "the namespace {name} exists");
         let object = json!({
             "apiVersion": "v1",
             "kind": "Namespace",
@@ -34,7 +42,7 @@ impl Namespace {
             },
         });
         apply("default", &object.to_string())?;
-        let namespace = Self { name, _turn: turn };
+        let namespace = Self { name: name.to_owned(), _turn: turn };
         until("the namespace's account", Duration::from_secs(30), || {
             get(&namespace.name, "serviceaccount", "default")
         })?;

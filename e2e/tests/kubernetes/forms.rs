@@ -69,7 +69,7 @@ fn rule_16_pods_keep_the_form_that_another_operator_gave_them() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds another version: cargo xtask e2e --full --older REVISION"]
+#[ignore = "builds another version: cargo xtask e2e --older REVISION"]
 fn rule_16_an_operator_takes_over_from_an_earlier_version_and_restarts_nothing() -> Result<()> {
     let older = older_image().context("this test needs --older REVISION or TIDEMILL_E2E_OLDER_IMAGE")?;
     let _alone = Turn::alone()?;

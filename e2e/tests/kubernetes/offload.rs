@@ -1,96 +1,29 @@
-//! Offload of five times the bookies' capacity to MinIO, and a restore after the namespace was deleted with its volumes.
+//! Offload to MinIO, and a restore after the namespace was deleted with its volumes.
+//!
+//! The long form starts with a wrong key, and writes five times what the bookies hold.
 
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tidemill_e2e::Mount;
 use tidemill_e2e::kube::{
-    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, image, kubectl, resources,
-    seen, together, topic, until,
+    CLUSTER, Namespace, Operator, Size, apply, client, cluster, condition, get, kubectl, seen, together,
+    topic, until,
 };
+use tidemill_e2e::{Mount, full};
 
 use crate::merge::merged;
+use crate::minio::{Minio, PASSWORD, USER, secret};
 
 const LIMIT: Duration = Duration::from_secs(300);
-const USER: &str = "tidemill";
-const PASSWORD: &str = "dummy-password";
 const DISK_MIB: u64 = 64;
 const RECORD_BYTES: usize = 16 << 10;
 /// Five times [`DISK_MIB`]. Every bookie stores every record.
-const RECORDS: u32 = 20_480;
+const LONG_RECORDS: u32 = 20_480;
+/// 4 MiB.
+const SHORT_RECORDS: u32 = 256;
 /// Records that one run of `produce` writes.
 const STEP: u32 = 2_048;
-
-/// This machine's `minio` as a pod of the namespace `default`, with the bucket `records`.
-struct Minio {
-    _data: tempfile::TempDir,
-}
-
-impl Minio {
-    fn start() -> Result<Self> {
-        let path = std::env::var_os("PATH").context("no PATH")?;
-        let program = std::env::split_paths(&path).map(|dir| dir.join("minio")).find(|file| file.is_file());
-        let program = fs::canonicalize(program.context("minio is not on the PATH")?)?;
-        let data = tempfile::tempdir()?;
-        fs::create_dir(data.path().join("records"))?;
-        let env = [
-            ("MINIO_ROOT_USER", USER),
-            ("MINIO_ROOT_PASSWORD", PASSWORD),
-            ("MINIO_UPDATE", "off"),
-            ("MINIO_BROWSER", "off"),
-            ("MINIO_CALLHOME_ENABLE", "off"),
-        ];
-        let pod = json!({
-            "apiVersion": "v1",
-            "kind": "Pod",
-            "metadata": { "name": "minio", "labels": { "app": "minio" } },
-            "spec": {
-                "enableServiceLinks": false,
-                "automountServiceAccountToken": false,
-                "securityContext": { "runAsUser": 0 },
-                "containers": [{
-                    "name": "minio",
-                    "image": image()?,
-                    "imagePullPolicy": "IfNotPresent",
-                    "resources": resources(),
-                    "command": ["/minio", "server", "--address=:9000", "--certs-dir=/certs", "/data"],
-                    "env": env.map(|(name, value)| json!({ "name": name, "value": value })),
-                    "readinessProbe": { "httpGet": { "path": "/minio/health/cluster", "port": 9000 }, "periodSeconds": 1 },
-                    "volumeMounts": [
-                        { "name": "program", "mountPath": "/minio", "readOnly": true },
-                        { "name": "data", "mountPath": "/data" },
-                    ],
-                }],
-                "volumes": [
-                    { "name": "program", "hostPath": { "path": program, "type": "File" } },
-                    { "name": "data", "hostPath": { "path": data.path(), "type": "Directory" } },
-                ],
-            },
-        });
-        let service = json!({
-            "apiVersion": "v1",
-            "kind": "Service",
-            "metadata": { "name": "minio" },
-            "spec": { "selector": { "app": "minio" }, "ports": [{ "port": 9000 }] },
-        });
-        let minio = Self { _data: data };
-        apply("default", &together([pod, service]).to_string())?;
-        until("MinIO to be ready", LIMIT, || {
-            let pod = get("default", "pod", "minio")?.context("no pod")?;
-            ensure!(condition(&pod, "Ready").is_some_and(|(is, ..)| is == "True"), "{}", pod["status"]);
-            Ok(Some(()))
-        })?;
-        Ok(minio)
-    }
-}
-
-impl Drop for Minio {
-    fn drop(&mut self) {
-        // A pod that is left behind goes with the test cluster.
-        drop(kubectl(&["delete", "pod/minio", "service/minio", "-n", "default", "--now"]));
-    }
-}
 
 /// Volumes for three bookies that really hold only [`DISK_MIB`]. The test cluster's own volumes have no limit.
 struct SmallDisks {
@@ -150,17 +83,7 @@ fn on_small_disks(cluster: &Value, class: &str) -> Value {
     cluster
 }
 
-fn secret(name: &str, data: &Value) -> Value {
-    json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data })
-}
-
-fn with_bucket(prefix: &str, secret: &str) -> Value {
-    let offload = json!({
-        "bucket": "records",
-        "prefix": prefix,
-        "endpoint": "http://minio.default.svc:9000",
-        "credentials": { "secretRef": { "name": secret } },
-    });
+fn with_bucket(offload: &Value) -> Value {
     merged(
         &cluster(Size::SMALL),
         &json!({ "spec": { "offload": offload, "storagePolicy": { "whenDeleted": "Delete" } } }),
@@ -201,20 +124,25 @@ fn produce(ns: &str, numbers: std::ops::Range<u32>) -> Result<()> {
 }
 
 #[test]
-#[ignore = "minutes, and needs minio on the PATH: cargo xtask e2e --full"]
 fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
+    let count = if full() { LONG_RECORDS } else { SHORT_RECORDS };
     Operator::installed()?;
     let namespace = Namespace::create("offload")?;
-    let _minio = Minio::start()?;
     let ns = namespace.name();
-    let _disks = SmallDisks::create(ns)?;
-    let first = |secret| on_small_disks(&with_bucket("first", secret), ns);
-    let wrong = secret("wrong", &json!({ "accesskey": USER, "secretkey": "another-password" }));
+    let minio = Minio::start(ns)?;
+    let disks = full().then(|| SmallDisks::create(ns)).transpose()?;
+    let first = |secret| {
+        let cluster = with_bucket(&minio.offload("first", secret));
+        if disks.is_some() { on_small_disks(&cluster, ns) } else { cluster }
+    };
+    if full() {
+        let wrong = secret("wrong", &json!({ "accesskey": USER, "secretkey": "another-password" }));
+        apply(ns, &together([wrong, first("wrong")]).to_string())?;
+        namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
+        seen(format!("a wrong key was reported: {}", bucket_is(ns, "AccessDenied")?))?;
+    }
     let right = secret("right", &json!({ "accesskey": USER, "secretkey": PASSWORD }));
-    apply(ns, &together([wrong, right, first("wrong")]).to_string())?;
-    namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
-    let denied = bucket_is(ns, "AccessDenied")?;
-    apply(ns, &first("right").to_string())?;
+    apply(ns, &together([right, first("right")]).to_string())?;
     bucket_is(ns, "Available")?;
     namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
 
@@ -223,19 +151,21 @@ fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
         merged(&topic("orders", 2), &json!({ "spec": { "deletionPolicy": "Retain", "offload": offload } }));
     apply(ns, &orders.to_string())?;
     namespace.wait_ready("tmt", "orders", LIMIT)?;
-    for step in 0..RECORDS / STEP {
-        produce(ns, step * STEP..(step + 1) * STEP)?;
+    for step in 0..count.div_ceil(STEP) {
+        produce(ns, step * STEP..count.min((step + 1) * STEP))?;
     }
     client(ns, CLUSTER, &["topic", "offload", "orders", "--wait"], "", LIMIT)?;
     let before = records(ns, "replay")?;
-    ensure!(before.iter().map(|(number, _)| *number).eq(0..RECORDS), "{} records", before.len());
+    ensure!(before.iter().map(|(number, _)| *number).eq(0..count), "{} records", before.len());
     namespace.delete(LIMIT)?;
 
     let namespace = Namespace::create("restore")?;
     let ns = namespace.name();
     let keys = secret("keys", &json!({ "AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD }));
-    let restored =
-        merged(&with_bucket("second", "keys"), &json!({ "spec": { "restoreFrom": "s3://records/first" } }));
+    let restored = merged(
+        &with_bucket(&minio.offload("second", "keys")),
+        &json!({ "spec": { "restoreFrom": "s3://records/first" } }),
+    );
     let orders = merged(&orders, &json!({ "spec": { "adoption": "Take" } }));
     apply(ns, &together([keys, restored, orders]).to_string())?;
     namespace.wait_ready("tmc", CLUSTER, LIMIT)?;
@@ -243,9 +173,7 @@ fn a_deleted_namespace_is_restored_from_the_bucket() -> Result<()> {
     ensure!(message.contains("restored from s3://records/first"), "{message}");
     ensure!(records(ns, "restored")? == before, "the restored records differ");
     namespace.wait_ready("tmt", "orders", LIMIT)?;
-    produce(ns, RECORDS..RECORDS + 1)?;
+    produce(ns, count..count + 1)?;
     ensure!(records(ns, "restored")?.len() == 1, "the restored topic lost a new record");
-    seen(format!(
-        "a wrong key was reported ({denied}); {RECORDS} records, five times the disks, came back at the same offsets"
-    ))
+    seen(format!("{count} records of 16 KiB came back from the bucket at the same offsets"))
 }

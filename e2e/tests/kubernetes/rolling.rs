@@ -77,7 +77,7 @@ fn an_image_waits_until_its_plan_is_approved() -> Result<()> {
 }
 
 /// The images of the Cluster's pods, each once.
-fn images(ns: &str) -> Result<Vec<String>> {
+pub(crate) fn images(ns: &str) -> Result<Vec<String>> {
     let mut images = Vec::new();
     for pod in list(ns, "pods", "tidemill.dev/cluster")? {
         let image = pod["spec"]["containers"][0]["image"].as_str().context("a pod without an image")?;

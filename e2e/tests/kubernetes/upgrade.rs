@@ -14,7 +14,7 @@ use crate::merge::merged;
 const LIMIT: Duration = Duration::from_secs(420);
 
 #[test]
-#[ignore = "builds another version: cargo xtask e2e --full --older REVISION"]
+#[ignore = "builds another version: cargo xtask e2e --older REVISION"]
 fn an_earlier_version_is_upgraded_under_load_and_comes_back_until_the_level_is_raised() -> Result<()> {
     let older = older_image().context("this test needs --older REVISION or TIDEMILL_E2E_OLDER_IMAGE")?;
     let newer = image()?;
@@ -38,12 +38,19 @@ fn an_earlier_version_is_upgraded_under_load_and_comes_back_until_the_level_is_r
     let load = Load::start(ns, 300)?;
     roll(&newer)?;
     let (now, highest) = level()?;
-    ensure!(now == old && highest > old, "upgraded: level {now} of {highest}, before it was {old}");
+    ensure!(now == old && highest >= old, "upgraded: level {now} of {highest}, before it was {old}");
     produce_numbers(ns, CLUSTER, "orders", 1001..=2000, LIMIT)?;
     roll(&older)?;
     produce_numbers(ns, CLUSTER, "orders", 2001..=3000, LIMIT)?;
     roll(&newer)?;
     let carried = load.finish()?;
+    if highest == old {
+        let found = consume_numbers(ns, CLUSTER, "orders", LIMIT)?;
+        ensure!(found == (1..=3000).collect(), "{} of 3000 records", found.len());
+        return seen(format!(
+            "upgraded, rolled back and upgraded at feature level {old}, all records there, {carried}"
+        ));
+    }
 
     client(ns, CLUSTER, &["admin", "feature-level", "raise", "--yes"], "", LIMIT)?;
     ensure!(level()? == (highest, highest), "raised: {:?}", level()?);

@@ -33,7 +33,7 @@ pub(crate) struct Args {
     /// Also a pipeline with Flux, whose controllers take some ten minutes to build once
     #[arg(long)]
     gitops: bool,
-    /// Also upgrade from an earlier state of the project, and go back to it: a commit or a tag
+    /// Upgrade from a commit or tag and roll back to it. Without --full, only these tests run
     #[arg(long, value_name = "REVISION")]
     older: Option<String>,
     /// Nodes of the cluster that is started
@@ -230,8 +230,11 @@ fn command(workspace: &Workspace, args: &Args, cluster: &Cluster, lines: &Path) 
         }
     };
     command.arg(format!("--test-threads={AT_ONCE}")).args(&args.filters);
-    if args.full || args.gitops {
+    if args.full || args.gitops || args.older.is_some() {
         command.arg("--include-ignored");
+    }
+    if args.older.is_some() && !args.full && args.filters.is_empty() {
+        command.arg("an_earlier_version");
     }
     if args.gitops && !args.full {
         command.arg("gitops::");

@@ -4,6 +4,7 @@
 //! for others to end.
 
 mod definitions;
+mod examples;
 mod groups;
 mod nodes;
 mod operators;
