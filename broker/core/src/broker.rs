@@ -1,71 +1,239 @@
-//! The state that all operations share.
+//! Assembles the parts of a broker.
 
-use std::sync::{Arc, OnceLock, atomic::AtomicU32};
+use std::sync::{Arc, OnceLock};
 
-use tidemill_meta_client::{MetaClient, MetaMirror};
+use tidemill_meta_client::MetaClient;
 use tidemill_partition_log::LogContext;
-use tidemill_runtime::Clock;
-use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     access::Access,
-    config::BrokerConfig,
-    error::{RequestError, quoted},
-    groups::state::Groups,
-    messages::state::Messages,
-    metrics::BrokerMetrics,
-    ownership::table::OwnedTable,
+    admin::Admin,
+    bucket::{Bucket, Offload},
+    control::Control,
+    error::RequestError,
+    fetch::Reads,
+    groups::Groups,
+    listeners::Directory,
+    memory::Memory,
+    messages::Messages,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
     peers::Peers,
-    produce::ids::ProducerIds,
-    response_memory::ResponseMemory,
+    produce::Writes,
+    producer_ids::ProducerIds,
+    queues::Queues,
+    routing::Router,
+    transactions::Transactions,
+    users::Users,
 };
 
-/// A broker that has found its metadata quorum. Its methods are the operations that fronts call.
+/// A broker that has found its metadata quorum. It only holds its parts, whose methods are the operations that fronts call.
 pub struct Broker {
-    pub(crate) config: BrokerConfig,
-    pub(crate) access: Arc<Access>,
-    pub(crate) cluster: ClusterId,
-    pub(crate) member: MemberId,
-    pub(crate) client: MetaClient,
-    pub(crate) mirror: MetaMirror,
-    pub(crate) logs: Arc<LogContext>,
-    pub(crate) listeners: crate::listeners::Directory,
-    pub(crate) owned: OwnedTable,
-    pub(crate) peers: Arc<dyn Peers>,
-    pub(crate) metrics: BrokerMetrics,
-    pub(crate) clock: Arc<dyn Clock>,
-    /// Request bodies.
-    pub(crate) request_memory: ResponseMemory,
-    pub(crate) response_memory: ResponseMemory,
-    pub(crate) producer_ids: ProducerIds,
-    pub(crate) groups: Groups,
-    pub(crate) transactions: crate::transactions::Transactions,
-    pub(crate) messages: Messages,
-    pub(crate) queues: crate::queues::state::Queues,
-    pub(crate) bucket: Option<crate::bucket::Bucket>,
-    /// Open ledgers with fewer replicas than configured, updated every second.
-    pub(crate) degraded: Arc<AtomicU32>,
-    /// Cancelled once all partitions are handed over. Long polls and streams then end.
-    pub(crate) stopping: CancellationToken,
+    node: Arc<Node>,
+    memory: Arc<Memory>,
+    metadata: Arc<Metadata>,
+    users: Arc<Users>,
+    listeners: Arc<Directory>,
+    ownership: Arc<Ownership>,
+    reads: Arc<Reads>,
+    groups: Arc<Groups>,
+    transactions: Arc<Transactions>,
+    writes: Arc<Writes>,
+    messages: Arc<Messages>,
+    admin: Arc<Admin>,
+    control: Arc<Control>,
+    queues: Arc<Queues>,
+    offload: Arc<Offload>,
 }
 
 impl Broker {
-    /// Checks the cluster id that a client names. A stale address may have led it to a broker of another cluster.
-    ///
-    /// # Errors
-    /// `WRONG_CLUSTER`.
-    pub fn check_cluster(&self, expected: &str) -> Result<(), RequestError> {
-        let mut own = uuid::Uuid::encode_buffer();
-        if self.cluster.0.hyphenated().encode_lower(&mut own).eq_ignore_ascii_case(expected) {
-            return Ok(());
+    /// Creates each part from the parts below it.
+    pub(crate) fn assemble(
+        node: Node,
+        access: Arc<Access>,
+        client: MetaClient,
+        logs: Arc<LogContext>,
+        peers: Arc<dyn Peers>,
+        bucket: Option<Bucket>,
+    ) -> Self {
+        let restoring = bucket.as_ref().map(|bucket| bucket.pending_groups.clone()).unwrap_or_default();
+        let node = Arc::new(node);
+        let memory = Arc::new(Memory::new(node.clone()));
+        let metadata = Arc::new(Metadata::new(node.clone(), client));
+        let users = Arc::new(Users::new(node.clone(), metadata.clone(), access));
+        let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
+        let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
+        let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
+        let router = Arc::new(Router::new(node.clone(), metadata.clone(), peers));
+        let reads = Arc::new(Reads::new(
+            node.clone(),
+            memory.clone(),
+            metadata.clone(),
+            ownership.clone(),
+            router.clone(),
+        ));
+        let groups = Arc::new(Groups::new(
+            node.clone(),
+            metadata.clone(),
+            listeners.clone(),
+            ownership.clone(),
+            router.clone(),
+            reads.clone(),
+            restoring,
+        ));
+        let transactions = Arc::new(Transactions::new(
+            node.clone(),
+            metadata.clone(),
+            producer_ids.clone(),
+            ownership.clone(),
+            router.clone(),
+            groups.clone(),
+        ));
+        let writes = Arc::new(Writes::new(
+            node.clone(),
+            metadata.clone(),
+            producer_ids.clone(),
+            ownership.clone(),
+            router.clone(),
+            transactions.clone(),
+        ));
+        let messages = Arc::new(Messages::new(
+            node.clone(),
+            metadata.clone(),
+            router.clone(),
+            reads.clone(),
+            groups.clone(),
+            transactions.clone(),
+            writes.clone(),
+        ));
+        let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
+        let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
+        let queues = Arc::new(Queues::new(
+            node.clone(),
+            metadata.clone(),
+            ownership.clone(),
+            router.clone(),
+            reads.clone(),
+            groups.clone(),
+            writes.clone(),
+            messages.clone(),
+            admin.clone(),
+        ));
+        let offload = Arc::new(Offload::new(
+            node.clone(),
+            metadata.clone(),
+            ownership.clone(),
+            router.clone(),
+            groups.clone(),
+            bucket,
+        ));
+        Self {
+            node,
+            memory,
+            metadata,
+            users,
+            listeners,
+            ownership,
+            reads,
+            groups,
+            transactions,
+            writes,
+            messages,
+            admin,
+            control,
+            queues,
+            offload,
         }
-        let why = format!(
-            "the request is for cluster {}, but this broker belongs to {}",
-            quoted(expected),
-            self.cluster
-        );
-        Err(RequestError::new(ErrorCode::WrongCluster, why))
+    }
+
+    /// The broker's identity, configuration, clock and metrics.
+    #[must_use]
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// The budgets for request bodies and for responses.
+    #[must_use]
+    pub fn memory(&self) -> &Arc<Memory> {
+        &self.memory
+    }
+
+    /// Looks up topics and brokers, and sends queries and commands to the metadata quorum.
+    #[must_use]
+    pub fn metadata(&self) -> &Arc<Metadata> {
+        &self.metadata
+    }
+
+    /// Manages users, and starts their password authentication.
+    #[must_use]
+    pub fn users(&self) -> &Arc<Users> {
+        &self.users
+    }
+
+    /// The addresses of all brokers' named listeners.
+    #[must_use]
+    pub fn listeners(&self) -> &Arc<Directory> {
+        &self.listeners
+    }
+
+    pub(crate) fn ownership(&self) -> &Arc<Ownership> {
+        &self.ownership
+    }
+
+    /// Reads records and looks up offsets.
+    #[must_use]
+    pub fn reads(&self) -> &Arc<Reads> {
+        &self.reads
+    }
+
+    /// Consumer groups: their members, their committed offsets and their coordinators on this broker.
+    #[must_use]
+    pub fn groups(&self) -> &Arc<Groups> {
+        &self.groups
+    }
+
+    /// Transactions, and their coordinators on this broker.
+    #[must_use]
+    pub fn transactions(&self) -> &Arc<Transactions> {
+        &self.transactions
+    }
+
+    /// Writes records to partitions.
+    #[must_use]
+    pub fn writes(&self) -> &Arc<Writes> {
+        &self.writes
+    }
+
+    /// The Messages service: publishes and consumes on behalf of a client.
+    #[must_use]
+    pub fn messages(&self) -> &Arc<Messages> {
+        &self.messages
+    }
+
+    /// Inspects and changes topics, bookies, ledgers and the quorum.
+    #[must_use]
+    pub fn admin(&self) -> &Arc<Admin> {
+        &self.admin
+    }
+
+    /// Applies desired state, and tells the operator what it may do.
+    #[must_use]
+    pub fn control(&self) -> &Arc<Control> {
+        &self.control
+    }
+
+    /// Queues and share groups, and their coordinators on this broker.
+    #[must_use]
+    pub fn queues(&self) -> &Arc<Queues> {
+        &self.queues
+    }
+
+    /// Watches the cluster's bucket, writes its catalog and reports where records are stored.
+    #[must_use]
+    pub fn offload(&self) -> &Arc<Offload> {
+        &self.offload
     }
 }
 

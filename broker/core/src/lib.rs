@@ -1,29 +1,32 @@
 //! The core of a broker: everything that does not depend on a wire protocol.
 //!
 //! ```text
-//! fronts (gRPC, ...)     decode, authenticate, translate errors
-//!        │  RequestContext and the types in `api`
-//!     Broker             produce, fetch, groups, admin, control
-//!        ├── route ──> ownership ──> PartitionLog ──> bookies
-//!        ├── coordinator: runs a state machine on each owned partition of an internal topic
-//!        ├── quorum ──> metadata quorum
-//!        └── Peers ──> other brokers
+//! fronts          decode requests, pass credentials on, translate errors
+//!    │  RequestContext and the types in `api`
+//! Broker          assembles the parts and hands them out
+//!    ├── Queues, Messages, Admin, Control, Offload, Users
+//!    ├── Writes, Transactions, Groups, Reads
+//!    ├── Ownership ──> PartitionLog ──> bookies
+//!    ├── Router ──> Peers ──> other brokers
+//!    ├── Metadata ──> metadata quorum
+//!    └── Node: identity, configuration, clock, metrics
 //! ```
 //!
-//! Every operation is a method of [`Broker`]. It takes a [`RequestContext`] and domain types, authorizes the request, and
-//! returns domain types or a [`RequestError`]. A front holds no domain rule. [`Lifecycle`] creates the [`Broker`] once the
+//! Each part is a type with private state, and its constructor names the parts that it uses. Imports between the top-level
+//! modules point one way, in the order that `cargo xtask layers` checks, so no part knows [`Broker`].
+//!
+//! An operation is a method of a part, as in `broker.groups().commit_offsets(ctx, request)`. It takes a [`RequestContext`] and
+//! domain types, authorizes the request, and returns domain types or a [`RequestError`]. A few lookups in memory, such as
+//! [`Metadata::topic_name_of`], take no context. A front holds no domain rule. [`Lifecycle`] creates the [`Broker`] once the
 //! metadata quorum is reachable.
 
 mod access;
 mod admin;
 pub mod api;
 mod broker;
-mod browse;
 mod bucket;
 mod budget;
 mod config;
-mod console;
-mod context;
 mod control;
 mod coordinator;
 mod deadline;
@@ -36,39 +39,55 @@ mod lifecycle;
 pub mod limits;
 mod listener_config;
 mod listeners;
+mod memory;
 mod messages;
 mod metadata;
 mod metrics;
 pub mod names;
+mod node;
 mod ownership;
 mod peers;
 mod produce;
+mod producer_ids;
 mod queues;
 mod quorum;
 mod response_memory;
-mod route;
+mod routing;
+mod stop;
 mod topic_config;
 pub mod topic_settings;
 mod transactions;
+mod users;
 
 pub use access::{
-    Access, AuthMode, ConnectionPermit, Credentials, Method, Patience, Pause, Principal, Profile, Quota,
-    ScramExchange,
+    Access, ConnectionPermit, Credentials, Listener, Method, Patience, Pause, Principal, Profile, Quota,
+    RequestContext, ScramExchange,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
+pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
-pub use config::{BrokerConfig, ConfigError};
-pub use console::ConsoleMode;
-pub use context::{Listener, RequestContext};
+pub use bucket::Offload;
+pub use config::{AuthMode, BrokerConfig, ConfigError, ConsoleMode};
+pub use control::Control;
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};
-pub use fronts::{Front, FrontContext, Fronts, RequestCharge};
+pub use fetch::Reads;
+pub use fronts::{Front, FrontContext, Fronts};
+pub use groups::Groups;
 pub use groups::classic::GroupStatus;
 pub use groups::members::heartbeat_interval_ms;
 pub use identity::member_id;
-pub use lifecycle::{Frontend, Lifecycle, StopTokens};
-pub use listeners::ListenerAddress;
+pub use lifecycle::{Frontend, Lifecycle};
+pub use listeners::{Directory, ListenerAddress};
+pub use memory::{Memory, RequestCharge};
+pub use messages::Messages;
+pub use metadata::Metadata;
+pub use node::Node;
 pub use peers::{Forwarded, Peers};
-pub use produce::PendingWrite;
+pub use produce::{PendingWrite, Writes};
+pub use queues::Queues;
 pub use quorum::CurrentSession;
 pub use response_memory::ResponseCharge;
+pub use stop::StopTokens;
+pub use transactions::Transactions;
+pub use users::Users;

@@ -2,7 +2,10 @@
 
 use std::{
     net::SocketAddr,
-    sync::{Arc, atomic::AtomicU32, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering},
+    },
     time::Duration,
 };
 
@@ -15,25 +18,20 @@ use tidemill_types::{
     ClusterId, Endpoint, Incarnation, MemberRole, Revision,
     meta::{Answer, MemberSpec, Query},
 };
-use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::{
+    access::Access,
     broker::{Broker, BrokerSlot},
     bucket::{self, Bucket, open::OpenError},
-    config::BrokerConfig,
-    groups::{self, state::Groups},
-    identity::member_id,
-    messages::state::Messages,
+    config::{AuthMode, BrokerConfig, ConfigError},
+    groups,
     metrics::BrokerMetrics,
-    ownership::{
-        manager::{self, Ended},
-        table::OwnedTable,
-    },
+    node::Node,
+    ownership::manager::{self, Ended},
     peers::Peers,
-    produce::ids::ProducerIds,
     quorum::{CurrentSession, QuorumAccess},
-    response_memory::ResponseMemory,
+    stop::StopTokens,
 };
 
 /// Delay between attempts to reach the quorum.
@@ -44,19 +42,6 @@ const RESTORE_DELAY: Duration = Duration::from_secs(1);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of one request to the quorum. It is short, so that the health endpoint soon names the reason.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The stages of a shutdown, in order.
-#[derive(Clone, Debug, Default)]
-pub struct StopTokens {
-    /// Cancel it to hand all partitions over and stop.
-    pub drain: CancellationToken,
-    /// All partitions are handed over. Long polls and streams end, and new requests are rejected.
-    pub stopping: CancellationToken,
-    /// Fronts stop accepting connections and finish their requests.
-    pub close_server: CancellationToken,
-    /// The broker has stopped.
-    pub stopped: CancellationToken,
-}
 
 /// The servers in front of the core, as its lifecycle sees them.
 pub trait Frontend: Send + Sync + 'static {
@@ -90,10 +75,10 @@ impl Lifecycle {
         clock: Arc<dyn Clock>,
         peers: Arc<dyn Peers>,
         tasks: Supervisor,
-    ) -> Result<Self, crate::ConfigError> {
+    ) -> Result<Self, ConfigError> {
         let tokens = StopTokens::default();
         let metrics = BrokerMetrics::new();
-        let slot = BrokerSlot::new(crate::Access::new(&config, &metrics.access)?, tokens.stopping.clone());
+        let slot = BrokerSlot::new(Access::new(&config, &metrics.access)?, tokens.stopping.clone());
         let endpoint = config.endpoint(bound);
         Ok(Self { config, clock, endpoint, tasks, metrics, peers, slot, tokens })
     }
@@ -123,7 +108,7 @@ impl Lifecycle {
             }
             self.tokens.stopping.cancel();
             if let Some(broker) = self.slot.peek() {
-                broker.owned.abandon_all();
+                broker.ownership().owned().abandon_all();
             }
             front.set_serving(false).await;
             self.tokens.close_server.cancel();
@@ -149,25 +134,29 @@ impl Lifecycle {
             broker = self.find_quorum() => broker,
             () = drain.cancelled() => return,
         };
-        self.peers.set_cluster(broker.cluster);
+        self.peers.set_cluster(broker.node().cluster_id());
         // The configuration was checked before the start.
         if let Some(addresses) = self.config.listener_addresses().ok().filter(|all| !all.is_empty()) {
             self.tasks.spawn_until_stop(
                 "listener addresses",
-                crate::listeners::advertise(broker.clone(), addresses),
+                crate::listeners::advertise(broker.listeners().clone(), addresses),
             );
         }
-        if self.config.auth != crate::AuthMode::Off {
-            self.tasks.spawn_until_stop("users", broker.access.clone().run(broker.client.clone()));
+        if self.config.auth != AuthMode::Off {
+            self.tasks.spawn_until_stop(
+                "users",
+                self.slot.access().clone().run(broker.metadata().client().clone()),
+            );
         }
         self.slot.set(broker.clone());
-        self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.clone()));
-        self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.clone()));
-        self.tasks.spawn_until_stop("queues", crate::queues::host::run(broker.clone()));
-        self.tasks.spawn_until_stop("lag of consumer groups", groups::lag::watch(broker.clone()));
-        self.tasks.spawn_until_stop("bucket", bucket::monitor::run(broker.clone()));
-        self.tasks.spawn_until_stop("bucket cleaner", bucket::cleaner::run(broker.clone()));
-        self.tasks.spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.clone()));
+        self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.groups().clone()));
+        self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.transactions().clone()));
+        self.tasks.spawn_until_stop("queues", crate::queues::host::run(broker.queues().clone()));
+        self.tasks.spawn_until_stop("lag of consumer groups", groups::lag::watch(broker.groups().clone()));
+        self.tasks.spawn_until_stop("bucket", bucket::monitor::run(broker.offload().clone()));
+        self.tasks.spawn_until_stop("bucket cleaner", bucket::cleaner::run(broker.offload().clone()));
+        self.tasks
+            .spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.offload().clone()));
         self.tasks.health().has(&self.key("quorum"));
         let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);
         while !drain.is_cancelled() {
@@ -177,11 +166,11 @@ impl Lifecycle {
             };
             self.tasks.health().has(&self.key("session"));
             front.set_serving(true).await;
-            tracing::info!(member = %broker.member, name = self.config.name, session = %session.id(), "the broker is serving");
+            tracing::info!(member = %broker.node().member(), name = self.config.name, session = %session.id(), "the broker is serving");
             let ended = self.own(&broker, &session, front).await;
             match ended {
                 Ended::SessionLost => {
-                    broker.metrics.sessions_lost.inc();
+                    self.metrics.sessions_lost.inc();
                     self.waits_for("session", "the session with the metadata quorum expired");
                     front.set_serving(false).await;
                 }
@@ -202,7 +191,7 @@ impl Lifecycle {
 
     /// Owns partitions until the end of the session; reports a drain immediately.
     async fn own(&self, broker: &Arc<Broker>, session: &Session, front: &impl Frontend) -> Ended {
-        let owning = manager::run(broker, session, &self.tokens.drain);
+        let owning = manager::run(broker.ownership(), session, &self.tokens.drain);
         tokio::pin!(owning);
         tokio::select! {
             ended = &mut owning => return ended,
@@ -272,38 +261,16 @@ impl Lifecycle {
         }
         let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
         let logs = LogContext::with_bucket(ledgers, access, clock.clone(), session, log_config, tier);
-        Arc::new(Broker {
-            access: self.slot.access().clone(),
-            cluster,
-            member: member_id(cluster, &config.name),
-            mirror: client.view(),
-            client,
-            logs,
-            listeners: crate::listeners::Directory::default(),
-            owned: OwnedTable::new(),
-            metrics: self.metrics.clone(),
-            clock,
-            peers: self.peers.clone(),
-            request_memory: ResponseMemory::new(config.request_bytes()),
-            response_memory: ResponseMemory::new(config.fetch_response_bytes()),
-            producer_ids: ProducerIds::default(),
-            groups: Groups::default(),
-            transactions: Default::default(),
-            messages: Messages::new(&config),
-            queues: crate::queues::state::Queues::new(&config),
-            bucket,
-            degraded: Arc::default(),
-            stopping: self.tokens.stopping.clone(),
-            config,
-        })
+        let node = Node::new(config, cluster, clock, self.metrics.clone(), self.tokens.stopping.clone());
+        Arc::new(Broker::assemble(node, self.slot.access().clone(), client, logs, self.peers.clone(), bucket))
     }
 
     /// Opens a session, retrying. The member of an earlier process may have to expire first.
     async fn open_session(&self, broker: &Broker, incarnation: Incarnation) -> Session {
         loop {
             let spec = MemberSpec {
-                cluster: Some(broker.cluster),
-                id: broker.member,
+                cluster: Some(broker.node().cluster_id()),
+                id: broker.node().member(),
                 role: MemberRole::Broker,
                 name: self.config.name.clone(),
                 incarnation,
@@ -312,7 +279,12 @@ impl Lifecycle {
                 free_bytes: 0,
                 read_only: false,
             };
-            match broker.client.open_session(spec, report(broker.degraded.clone())).await {
+            match broker
+                .metadata()
+                .client()
+                .open_session(spec, report(broker.ownership().degraded().clone()))
+                .await
+            {
                 Ok(session) => return session,
                 Err(error) => {
                     tracing::warn!(%error, name = self.config.name, "cannot open a session with the metadata quorum; retrying");

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, net::SocketAddr};
 use tidemill_types::Endpoint;
 
 use crate::{
+    access::Listener,
     config::{BrokerConfig, ConfigError, parse_endpoint},
-    context::Listener,
 };
 
 impl BrokerConfig {

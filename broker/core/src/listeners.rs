@@ -10,17 +10,18 @@ use std::{
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    BrokerListeners, ClusterId, Endpoint, MemberId, MemberRole,
+    BrokerListeners, Endpoint, MemberId, MemberRole,
     meta::{ControlAction, ControlAnswer, ControlQuery},
 };
 use tokio::{sync::Mutex, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    broker::Broker,
-    context::{Listener, RequestContext},
+    access::{Listener, RequestContext},
     deadline::Deadline,
     error::RequestError,
+    metadata::Metadata,
+    node::Node,
 };
 
 /// Delay between attempts to publish the addresses.
@@ -43,8 +44,10 @@ pub struct ListenerAddress {
     pub endpoint: Endpoint,
 }
 
-#[derive(Default)]
-pub(crate) struct Directory {
+/// The addresses of all brokers' named listeners.
+pub struct Directory {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
     /// Cancelled once this broker has published its addresses, which also proves the feature level.
     advertised: CancellationToken,
     cache: Mutex<Cache>,
@@ -57,11 +60,12 @@ struct Cache {
 }
 
 /// Publishes `addresses` in each of the broker's sessions.
-pub(crate) async fn advertise(broker: Arc<Broker>, addresses: BTreeMap<String, Endpoint>) {
+pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<String, Endpoint>) {
     let (mut published, mut last_error) = (None, None);
-    let current = || broker.mirror.table().member(broker.member).and_then(|m| m.session);
+    let current =
+        || directory.metadata.mirror().table().member(directory.node.member()).and_then(|m| m.session);
     // The mirror can still show the session of an earlier process.
-    let own = || current().filter(|id| broker.client.session().is_some_and(|s| s.id() == *id));
+    let own = || current().filter(|id| directory.metadata.client().session().is_some_and(|s| s.id() == *id));
     loop {
         let Some(session) = own().filter(|session| Some(*session) != published) else {
             let wait = if published.is_some() && current() == published {
@@ -74,11 +78,11 @@ pub(crate) async fn advertise(broker: Arc<Broker>, addresses: BTreeMap<String, E
         };
         let ctx = RequestContext::system(Deadline::within(QUORUM_TIMEOUT));
         let action = ControlAction::AdvertiseListeners { session, addresses: addresses.clone() };
-        match broker.control(&ctx, "advertise the Kafka listeners", action).await {
+        match directory.metadata.control(&ctx, "advertise the Kafka listeners", action).await {
             Ok(_) => {
                 (published, last_error) = (Some(session), None);
-                broker.listeners.cache.lock().await.read_at = None;
-                broker.listeners.advertised.cancel();
+                directory.cache.lock().await.read_at = None;
+                directory.advertised.cancel();
             }
             Err(error) => {
                 if last_error.replace(error.code()) != Some(error.code()) {
@@ -90,11 +94,9 @@ pub(crate) async fn advertise(broker: Arc<Broker>, addresses: BTreeMap<String, E
     }
 }
 
-impl Broker {
-    /// The id of the cluster.
-    #[must_use]
-    pub fn cluster_id(&self) -> ClusterId {
-        self.cluster
+impl Directory {
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
+        Self { advertised: CancellationToken::new(), cache: Mutex::default(), node, metadata }
     }
 
     /// Waits until this broker has published the addresses of its listeners.
@@ -103,7 +105,7 @@ impl Broker {
     /// `NOT_READY` at the deadline, for example because the feature level is too low.
     pub fn listeners_advertised(&self, deadline: Deadline) -> BoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async move {
-            let advertised = deadline.bound(self.listeners.advertised.cancelled()).await;
+            let advertised = deadline.bound(self.advertised.cancelled()).await;
             advertised.map_err(|_| RequestError::not_ready("it has not advertised its listeners"))
         })
     }
@@ -111,13 +113,17 @@ impl Broker {
     /// The live brokers that have the request's listener, in order of id.
     pub fn listener_addresses<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Vec<ListenerAddress>> {
         Box::pin(async move {
-            let mut cache = self.listeners.cache.lock().await;
+            let mut cache = self.cache.lock().await;
             let (addresses, is_complete) = self.addresses_in(&cache, ctx.listener);
             if is_complete || cache.read_at.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) {
                 return addresses;
             }
             let ctx = &ctx.with_deadline(Deadline::within(QUORUM_TIMEOUT));
-            match self.control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners).await {
+            match self
+                .metadata
+                .control_query(ctx, "read the brokers' addresses", ControlQuery::Listeners)
+                .await
+            {
                 Ok((ControlAnswer::Listeners(records), _)) => {
                     cache.records = records.into_iter().map(|record| (record.member, record)).collect();
                 }
@@ -131,7 +137,9 @@ impl Broker {
     /// Also returns whether every live broker has a current record.
     fn addresses_in(&self, cache: &Cache, listener: Listener) -> (Vec<ListenerAddress>, bool) {
         let (mut addresses, mut is_complete) = (Vec::new(), true);
-        for member in self.mirror.table().members_of(MemberRole::Broker).filter(|m| m.session.is_some()) {
+        for member in
+            self.metadata.mirror().table().members_of(MemberRole::Broker).filter(|m| m.session.is_some())
+        {
             let Some(record) = cache.records.get(&member.id).filter(|r| Some(r.session) == member.session)
             else {
                 is_complete = false;

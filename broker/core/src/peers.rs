@@ -7,11 +7,11 @@ use tidemill_partition_log::ProduceOutcome;
 use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use crate::{
+    access::RequestContext,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
         OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
-    context::RequestContext,
     error::RequestError,
 };
 
@@ -27,7 +27,7 @@ pub trait Peers: Send + Sync + 'static {
     /// Called once, before any request. From then on, a broker of another cluster counts as unreachable.
     fn set_cluster(&self, cluster: ClusterId);
 
-    /// [`Broker::list_offsets`](crate::Broker::list_offsets) on another broker.
+    /// [`Reads::list_offsets`](crate::Reads::list_offsets) on another broker.
     fn list_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -46,7 +46,7 @@ pub trait Peers: Send + Sync + 'static {
         group: &'a GroupName,
     ) -> Forwarded<'a, GroupOverview>;
 
-    /// [`Broker::reset_offsets`](crate::Broker::reset_offsets) on another broker. A transport failure is `OUTCOME_UNKNOWN`.
+    /// [`Groups::reset_offsets`](crate::Groups::reset_offsets) on another broker. A transport failure is `OUTCOME_UNKNOWN`.
     fn reset_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -63,7 +63,7 @@ pub trait Peers: Send + Sync + 'static {
         partition: u32,
     ) -> Forwarded<'a, OwnerStatus>;
 
-    /// [`Broker::delete_records`](crate::Broker::delete_records) on another broker.
+    /// [`Admin::delete_records`](crate::Admin::delete_records) on another broker.
     fn delete_records<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -83,12 +83,12 @@ pub trait Peers: Send + Sync + 'static {
         batches: Bytes,
     ) -> Forwarded<'a, ProduceOutcome>;
 
-    /// [`Broker::serve_queue_request`](crate::Broker::serve_queue_request) on another broker. A transport failure is
+    /// [`Queues::serve_queue_request`](crate::Queues::serve_queue_request) on another broker. A transport failure is
     /// `OUTCOME_UNKNOWN`.
     fn queue<'a>(&'a self, ctx: &'a RequestContext, address: &'a str, request: Bytes)
     -> Forwarded<'a, Bytes>;
 
-    /// [`Broker::fetch`](crate::Broker::fetch) on another broker.
+    /// [`Reads::fetch`](crate::Reads::fetch) on another broker.
     fn fetch<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -96,7 +96,7 @@ pub trait Peers: Send + Sync + 'static {
         request: FetchRequest,
     ) -> Forwarded<'a, Vec<FetchedPartition>>;
 
-    /// [`Broker::subscribe`](crate::Broker::subscribe) on another broker. The deadline applies only to opening the stream.
+    /// [`Groups::subscribe`](crate::Groups::subscribe) on another broker. The deadline applies only to opening the stream.
     fn subscribe<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -104,7 +104,7 @@ pub trait Peers: Send + Sync + 'static {
         requests: BoxStream<'static, SubscribeRequest>,
     ) -> Forwarded<'a, BoxStream<'static, Result<Assignment, RequestError>>>;
 
-    /// [`Broker::leave_group`](crate::Broker::leave_group) on another broker.
+    /// [`Groups::leave_group`](crate::Groups::leave_group) on another broker.
     fn leave_group<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -112,7 +112,7 @@ pub trait Peers: Send + Sync + 'static {
         leave: Leave,
     ) -> Forwarded<'a, ()>;
 
-    /// [`Broker::commit_offsets`](crate::Broker::commit_offsets) on another broker.
+    /// [`Groups::commit_offsets`](crate::Groups::commit_offsets) on another broker.
     fn commit_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -120,7 +120,7 @@ pub trait Peers: Send + Sync + 'static {
         request: CommitRequest,
     ) -> Forwarded<'a, Vec<Result<CommitDone, RequestError>>>;
 
-    /// [`Broker::serve_transaction_request`](crate::Broker::serve_transaction_request) on another broker. The core encodes the
+    /// [`Transactions::serve_transaction_request`](crate::Transactions::serve_transaction_request) on another broker. The core encodes the
     /// request and the response. A transport failure is `OUTCOME_UNKNOWN`.
     fn transaction<'a>(
         &'a self,
@@ -138,7 +138,7 @@ pub trait Peers: Send + Sync + 'static {
         partitions: Vec<PartitionRef>,
     ) -> Forwarded<'a, Vec<Result<Option<Offset>, RequestError>>>;
 
-    /// [`Broker::export_offsets`](crate::Broker::export_offsets) on another broker.
+    /// [`Groups::export_offsets`](crate::Groups::export_offsets) on another broker.
     fn export_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -146,7 +146,7 @@ pub trait Peers: Send + Sync + 'static {
         partition: u32,
     ) -> Forwarded<'a, Vec<tidemill_types::restore::GroupOffsets>>;
 
-    /// [`Broker::partition_tiers`](crate::Broker::partition_tiers) on another broker.
+    /// [`Offload::partition_tiers`](crate::Offload::partition_tiers) on another broker.
     fn partition_tiers<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    access::RequestContext,
     budget::{Budget, Charge},
-    context::RequestContext,
 };
 
 /// While a fetch waits for memory, a connection with a response that has been unsent for this long is closed.
@@ -99,7 +99,7 @@ impl ResponseMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{context::Listener, deadline::Deadline};
+    use crate::{access::Listener, deadline::Deadline};
 
     fn client() -> (RequestContext, CancellationToken) {
         let token = CancellationToken::new();

@@ -110,7 +110,7 @@ impl ChargedBody {
                         disconnect,
                         ..RequestContext::anonymous(Listener::PRIMARY, Deadline::within(WAIT))
                     };
-                    let charge = async move { broker.reserve_request(&ctx, memory).await }.boxed();
+                    let charge = async move { broker.memory().reserve_request(&ctx, memory).await }.boxed();
                     let missing = length.saturating_sub(data.len() - taken);
                     self.stage = Stage::Waiting(charge, data, missing);
                     return None;

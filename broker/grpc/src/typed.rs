@@ -55,7 +55,7 @@ where
         }
         if let Some(expected) = request.headers().get(CLUSTER_ID)
             && let Err(error) =
-                self.1.get().and_then(|b| b.check_cluster(expected.to_str().unwrap_or_default()))
+                self.1.get().and_then(|b| b.node().check_cluster(expected.to_str().unwrap_or_default()))
         {
             return std::future::ready(Ok(status(error).into_http())).boxed();
         }

@@ -113,7 +113,7 @@ pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontC
 impl Connection {
     async fn run(&self, socket: Socket) -> Result<(), Closed> {
         let broker = self.front.slot.get()?.clone();
-        broker.listeners_advertised(Deadline::within(STARTUP_TIMEOUT)).await?;
+        broker.listeners().listeners_advertised(Deadline::within(STARTUP_TIMEOUT)).await?;
         let login = Login::new(&broker, self.front.slot.access(), socket.peer());
         let (input, output) = tokio::io::split(Restricted::new(socket, MAX_LOGIN_BYTES, &login.admission));
         let (queue, responses) = mpsc::channel(MAX_IN_FLIGHT);
@@ -254,7 +254,7 @@ impl Connection {
     /// Waits for memory. Meanwhile the socket is not read, which slows the client down.
     async fn reserve(&self, broker: &Broker, bytes: usize) -> RequestCharge {
         loop {
-            match broker.reserve_request(&self.ctx, bytes).await {
+            match broker.memory().reserve_request(&self.ctx, bytes).await {
                 Ok(charge) => return charge,
                 Err(error) => tracing::debug!(%error, "a Kafka request waits for memory"),
             }
@@ -271,7 +271,7 @@ impl Connection {
             let Reply { buffers, mut charge } = pending.await?;
             let bytes: usize = buffers.iter().map(Bytes::len).sum();
             if charge.is_none() && bytes >= CHARGE_FROM {
-                charge = Some(broker.reserve_response(&self.ctx, bytes).await?);
+                charge = Some(broker.memory().reserve_response(&self.ctx, bytes).await?);
             }
             write_all(&mut output, &buffers).await?;
             drop(charge);

@@ -48,7 +48,7 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 
 /// A topic's 128-bit id: half of the cluster id, then the topic id.
 pub(crate) fn topic_uuid(broker: &Broker, id: TopicId) -> Uuid {
-    Uuid(broker.cluster_id().0.as_u128() >> 64 << 64 | u128::from(id.0))
+    Uuid(broker.node().cluster_id().0.as_u128() >> 64 << 64 | u128::from(id.0))
 }
 
 /// The half of a 128-bit id that names the topic.
@@ -61,7 +61,7 @@ pub(crate) fn topic_of(call: &Call, uuid: Uuid) -> Option<(String, TopicId)> {
     let id = topic_id(uuid);
     let is_visible =
         |name: &String| topic_uuid(&call.broker, id) == uuid && !is_internal(name) && call.sees(name);
-    let name = call.broker.topic_name_of(id).filter(is_visible)?;
+    let name = call.broker.metadata().topic_name_of(id).filter(is_visible)?;
     Some((name, id))
 }
 

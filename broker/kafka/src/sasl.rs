@@ -73,7 +73,7 @@ impl Verifier<'_> {
             Exchange::BearerRefused(error) => Err(error),
             Exchange::ScramFirst => {
                 let (exchange, challenge) =
-                    self.broker.start_scram(self.peer, message).await.map_err(audited)?;
+                    self.broker.users().start_scram(self.peer, message).await.map_err(audited)?;
                 Ok(Step::Continue(Exchange::ScramProof(Box::new(exchange)), challenge))
             }
             Exchange::ScramProof(exchange) => {

@@ -23,7 +23,7 @@ pub(crate) async fn read(
 ) -> Result<(Vec<u8>, RequestCharge)> {
     // The body and what is decoded from it exist side by side.
     let size = 2 * max_size(body)?;
-    let mut charge = broker.reserve_request(ctx, size).await?;
+    let mut charge = broker.memory().reserve_request(ctx, size).await?;
     let bytes = collect(body).await?;
     charge.received();
     Ok((bytes, charge))

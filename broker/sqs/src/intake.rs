@@ -95,7 +95,7 @@ impl Intake<'_> {
         self.verify(ctx, pending, &bytes).await?;
         // A request that holds memory must not wait for a quota.
         quota::await_turn(&ctx.principal, if room.is_some() { Duration::ZERO } else { MAX_WAIT }).await?;
-        let mut charge = self.broker.reserve_request(ctx, 2 * bytes.len()).await?;
+        let mut charge = self.broker.memory().reserve_request(ctx, 2 * bytes.len()).await?;
         charge.received();
         Ok((bytes, charge))
     }

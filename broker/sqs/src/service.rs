@@ -152,7 +152,7 @@ impl Service {
         if text.len() <= UNCHARGED_BYTES {
             return Ok(text.into());
         }
-        let charge = broker.reserve_response(&ctx, text.capacity()).await?;
+        let charge = broker.memory().reserve_response(&ctx, text.capacity()).await?;
         Ok(Bytes::from_owner(Charged { text, _charge: charge }))
     }
 }

@@ -1,6 +1,8 @@
 //! `cargo xtask layers`: dependencies go downwards through the layers of ARCHITECTURE.md, and some packages stay
-//! behind the crate that hides them.
+//! behind the crate that hides them. Inside the broker's core, imports between modules point one way too.
 
+mod core_modules;
+mod imports;
 mod resolved;
 mod rules;
 mod table;
@@ -12,6 +14,7 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
     let members = workspace.metadata()?.packages;
     let mut violations: Vec<String> = rules::check(&members).iter().map(ToString::to_string).collect();
     violations.extend(resolved::check(workspace)?);
+    violations.extend(core_modules::check(workspace)?);
     for violation in &violations {
         println!("layers: {violation}");
     }

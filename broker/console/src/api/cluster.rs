@@ -15,7 +15,7 @@ const SHOWN: [&str; 4] =
 const LATENCY: &str = "produce_latency_seconds_bucket";
 
 pub(super) async fn status(call: &Call<'_>) -> Reply {
-    let status = call.broker.cluster_status(&call.ctx).await?;
+    let status = call.broker.admin().cluster_status(&call.ctx).await?;
     let members = |role| -> Vec<Value> {
         let mut members: Vec<_> = status.members.iter().filter(|(m, _)| m.role == role).collect();
         members.sort_by_key(|(m, _)| &m.name);
@@ -34,7 +34,7 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         members.into_iter().map(describe).collect()
     };
     let voter = |m: &tidemill_broker_core::api::QuorumMember| json!({ "address": m.address, "role": m.role, "reachable": m.reachable, "applied": m.applied });
-    let offload = call.broker.offload_status(&call.ctx)?;
+    let offload = call.broker.offload().offload_status(&call.ctx)?;
     Ok(json!({
         "id": status.cluster.to_string(),
         "topics": status.topics,
@@ -51,7 +51,7 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
 
 /// The disk space of the bookies that respond, by id. It is separate from the status, which must not wait for a frozen bookie.
 pub(super) async fn disks(call: &Call<'_>) -> Reply {
-    let disks = call.broker.bookie_disks(&call.ctx).await?;
+    let disks = call.broker.admin().bookie_disks(&call.ctx).await?;
     let entries = disks.into_iter().map(|(id, disk)| {
         (id.to_string(), json!({ "totalBytes": disk.total_bytes, "freeBytes": disk.free_bytes }))
     });
@@ -61,7 +61,7 @@ pub(super) async fn disks(call: &Call<'_>) -> Reply {
 /// Counters of the brokers in this process. The page turns them into rates.
 pub(super) fn traffic(call: &Call<'_>) -> Reply {
     // Whoever may describe the cluster may see its traffic.
-    call.broker.offload_status(&call.ctx)?;
+    call.broker.offload().offload_status(&call.ctx)?;
     Ok(sum(&call.console.metrics.encode()))
 }
 
@@ -81,7 +81,7 @@ fn sum(page: &str) -> Value {
 
 /// The oldest transactions that have not ended.
 pub(super) async fn transactions(call: &Call<'_>) -> Reply {
-    let list = call.broker.list_transactions(&call.ctx).await?;
+    let list = call.broker.transactions().list_transactions(&call.ctx).await?;
     let mut open: Vec<_> =
         list.transactions.iter().filter(|t| !t.partitions.is_empty() || !t.groups.is_empty()).collect();
     open.sort_by_key(|t| t.started_ms);

@@ -19,13 +19,13 @@ fn lag(group: &GroupOverview) -> Option<i64> {
 }
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
-    let mut list = call.broker.list_groups(&call.ctx).await?;
+    let mut list = call.broker.groups().list_groups(&call.ctx).await?;
     let queues: BTreeSet<String> =
-        call.broker.list_queues(&call.ctx).await?.into_iter().map(|q| q.name).collect();
+        call.broker.queues().list_queues(&call.ctx).await?.into_iter().map(|q| q.name).collect();
     list.groups.retain(|g| !queues.contains(g.summary.name.as_str()));
     let (groups, total) = call.page(list.groups, |g| g.summary.name.as_str())?;
     let row = async |g: &GroupListing| {
-        let described = call.broker.group_overview(&call.ctx, &g.summary.name).await;
+        let described = call.broker.groups().group_overview(&call.ctx, &g.summary.name).await;
         json!({
             "name": g.summary.name.as_str(),
             "members": g.summary.members,
@@ -39,7 +39,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let group = call.broker.group_overview(&call.ctx, &group_name(call.text("name"))?).await?;
+    let group = call.broker.groups().group_overview(&call.ctx, &group_name(call.text("name"))?).await?;
     let row = |p: &PartitionOverview| {
         json!({
             "topic": p.topic,
@@ -65,7 +65,7 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
 /// Shows what a reset would change, and changes it with `execute`.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;
-    let described = call.broker.group_overview(&call.ctx, &group).await?;
+    let described = call.broker.groups().group_overview(&call.ctx, &group).await?;
     if let Some(owner) = &described.owner {
         let message = format!("{owner} owns the group; request the reset in that object's manifest");
         return Err(RequestError::new(ErrorCode::GroupClaimed, message));
@@ -83,7 +83,7 @@ pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let (topics, execute) = (topics.into_iter().collect(), call.text("execute") == "true");
     let request =
         ResetRequest { group, topics, partitions: Vec::new(), target, once: None, evict: false, execute };
-    let changes = call.broker.reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
+    let changes = call.broker.groups().reset_offsets_at_coordinator(&call.ctx, request).await?.changes;
     let rows = changes
         .iter()
         .take(PAGE)

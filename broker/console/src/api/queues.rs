@@ -31,22 +31,25 @@ fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
 }
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
-    let (queues, total) = call.page(call.broker.list_queues(&call.ctx).await?, |q| q.name.as_str())?;
+    let (queues, total) =
+        call.page(call.broker.queues().list_queues(&call.ctx).await?, |q| q.name.as_str())?;
     // A queue whose counts are unavailable is shown without them.
     let counted = async |q: &QueueInfo| {
-        row(q, call.broker.describe_queue(&call.ctx, &q.name).await.ok().map(|(_, s)| s))
+        row(q, call.broker.queues().describe_queue(&call.ctx, &q.name).await.ok().map(|(_, s)| s))
     };
     Ok(json!({ "rows": join_all(queues.iter().map(counted)).await, "total": total }))
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let (queue, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
+    let (queue, stats) = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(stats));
-    reply["owner"] = json!(call.broker.group_overview(&call.ctx, &group_name(&queue.name)?).await?.owner);
+    reply["owner"] =
+        json!(call.broker.groups().group_overview(&call.ctx, &group_name(&queue.name)?).await?.owner);
     if let Some(topic) = &queue.options.dead_letter_topic
         && call.ctx.permits(Permission::Describe, ResourceKind::Group, topic.as_str())
     {
-        reply["deadLetterIsQueue"] = json!(call.broker.queue_info(&call.ctx, topic.as_str()).await.is_ok());
+        reply["deadLetterIsQueue"] =
+            json!(call.broker.queues().queue_info(&call.ctx, topic.as_str()).await.is_ok());
     }
     Ok(reply)
 }
@@ -61,20 +64,22 @@ pub(super) async fn peek(call: &Call<'_>) -> Reply {
         }));
         row
     };
-    let messages = call.broker.peek_messages(&call.ctx, call.text("name"), PEEKED).await?;
+    let messages = call.broker.queues().peek_messages(&call.ctx, call.text("name"), PEEKED).await?;
     Ok(json!({ "rows": messages.iter().map(row).collect::<Vec<_>>() }))
 }
 
 pub(super) async fn purge(call: &Call<'_>) -> Reply {
-    Ok(json!({ "messages": call.broker.purge_queue(&call.ctx, call.text("name")).await? }))
+    Ok(json!({ "messages": call.broker.queues().purge_queue(&call.ctx, call.text("name")).await? }))
 }
 
 /// Moves at most the messages that are there now, because they may fail again and come back.
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
-    let (_, stats) = call.broker.describe_queue(&call.ctx, call.text("name")).await?;
+    let (_, stats) = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await?;
     let moved = match stats.available + stats.unread {
         0 => 0,
-        waiting => call.broker.redrive_queue(&call.ctx, call.text("name"), None, Some(waiting)).await?,
+        waiting => {
+            call.broker.queues().redrive_queue(&call.ctx, call.text("name"), None, Some(waiting)).await?
+        }
     };
     Ok(json!({ "messages": moved }))
 }

@@ -87,7 +87,12 @@ struct Span {
 /// What to read of each partition, as `cursor` says or else as `from` does, and whether all of them are empty.
 async fn spans(call: &Call<'_>, partitions: &[u32]) -> Result<(Vec<Span>, bool), RequestError> {
     let find = async |spec| -> Result<Vec<Offset>, RequestError> {
-        call.broker.find_offsets(&call.ctx, call.text("name"), partitions, spec).await?.into_iter().collect()
+        call.broker
+            .reads()
+            .find_offsets(&call.ctx, call.text("name"), partitions, spec)
+            .await?
+            .into_iter()
+            .collect()
     };
     let (earliest, ends) = (find(OffsetSpec::Earliest).await?, find(OffsetSpec::Latest).await?);
     let filled = earliest.iter().zip(&ends).filter(|(earliest, end)| earliest < end).count();
@@ -137,6 +142,7 @@ pub(super) async fn browse(call: &Call<'_>) -> Reply {
         loop {
             let read = call
                 .broker
+                .reads()
                 .browse_records(&call.ctx, call.text("name"), *partition, *next, READ_BYTES)
                 .await?;
             let before = std::mem::replace(next, read.next_offset.max(*next));
@@ -183,7 +189,7 @@ pub(super) async fn publish(call: &Call<'_>) -> Reply {
     let bytes = |name| Bytes::copy_from_slice(call.text(name).as_bytes());
     let key = Some(bytes("key")).filter(|key| !key.is_empty());
     let record = Record { key, value: Some(bytes("value")), headers: Vec::new(), timestamp_ms: 0 };
-    let published = call.broker.publish(&call.ctx, call.text("name"), vec![record]).await?.pop();
+    let published = call.broker.messages().publish(&call.ctx, call.text("name"), vec![record]).await?.pop();
     let published = published.ok_or_else(|| RequestError::internal("publish", "the record has no result"))?;
     Ok(json!({ "partition": published.partition, "offset": published.offset?.map(|offset| offset.0) }))
 }

@@ -17,7 +17,7 @@ use tidemill_types::{
 use super::{Call, PAGE, Reply};
 
 pub(super) fn list(call: &Call<'_>) -> Reply {
-    let all = call.broker.describe(&call.ctx, Vec::new())?.topics;
+    let all = call.broker.admin().describe(&call.ctx, Vec::new())?.topics;
     let (topics, total) = call.page(all, |t| t.topic.name.as_str())?;
     let row = |t: &TopicInfo| {
         json!({
@@ -34,7 +34,7 @@ pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {
     let name = call.text("name");
     // The core leaves out a topic that the caller may not see, which would read as a missing one.
     call.ctx.require(Permission::Describe, ResourceKind::Topic, name)?;
-    let found = call.broker.describe(&call.ctx, vec![name.to_owned()])?.topics.pop();
+    let found = call.broker.admin().describe(&call.ctx, vec![name.to_owned()])?.topics.pop();
     found.ok_or_else(|| {
         RequestError::new(ErrorCode::UnknownTopic, format!("topic {} does not exist", quoted(name)))
     })
@@ -43,9 +43,9 @@ pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
     let (topic, name) = (find(call)?, call.text("name"));
     let query = TopicQuery { names: vec![name.to_owned()], after: None, limit: 1, claimed_only: false };
-    let state = call.broker.list_topics(&call.ctx, &query).await?.topics.pop();
+    let state = call.broker.control().list_topics(&call.ctx, &query).await?.topics.pop();
     let rows = topic.partitions.iter().skip(call.first_row()?).take(PAGE).map(|p| async move {
-        let mut row = match call.broker.partition_tiers(&call.ctx, name, p.index, false).await {
+        let mut row = match call.broker.offload().partition_tiers(&call.ctx, name, p.index, false).await {
             Ok(t) => json!({
                 "start": t.log_start.0,
                 "end": t.high_watermark.0,

@@ -9,7 +9,7 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     let mut all: Vec<UserInfo> = Vec::new();
     loop {
         let after = all.last().map(|user| user.spec.name.clone());
-        let (page, more) = call.broker.list_users(&call.ctx, after).await?;
+        let (page, more) = call.broker.users().list_users(&call.ctx, after).await?;
         all.extend(page);
         if !more {
             break;

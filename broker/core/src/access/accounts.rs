@@ -19,10 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     audit::Auditor,
+    metrics::AccessMetrics,
     principal::{Caller, Kind, Method, Principal},
     quota::Usage,
 };
-use crate::{deadline::Deadline, error::RequestError, metrics::access::AccessMetrics};
+use crate::{deadline::Deadline, error::RequestError};
 
 /// Time between two reads of the table's version. It bounds how long a revoked user keeps its access.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);

@@ -2,8 +2,8 @@
 
 use parking_lot::Mutex;
 
-use super::{principal::Method, quota::Bucket};
-use crate::{context::RequestContext, error::RequestError, metrics::access::AccessMetrics};
+use super::{RequestContext, metrics::AccessMetrics, principal::Method, quota::Bucket};
+use crate::error::RequestError;
 
 /// Lines per second for each principal, for its denials and for its allowed requests.
 const RATE: u64 = 20;

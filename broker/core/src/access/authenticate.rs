@@ -6,20 +6,23 @@ use futures::future::BoxFuture;
 use tidemill_auth::{AuthError, credential, jwt::Verifier};
 use tidemill_meta_client::MetaClient;
 use tidemill_runtime::net::tls::{ClientCertificate, Mode, Peer, ServerTls};
-use tidemill_types::{ErrorCode, role::Role, user::Identity};
+use tidemill_types::{
+    ErrorCode,
+    role::Role,
+    user::{Identity, UserRecord},
+};
 
 use super::{
-    AuthMode,
+    RequestContext,
     accounts::{Accounts, Key},
     audit::Auditor,
     config,
+    metrics::AccessMetrics,
     principal::{Kind, Method, Principal, SYSTEM, Trusted},
 };
 use crate::{
-    config::{BrokerConfig, ConfigError},
-    context::RequestContext,
+    config::{AuthMode, BrokerConfig, ConfigError},
     error::RequestError,
-    metrics::access::AccessMetrics,
 };
 
 /// What a client presents besides its certificate.
@@ -97,6 +100,16 @@ impl Access {
     #[must_use]
     pub fn mode(&self) -> AuthMode {
         self.mode
+    }
+
+    /// The administrator that the configuration defines.
+    pub(crate) fn built_in_user(&self) -> Option<&UserRecord> {
+        self.accounts.built_in.as_ref()
+    }
+
+    /// Reads the users from the quorum now, instead of at the next poll.
+    pub(crate) async fn refresh_users(&self) -> Result<(), RequestError> {
+        self.accounts.refresh().await
     }
 
     /// The principal of a connection that needs no credentials: an open listener, a broker or the operator. Any credentials

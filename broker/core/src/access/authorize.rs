@@ -6,11 +6,8 @@ use tidemill_types::{
     user::{ResourceKind, UserRecord},
 };
 
-use super::principal::Kind;
-use crate::{
-    context::RequestContext,
-    error::{RequestError, quoted},
-};
+use super::{RequestContext, principal::Kind};
+use crate::error::{RequestError, quoted};
 
 /// The transactional ids of atomic publishes start with this. All users share them, so only a grant on the cluster matches.
 pub(crate) const PUBLISH_TRANSACTIONS: &str = "__publish-";

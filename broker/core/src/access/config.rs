@@ -2,35 +2,19 @@
 
 use std::{fs::File, io::Read, path::Path};
 
-use serde::{Deserialize, Serialize};
 use tidemill_auth::{
     credential,
     jwt::{KubernetesIssuer, Verifier, VerifierConfig},
 };
 use tidemill_types::user::{Grant, Permission, Quotas, Secret, UserName, UserRecord};
 
-use crate::{
-    config::{BrokerConfig, ConfigError},
-    metrics::access::AccessMetrics,
-};
+use super::metrics::AccessMetrics;
+use crate::config::{BrokerConfig, ConfigError};
 
 /// The name of the user that `auth-admin-token-file` defines.
 const ADMINISTRATOR: &str = "admin";
 /// The allowed length of its token.
 const TOKEN_BYTES: std::ops::RangeInclusive<usize> = 32..=256;
-
-/// Who has to authenticate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum AuthMode {
-    /// Nobody. Every caller has full access.
-    #[default]
-    Off,
-    /// Callers with TLS. Callers in plain text have full access, except to users.
-    Optional,
-    /// Everybody, over TLS.
-    Required,
-}
 
 impl BrokerConfig {
     /// Checks the `auth` keys against their files and the certificates of the process.

@@ -3,7 +3,7 @@
 //! ```text
 //! front ── credentials ──> Access::authenticate ──> Principal ──> RequestContext ──> authorize ──> audit log
 //!                                │                      └── quotas, expiry, revocation
-//!                            accounts <── polls ── the quorum's user table <── users: apply, delete
+//!                            accounts <── polls ── the quorum's user table <── Users: apply, delete
 //! ```
 
 mod accounts;
@@ -11,7 +11,9 @@ mod audit;
 mod authenticate;
 mod authorize;
 mod binding;
-pub(crate) mod config;
+mod config;
+mod context;
+pub(crate) mod metrics;
 mod pacing;
 mod principal;
 mod producers;
@@ -19,8 +21,6 @@ mod quota;
 mod read_turn;
 mod scram;
 mod signature;
-mod topic_ids;
-pub(crate) mod users;
 
 pub(crate) use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
@@ -29,7 +29,7 @@ pub(crate) use self::authorize::{
 pub(crate) use self::read_turn::ReadTurn;
 pub use self::{
     authenticate::{Access, Credentials},
-    config::AuthMode,
+    context::{Listener, RequestContext},
     pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
     quota::{ConnectionPermit, Quota},

@@ -179,12 +179,10 @@ pub(super) mod tests {
     use tidemill_types::user::{Quotas, Secret, UserName, UserRecord};
 
     use super::*;
-    use crate::{
-        access::{
-            Method,
-            accounts::{Accounts, Key},
-        },
-        metrics::access::AccessMetrics,
+    use crate::access::{
+        Method,
+        accounts::{Accounts, Key},
+        metrics::AccessMetrics,
     };
 
     const CALL: Patience = Patience::Until(Deadline::NONE);

@@ -12,8 +12,8 @@ use tidemill_types::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{accounts::Account, audit::Auditor};
-use crate::{context::RequestContext, error::RequestError};
+use super::{RequestContext, accounts::Account, audit::Auditor};
+use crate::error::RequestError;
 
 /// The name of the broker itself.
 pub(super) const SYSTEM: &str = "system:internal";

@@ -14,13 +14,11 @@ use tokio::time::Instant;
 
 use super::{
     accounts::Account,
+    metrics::AccessMetrics,
     principal::{Kind, Method, Principal},
     read_turn::Reads,
 };
-use crate::{
-    error::{RequestError, quoted},
-    metrics::access::AccessMetrics,
-};
+use crate::error::{RequestError, quoted};
 
 /// A rate that is limited per user and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,12 +13,13 @@ use std::{
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use super::{
+    RequestContext,
     accounts::Account,
     pacing::{BURST, MAX_WAIT, Patience, longest_wait, tokens},
     principal::Principal,
     quota::Quota,
 };
-use crate::{context::RequestContext, deadline::Deadline, error::RequestError};
+use crate::{deadline::Deadline, error::RequestError};
 
 /// One read takes at most this part of a second's quota, unless its first batch or message is larger.
 const READS_PER_SECOND: u64 = 25;
@@ -157,10 +158,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::{
-        access::{Method, pacing::tests::user},
-        context::Listener,
-    };
+    use crate::access::{Listener, Method, pacing::tests::user};
 
     async fn reader() -> RequestContext {
         let principal =

@@ -1,15 +1,15 @@
 //! Authenticates users by SCRAM-SHA-512. An unknown user looks like a wrong password.
 
-use futures::future::BoxFuture;
 use tidemill_auth::scram::{self, ClientFirst, Exchange};
 use tidemill_runtime::net::tls::Peer;
+use tidemill_types::ClusterId;
 
 use super::{
     Access, Method, Principal,
     accounts::{Found, Key},
     authenticate::unauthenticated,
 };
-use crate::{broker::Broker, error::RequestError};
+use crate::error::RequestError;
 
 /// A SCRAM exchange that waits for the client's proof.
 pub struct ScramExchange {
@@ -18,35 +18,31 @@ pub struct ScramExchange {
     user: Option<Found>,
 }
 
-impl Broker {
-    /// Reads a client's first message, and returns the challenge. Pass errors to [`Access::refuse`].
-    ///
-    /// # Errors
-    /// `UNAUTHENTICATED` for a malformed message or a connection in plain text, or a retryable error.
-    pub fn start_scram<'a>(
-        &'a self,
-        peer: &'a Peer,
-        message: &'a [u8],
-    ) -> BoxFuture<'a, Result<(ScramExchange, Vec<u8>), RequestError>> {
-        Box::pin(async move {
-            Access::client(peer)?;
-            let (first, accounts) = (ClientFirst::parse(message)?, &self.access.accounts);
-            let mut user = accounts.find(Key::Name(first.user)).await?;
-            // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
-            if user.is_some() && accounts.refresh().await.is_ok() {
-                user = accounts.find(Key::Name(first.user)).await?;
-            }
-            let user = user.filter(|user| user.record.credential.is_some());
-            let keys =
-                match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in) {
-                    (Some(credential), _) => credential.scram.0.clone(),
-                    // Both values are the same on every broker and after a restart.
-                    (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
-                    (None, None) => scram::decoy(self.cluster_id().0.as_bytes(), first.user)?,
-                };
-            let (exchange, challenge) = first.challenge(keys)?;
-            Ok((ScramExchange { exchange, user }, challenge))
-        })
+impl Access {
+    /// Reads a client's first message, and returns the challenge.
+    pub(crate) async fn start_scram(
+        &self,
+        cluster: ClusterId,
+        peer: &Peer,
+        message: &[u8],
+    ) -> Result<(ScramExchange, Vec<u8>), RequestError> {
+        Self::client(peer)?;
+        let (first, accounts) = (ClientFirst::parse(message)?, &self.accounts);
+        let mut user = accounts.find(Key::Name(first.user)).await?;
+        // An unknown name has waited for the quorum. A known one waits as long, and gets the salt of a token that is brand new.
+        if user.is_some() && accounts.refresh().await.is_ok() {
+            user = accounts.find(Key::Name(first.user)).await?;
+        }
+        let user = user.filter(|user| user.record.credential.is_some());
+        let keys = match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in)
+        {
+            (Some(credential), _) => credential.scram.0.clone(),
+            // Both values are the same on every broker and after a restart.
+            (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
+            (None, None) => scram::decoy(cluster.0.as_bytes(), first.user)?,
+        };
+        let (exchange, challenge) = first.challenge(keys)?;
+        Ok((ScramExchange { exchange, user }, challenge))
     }
 }
 

@@ -5,16 +5,17 @@
 use std::time::SystemTime;
 
 use futures::future::BoxFuture;
-pub use tidemill_auth::sigv4::{Fault as SignatureFault, Head as SignedHead};
 use tidemill_auth::sigv4::{Refusal, Signature};
 use tidemill_runtime::net::tls::Peer;
 
 use super::{
-    Access, Method, Principal,
+    Access, Method, Principal, RequestContext,
     accounts::{Found, Key},
     authenticate::unauthenticated,
 };
-use crate::{context::RequestContext, error::RequestError};
+use crate::error::RequestError;
+
+pub use tidemill_auth::sigv4::{Fault as SignatureFault, Head as SignedHead};
 
 /// Why a signed request was refused. It is already in the audit log.
 #[derive(Debug)]

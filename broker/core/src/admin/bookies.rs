@@ -2,19 +2,17 @@
 
 use std::{fmt::Display, time::Duration};
 
-use futures::{future::BoxFuture, future::join_all};
+use futures::future::{BoxFuture, join_all};
 use tidemill_ledger::transport::DiskSpace;
 use tidemill_types::{
     BookieState, ErrorCode, LedgerRecord, Member, MemberId, MemberRole,
     meta::{Answer, Command, Query, Rejection},
 };
 
-use super::ledgers::PAGE;
+use super::{Admin, ledgers::PAGE};
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::BookieUsage,
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
 };
 
@@ -23,7 +21,7 @@ const EXAMPLES: usize = 100;
 /// How long a bookie may take to report its disk space.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Broker {
+impl Admin {
     /// Requests the disk space of all live bookies concurrently. One that does not respond within a second is left out.
     ///
     /// # Errors
@@ -33,13 +31,20 @@ impl Broker {
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<Vec<(MemberId, DiskSpace)>, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             let is_live_bookie = |m: &Member| m.role == MemberRole::Bookie && m.session.is_some();
-            let bookies: Vec<MemberId> =
-                self.mirror.table().members().filter(|m| is_live_bookie(m)).map(|m| m.id).collect();
+            let bookies: Vec<MemberId> = self
+                .metadata
+                .mirror()
+                .table()
+                .members()
+                .filter(|m| is_live_bookie(m))
+                .map(|m| m.id)
+                .collect();
             let deadline = ctx.deadline.at_most(DISK_TIMEOUT);
             let requests = bookies.into_iter().map(|id| async move {
-                let space = deadline.bound(self.logs.ledgers.disk_space(id)).await.ok().flatten()?;
+                let space =
+                    deadline.bound(self.ownership.logs().ledgers.disk_space(id)).await.ok().flatten()?;
                 Some((id, space))
             });
             Ok(join_all(requests).await.into_iter().flatten().collect())
@@ -56,7 +61,7 @@ impl Broker {
         bookie: &'a str,
     ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             let bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
             self.usage(ctx, bookie).await
         })
@@ -74,7 +79,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
         Box::pin(async move {
             use BookieState::{Draining, Limbo, Lost, Retired, Ro, Rw};
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let mut bookie = self.bookie_by_uuid_or_name(ctx, bookie).await?;
             let target = match (bookie.state, undo) {
                 (Draining, false) | (Rw | Ro | Limbo, true) => None,
@@ -107,7 +112,7 @@ impl Broker {
         uuid: &'a str,
     ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
             match bookie.state {
                 BookieState::Lost => {}
@@ -132,7 +137,7 @@ impl Broker {
         uuid: &'a str,
     ) -> BoxFuture<'a, Result<BookieUsage, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let mut bookie = self.bookie_by_uuid(ctx, uuid).await?;
             match bookie.state {
                 BookieState::Retired => {}
@@ -182,7 +187,7 @@ impl Broker {
     }
 
     async fn bookies(&self, ctx: &RequestContext) -> Result<Vec<Member>, RequestError> {
-        match self.read(ctx, Query::Members).await? {
+        match self.metadata.read(ctx, Query::Members).await? {
             Answer::Members(all) => Ok(all.into_iter().filter(|m| m.role == MemberRole::Bookie).collect()),
             _ => Err(RequestError::unexpected_response("read the members")),
         }
@@ -196,7 +201,7 @@ impl Broker {
         state: BookieState,
     ) -> Result<Result<(), Rejection>, RequestError> {
         let command = Command::SetMemberState { member: bookie.id, state, restarting: false };
-        let reply = self.try_propose(ctx, &format!("bookie {}", bookie.name), command).await?;
+        let reply = self.metadata.try_propose(ctx, &format!("bookie {}", bookie.name), command).await?;
         Ok(reply.map(|_| bookie.state = state))
     }
 
@@ -210,7 +215,7 @@ impl Broker {
             usage.references += u64::from(r.repair.as_ref().is_some_and(|repair| repair.target == id));
             usage.bytes += r.length.unwrap_or(0);
             if usage.examples.len() < EXAMPLES {
-                let topic = self.topic_name_of(r.partition.topic).unwrap_or_default();
+                let topic = self.metadata.topic_name_of(r.partition.topic).unwrap_or_default();
                 usage.examples.push((r, topic));
             }
             true

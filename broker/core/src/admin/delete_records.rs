@@ -6,19 +6,18 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::FetchError;
 use tidemill_types::{Epoch, ErrorCode, Offset};
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::Truncated,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    route::name_of,
+    metadata::name_of,
 };
 
 /// Longest time that it may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Broker {
+impl Admin {
     /// Deletes the records of a partition before an offset, or all acknowledged ones if `before` is `None`. The request is
     /// forwarded to the owner.
     ///
@@ -32,9 +31,9 @@ impl Broker {
         before: Option<Offset>,
     ) -> BoxFuture<'a, Result<Truncated, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Topic(topic)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(topic)).await?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-            let topic = self.topic(topic)?;
+            let topic = self.metadata.topic(topic)?;
             let id = topic.partition(partition)?;
             if !topic.deletes {
                 let why = "its cleanup.policy is compact, which keeps the last record of each key";
@@ -48,10 +47,10 @@ impl Broker {
                     "0 or above, or -1 for all acknowledged records",
                 ));
             }
-            if let Some(owner) = self.forward_to(ctx, id) {
-                return self.peers.delete_records(ctx, &owner, &topic.name, partition, before).await;
+            if let Some(owner) = self.ownership.forward_to(ctx, id) {
+                return self.router.peers().delete_records(ctx, &owner, &topic.name, partition, before).await;
             }
-            let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
+            let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
             let before = before.unwrap_or_else(|| log.high_watermark());
             let moved = ctx
                 .deadline
@@ -59,7 +58,7 @@ impl Broker {
                 .await
                 .map_err(|_| RequestError::deadline_unknown())?;
             let log_start = moved.map_err(|e| match e {
-                FetchError::NotOwner => self.not_here(&topic, id),
+                FetchError::NotOwner => self.ownership.not_here(&topic, id),
                 FetchError::OutOfRange { log_start, high_watermark, .. } => {
                     let why = format!("offset {before} is beyond the end of {}", name_of(&topic, id));
                     RequestError::field(

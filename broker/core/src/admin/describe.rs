@@ -5,19 +5,18 @@ use std::collections::BTreeSet;
 use tidemill_meta_client::MetaTable;
 use tidemill_types::{Member, MemberRole, PartitionRecord, TopicName, TopicRecord};
 
+use super::Admin;
 use crate::{
-    access::{Resource, may_describe, require_caller},
+    access::{RequestContext, Resource, may_describe, require_caller},
     api::{ClusterMetadata, PartitionInfo, TopicInfo},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
+    metadata::live_owner,
     names::address,
-    route::live_owner,
     topic_config,
 };
 
-impl Broker {
+impl Admin {
     /// Describes the brokers and the named topics, or all user topics if `names` is empty.
     ///
     /// # Errors
@@ -30,7 +29,7 @@ impl Broker {
         require_caller(ctx)?;
         let names: BTreeSet<String> = names.into_iter().collect();
         RequestError::check_count("topics", names.len(), 0, limits::MAX_DESCRIBE_TOPICS)?;
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let (mut topics, mut unknown) = (Vec::new(), Vec::new());
         if names.is_empty() {
             let listed =
@@ -49,13 +48,13 @@ impl Broker {
             }
         }
         let brokers = table.members_of(MemberRole::Broker).map(|m| Member::clone(m)).collect();
-        Ok(ClusterMetadata { cluster: self.cluster, brokers, topics, unknown })
+        Ok(ClusterMetadata { cluster: self.node.cluster_id(), brokers, topics, unknown })
     }
 
     pub(super) fn topic_info(&self, topic: &TopicRecord, table: &MetaTable) -> TopicInfo {
         TopicInfo {
             topic: topic.clone(),
-            config: topic_config::effective(&topic.config, &self.config),
+            config: topic_config::effective(&topic.config, self.node.config()),
             partitions: table.partitions_of(topic.id).map(|p| partition_info(p, table)).collect(),
             deleted: table.is_tombstone(topic.id),
         }

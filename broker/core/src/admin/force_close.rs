@@ -7,15 +7,14 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::LedgerInfo,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
-impl Broker {
+impl Admin {
     /// Closes a ledger by force, and returns it with the records that are lost. With `dry_run` it only reports them.
     ///
     /// # Errors
@@ -28,12 +27,13 @@ impl Broker {
         dry_run: bool,
     ) -> BoxFuture<'a, Result<(LedgerInfo, Vec<LostRecords>), RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             if !accept_loss && !dry_run {
                 return Err(RequestError::invalid("accept_loss", false, "true, or dry_run"));
             }
             let record = self.ledger(ctx, id).await?;
-            let Answer::Partition(Some(view)) = self.read(ctx, Query::Partition(record.partition)).await?
+            let Answer::Partition(Some(view)) =
+                self.metadata.read(ctx, Query::Partition(record.partition)).await?
             else {
                 return Err(RequestError::new(
                     ErrorCode::UnknownLedger,
@@ -43,11 +43,11 @@ impl Broker {
             let failed =
                 |e: ForceCloseError| RequestError::new(e.code(), format!("force-close ledger {id}: {e}"));
             let (record, lost) = if dry_run {
-                let lost = ctx.deadline.bound(forecast_loss(&self.logs, &view, id)).await;
+                let lost = ctx.deadline.bound(forecast_loss(self.ownership.logs(), &view, id)).await;
                 (record, lost.map_err(|_| RequestError::deadline())?.map_err(failed)?)
             } else {
                 tracing::warn!(ledger = id.0, partition = %record.partition, "closing a ledger by force, as requested");
-                let closed = ctx.deadline.bound(force_close(&self.logs, &view, id)).await;
+                let closed = ctx.deadline.bound(force_close(self.ownership.logs(), &view, id)).await;
                 closed.map_err(|_| RequestError::deadline_unknown())?.map_err(failed)?
             };
             Ok((self.ledger_info(record), lost))

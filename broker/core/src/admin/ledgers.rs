@@ -6,11 +6,10 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::{LedgerInfo, LedgerQuery},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
 };
@@ -18,7 +17,7 @@ use crate::{
 /// Ledgers in one read from the quorum.
 pub(super) const PAGE: u32 = 1_000;
 
-impl Broker {
+impl Admin {
     /// Lists ledgers in order of id. For a single ledger it also asks each bookie what it stores.
     ///
     /// # Errors
@@ -29,7 +28,7 @@ impl Broker {
         query: &'a LedgerQuery,
     ) -> BoxFuture<'a, Result<Vec<LedgerInfo>, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             if query.limit > limits::MAX_LEDGERS {
                 return Err(RequestError::invalid(
                     "limit",
@@ -48,11 +47,11 @@ impl Broker {
             }
             if let Some(id) = query.ledger {
                 let record = self.ledger(ctx, id).await?;
-                let replicas = ctx.deadline.bound(self.logs.ledgers.holdings(&record)).await;
+                let replicas = ctx.deadline.bound(self.ownership.logs().ledgers.holdings(&record)).await;
                 let replicas = replicas.map_err(|_| RequestError::deadline())?;
                 return Ok(vec![LedgerInfo { replicas, ..self.ledger_info(record) }]);
             }
-            let topic = query.topic.as_deref().map(|name| self.any_topic(name)).transpose()?;
+            let topic = query.topic.as_deref().map(|name| self.metadata.any_topic(name)).transpose()?;
             if let (Some(topic), Some(index)) = (&topic, query.partition) {
                 topic.partition(index)?;
             }
@@ -76,7 +75,7 @@ impl Broker {
         ctx: &RequestContext,
         id: LedgerId,
     ) -> Result<LedgerRecord, RequestError> {
-        match self.read(ctx, Query::Ledger(id)).await? {
+        match self.metadata.read(ctx, Query::Ledger(id)).await? {
             Answer::Ledger(Some(record)) => Ok(record),
             Answer::Ledger(None) => {
                 Err(RequestError::new(ErrorCode::UnknownLedger, format!("ledger {id} does not exist")))
@@ -94,7 +93,7 @@ impl Broker {
         mut visit: impl FnMut(LedgerRecord) -> bool,
     ) -> Result<(), RequestError> {
         loop {
-            let Answer::Ledgers(records) = self.read(ctx, page(after)).await? else {
+            let Answer::Ledgers(records) = self.metadata.read(ctx, page(after)).await? else {
                 return Err(RequestError::unexpected_response("read ledgers"));
             };
             let full = records.len() == PAGE as usize;
@@ -107,7 +106,7 @@ impl Broker {
 
     /// Adds the names of the topic and the bookies, and the ledger's position in its chain.
     pub(super) fn ledger_info(&self, record: LedgerRecord) -> LedgerInfo {
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let link =
             table.partition(record.partition).and_then(|p| p.chain.iter().find(|c| c.ledger == record.id));
         let bookies = record.fragments.iter().flat_map(|f| &f.ensemble);

@@ -8,20 +8,17 @@ use tidemill_types::{
     meta::{ControlAnswer, ControlQuery, MAX_BATCH},
 };
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource, authorize, may_describe, require_caller},
-    api::TransactionDescription,
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     error::RequestError,
-    names::address,
     topic_config,
 };
 
 /// How long a lookup waits for this broker's mirror to have what the quorum returned.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Broker {
+impl Admin {
     /// The named topics that exist, with their claims and tombstones. The read is linearizable, and briefly waits until
     /// this broker knows the topics too.
     ///
@@ -41,13 +38,18 @@ impl Broker {
                 .collect();
             let (action, mut found) = ("look up topics", Vec::new());
             for chunk in names.chunks(MAX_BATCH) {
-                match self.control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec())).await? {
+                match self
+                    .metadata
+                    .control_query(ctx, action, ControlQuery::TopicsNamed(chunk.to_vec()))
+                    .await?
+                {
                     (ControlAnswer::Topics(topics), _) => found.extend(topics),
                     _ => return Err(RequestError::unexpected_response(action)),
                 }
             }
-            let is_known = || found.iter().all(|(topic, _)| self.mirror.table().topic(topic.id).is_some());
-            if self.wait_until(ctx.deadline.at_most(MIRROR_TIMEOUT), is_known).await {
+            let is_known =
+                || found.iter().all(|(topic, _)| self.metadata.mirror().table().topic(topic.id).is_some());
+            if self.metadata.wait_until(ctx.deadline.at_most(MIRROR_TIMEOUT), is_known).await {
                 Ok(found)
             } else {
                 Err(RequestError::not_ready("its view of the topics is behind the quorum"))
@@ -60,19 +62,24 @@ impl Broker {
     /// # Errors
     /// The topic or the partition does not exist.
     pub fn partition_id(&self, topic: &str, partition: u32) -> Result<PartitionId, RequestError> {
-        self.client_topic(topic)?.partition(partition)
+        self.metadata.client_topic(topic)?.partition(partition)
     }
 
     /// The first stored offset of a partition that this broker owns.
     #[must_use]
     pub fn log_start(&self, topic: &str, partition: u32) -> Option<Offset> {
-        Some(self.owned.log(self.topic(topic).ok()?.partition(partition).ok()?)?.log_start())
+        Some(
+            self.ownership
+                .owned()
+                .log(self.metadata.topic(topic).ok()?.partition(partition).ok()?)?
+                .log_start(),
+        )
     }
 
     /// The value of every configuration key, with this broker's defaults filled in.
     #[must_use]
     pub fn effective_topic_config(&self, config: &TopicConfig) -> HashMap<String, String> {
-        topic_config::effective(config, &self.config)
+        topic_config::effective(config, self.node.config())
     }
 
     /// Validates changes to a topic's configuration without applying them.
@@ -84,25 +91,7 @@ impl Broker {
         config: TopicConfig,
         changes: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
-        topic_config::apply(config, changes, &self.config).map(drop)
-    }
-
-    /// The transactional ids that this broker coordinates.
-    ///
-    /// # Errors
-    /// As [`Self::list_transactions`], or `NOT_READY` while a coordinator is missing.
-    pub fn coordinated_transactions<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Vec<TransactionDescription>, RequestError>> {
-        Box::pin(async move {
-            let list = self.list_transactions(ctx).await?;
-            if !list.missing.is_empty() {
-                return Err(RequestError::not_ready("a transaction coordinator is loading"));
-            }
-            let own = self.mirror.table().member(self.member).map(|member| address(&member.endpoint));
-            Ok(list.transactions.into_iter().filter(|t| own.as_ref() == Some(&t.coordinator)).collect())
-        })
+        topic_config::apply(config, changes, self.node.config()).map(drop)
     }
 
     /// The topic, index and bytes on bookies of each user partition that this broker owns, counting one replica.
@@ -116,10 +105,12 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let mut sizes = Vec::new();
-            for log in self.owned.logs() {
+            for log in self.ownership.owned().logs() {
                 let id = log.id();
-                let Some(topic) =
-                    self.live_topic_name(id.topic).filter(|name| self.client_topic(name).is_ok())
+                let Some(topic) = self
+                    .metadata
+                    .live_topic_name(id.topic)
+                    .filter(|name| self.metadata.client_topic(name).is_ok())
                 else {
                     continue;
                 };

@@ -7,5 +7,29 @@ mod force_close;
 mod ledgers;
 mod lookups;
 mod partition;
+mod quorum;
 mod status;
 mod topics;
+
+use std::sync::Arc;
+
+use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+
+/// Inspects and changes topics, bookies, ledgers and the quorum.
+pub struct Admin {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+}
+
+impl Admin {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+    ) -> Self {
+        Self { node, metadata, ownership, router }
+    }
+}

@@ -5,12 +5,10 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
 
-use super::describe::partition_info;
+use super::{Admin, describe::partition_info};
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::{LedgerInfo, OwnerStatus, PartitionDescription},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     ownership::table::Held,
 };
@@ -18,7 +16,7 @@ use crate::{
 /// Timeout for the owner's response.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Broker {
+impl Admin {
     /// Describes a partition, also of a deleted topic that is not purged yet. If the owner does not respond, the description
     /// has only what the quorum knows.
     ///
@@ -31,21 +29,24 @@ impl Broker {
         partition: u32,
     ) -> BoxFuture<'a, Result<PartitionDescription, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Describe, Resource::Topic(name)).await?;
-            let topic = self.any_topic(name)?;
+            self.metadata.admit_admin(ctx, Permission::Describe, Resource::Topic(name)).await?;
+            let topic = self.metadata.any_topic(name)?;
             let id = topic.partition(partition)?;
             let mut remote = None;
-            if let Some(owner) = self.forward_to(ctx, id) {
+            if let Some(owner) = self.ownership.forward_to(ctx, id) {
                 let ctx = ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
-                remote = self.peers.owner_status(&ctx, &owner, name, partition).await.ok();
+                remote = self.router.peers().owner_status(&ctx, &owner, name, partition).await.ok();
             }
-            let view =
-                ctx.deadline.bound(self.client.partition(id)).await.map_err(|_| RequestError::deadline())?;
+            let view = ctx
+                .deadline
+                .bound(self.metadata.client().partition(id))
+                .await
+                .map_err(|_| RequestError::deadline())?;
             let view = view.map_err(|e| RequestError::quorum("read the partition", &e))?;
             let view = view.ok_or_else(|| RequestError::unknown_topic(name))?;
             let status = remote.unwrap_or_else(|| {
-                let deleted = self.mirror.table().is_tombstone(id.topic);
-                let (state, log) = match self.owned.get(id) {
+                let deleted = self.metadata.mirror().table().is_tombstone(id.topic);
+                let (state, log) = match self.ownership.owned().get(id) {
                     Some(Held::Log(log)) => (Some(log.state()), Some(log)),
                     Some(Held::Opening(_)) => (Some(LogState::Recovering), None),
                     Some(Held::Released(_)) | None => (None, None),
@@ -65,7 +66,7 @@ impl Broker {
             });
             let chain = chain.collect();
             Ok(PartitionDescription {
-                partition: partition_info(&view.partition, &self.mirror.table()),
+                partition: partition_info(&view.partition, &self.metadata.mirror().table()),
                 status,
                 chain,
             })

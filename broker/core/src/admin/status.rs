@@ -9,17 +9,15 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
-use super::ledgers::PAGE;
+use super::{Admin, ledgers::PAGE};
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::{ClusterStatus, QuorumMember},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    route::live_owner,
+    metadata::live_owner,
 };
 
-impl Broker {
+impl Admin {
     /// Returns the cluster's members, its size, and the state of its replication and its quorum. It reads every ledger's metadata.
     ///
     /// # Errors
@@ -29,8 +27,8 @@ impl Broker {
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<ClusterStatus, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
-            let Answer::Cluster(info) = self.read(ctx, Query::Cluster).await? else {
+            self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+            let Answer::Cluster(info) = self.metadata.read(ctx, Query::Cluster).await? else {
                 return Err(RequestError::unexpected_response("read the cluster"));
             };
             let mut load: HashMap<MemberId, u64> = HashMap::new();
@@ -44,7 +42,7 @@ impl Broker {
             };
             self.scan_ledgers(ctx, None, |after| Query::Ledgers { after, limit: PAGE }, visit).await?;
             let reports = self.quorum_status(ctx).await?.members;
-            let table = self.mirror.table();
+            let table = self.metadata.mirror().table();
             let mut partitions_without_owner = 0;
             for p in table.partitions() {
                 match live_owner(p, &table) {
@@ -54,7 +52,7 @@ impl Broker {
             }
             let (topics, partitions, ledgers) = info.counts;
             Ok(ClusterStatus {
-                cluster: self.cluster,
+                cluster: self.node.cluster_id(),
                 members: table
                     .members()
                     .map(|m| (Member::clone(m), load.get(&m.id).copied().unwrap_or(0)))

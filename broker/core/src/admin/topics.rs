@@ -9,15 +9,14 @@ use tidemill_types::{
     meta::{Command, Reply},
 };
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::TopicInfo,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits::MAX_PARTITIONS,
+    metadata::live_owner,
     names::user_topic_name,
-    route::live_owner,
     topic_config,
 };
 
@@ -26,7 +25,7 @@ const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Attempts to alter a topic that others change at the same time.
 const ALTER_ATTEMPTS: u32 = 5;
 
-impl Broker {
+impl Admin {
     /// Creates a topic and waits for its partitions to have owners. With `if_not_exists`, an identical topic counts as success.
     ///
     /// # Errors
@@ -40,18 +39,18 @@ impl Broker {
         if_not_exists: bool,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
             if ctx.deadline.passed() {
                 return Err(RequestError::deadline_not_written());
             }
             let action = format!("create topic {name}");
             let command = Command::CreateTopic { name: name.clone(), partitions, config: config.clone() };
-            let topic = match self.propose(ctx, &action, command).await {
+            let topic = match self.metadata.propose(ctx, &action, command).await {
                 Ok(Reply::Topic(topic)) => topic,
                 Ok(_) => return Err(RequestError::unexpected_response(&action)),
                 Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
-                    let existing = self.current_topic(ctx, &name).await?;
+                    let existing = self.metadata.current_topic(ctx, &name).await?;
                     existing.filter(|t| t.partitions == partitions && t.config == config).ok_or_else(
                         || {
                             let why = format!(
@@ -79,7 +78,7 @@ impl Broker {
         changes: &'a HashMap<String, String>,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
             let action = format!("alter topic {name}");
             let mut attempts = 0;
             loop {
@@ -92,12 +91,12 @@ impl Broker {
                     );
                     return Err(RequestError::invalid("partitions", n, &allowed));
                 }
-                let config = topic_config::apply(old.config, changes, &self.config)?;
+                let config = topic_config::apply(old.config, changes, self.node.config())?;
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
                 let command =
                     Command::AlterTopic { topic: old.id, version: Some(old.version), partitions, config };
-                match self.propose(ctx, &action, command).await {
+                match self.metadata.propose(ctx, &action, command).await {
                     Ok(Reply::Topic(topic)) => return Ok(self.when_served(ctx, &topic).await),
                     Ok(_) => return Err(RequestError::unexpected_response(&action)),
                     Err(e) if e.code() == ErrorCode::Conflict && attempts < ALTER_ATTEMPTS => {}
@@ -117,11 +116,16 @@ impl Broker {
         name: &'a str,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
             let id = self.existing_user_topic(ctx, name).await?.id;
-            self.propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id }).await?;
+            self.metadata
+                .propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id })
+                .await?;
             // The client's next request to this broker should not see the topic.
-            self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || self.topic_id_of(name) != Some(id))
+            self.metadata
+                .wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), || {
+                    self.metadata.topic_id_of(name) != Some(id)
+                })
                 .await;
             Ok(())
         })
@@ -141,7 +145,7 @@ impl Broker {
         if !(1..=MAX_PARTITIONS).contains(&partitions) {
             return Err(RequestError::invalid("partitions", partitions, &format!("1 to {MAX_PARTITIONS}")));
         }
-        Ok((name, topic_config::apply(TopicConfig::default(), config, &self.config)?))
+        Ok((name, topic_config::apply(TopicConfig::default(), config, self.node.config())?))
     }
 
     async fn existing_user_topic(
@@ -149,7 +153,8 @@ impl Broker {
         ctx: &RequestContext,
         name: &str,
     ) -> Result<TopicRecord, RequestError> {
-        self.current_topic(ctx, &user_topic_name("topic", name)?)
+        self.metadata
+            .current_topic(ctx, &user_topic_name("topic", name)?)
             .await?
             .ok_or_else(|| RequestError::unknown_topic(name))
     }
@@ -158,19 +163,19 @@ impl Broker {
     /// succeeds. If that takes too long, the description shows the partitions without an owner.
     async fn when_served(&self, ctx: &RequestContext, topic: &TopicRecord) -> TopicInfo {
         let served = || {
-            let table = self.mirror.table();
-            let open = |id| self.owned.log(id).is_some_and(|l| l.state() != LogState::Recovering);
+            let table = self.metadata.mirror().table();
+            let open = |id| self.ownership.owned().log(id).is_some_and(|l| l.state() != LogState::Recovering);
             let mut known = 0;
             let all = table.partitions_of(topic.id).all(|p| {
                 known += 1;
-                live_owner(p, &table).is_some_and(|owner| owner.id != self.member || open(p.id))
+                live_owner(p, &table).is_some_and(|owner| owner.id != self.node.member() || open(p.id))
             });
             all && known >= topic.partitions
         };
-        if !self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), served).await {
+        if !self.ownership.wait_for_partitions(ctx.deadline.at_most(EFFECT_TIMEOUT), served).await {
             tracing::warn!(topic = %topic.name, partitions = topic.partitions, "some partitions have no owner yet");
         }
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let newest =
             table.topic(topic.id).filter(|t| t.version >= topic.version).map_or(topic, AsRef::as_ref);
         self.topic_info(newest, &table)

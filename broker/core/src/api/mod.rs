@@ -12,11 +12,11 @@ mod queue;
 mod redrive;
 mod share;
 mod transactions;
+mod users;
 
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, control::*, fetch::*, group_overview::*, groups::*, messages::*, offload::*, produce::*,
-    queue::*, redrive::*, share::*, transactions::*,
+    queue::*, redrive::*, share::*, transactions::*, users::*,
 };
-pub use crate::access::users::{AppliedUser, CredentialAction, Precondition, UserInfo, UserSpec};

@@ -13,10 +13,11 @@ use tidemill_types::{
     restore::{GroupOffsets, RESTORE_LEVEL},
 };
 
-use super::Bucket;
+use super::{Bucket, Offload};
 use crate::{
-    Broker, Deadline, RequestContext, RequestError,
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
+    deadline::Deadline,
+    error::RequestError,
 };
 
 /// Coordinators that are asked at once.
@@ -52,7 +53,7 @@ impl From<RequestError> for CatalogError {
     }
 }
 
-impl Broker {
+impl Offload {
     /// Writes a catalog now, so that a restore includes everything that was offloaded and committed before the call.
     ///
     /// # Errors
@@ -63,7 +64,7 @@ impl Broker {
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<CatalogKey, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
             let written =
                 ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, Allow::default())).await;
             written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
@@ -90,7 +91,8 @@ impl Broker {
 
     pub(super) async fn check_offload_level(&self) -> Result<(), RequestError> {
         match self
-            .client
+            .metadata
+            .client()
             .read(&Query::Cluster)
             .await
             .map_err(|e| RequestError::quorum("read the feature level", &e))?
@@ -113,7 +115,7 @@ impl Broker {
     ) -> Result<CatalogKey, CatalogError> {
         let _writing = bucket.writing.lock().await;
         self.check_offload_level().await?;
-        let offsets = match self.all_offsets(bucket).await {
+        let offsets = match self.all_offsets().await {
             Ok(offsets) => offsets,
             Err(error) => match bucket.store.latest_catalog().await?.filter(|_| allow.old_offsets) {
                 Some(previous) => {
@@ -123,13 +125,17 @@ impl Broker {
                 None => return Err(error.into()),
             },
         };
-        let export =
-            self.client.export().await.map_err(|e| RequestError::quorum("export the metadata", &e))?;
+        let export = self
+            .metadata
+            .client()
+            .export()
+            .await
+            .map_err(|e| RequestError::quorum("export the metadata", &e))?;
         let state = State::decode(&export.bytes)
             .map_err(|e| RequestError::internal("decode the exported metadata", &e.to_string()))?;
         let pending = pending_compaction(&state);
         drop(state);
-        self.logs.tier.hold_compaction(pending.is_some() && !allow.pending_compaction);
+        self.ownership.logs().tier.hold_compaction(pending.is_some() && !allow.pending_compaction);
         match pending {
             Some(partition) if allow.pending_compaction => {
                 tracing::warn!(
@@ -147,15 +153,15 @@ impl Broker {
         Ok(key)
     }
 
-    async fn all_offsets(&self, bucket: &Bucket) -> Result<Bytes, RequestError> {
+    async fn all_offsets(&self) -> Result<Bytes, RequestError> {
         // They might be in neither the coordinators' responses nor the later snapshot.
-        if !bucket.pending_groups.lock().is_empty() {
+        if self.groups.is_restoring() {
             return Err(RequestError::not_ready("committed offsets are being restored"));
         }
         let ctx = RequestContext::system(Deadline::within(OFFSETS_TIMEOUT));
         // The offsets topic is created with the first group.
-        let partitions = self.topic(OFFSETS_TOPIC).map_or(0, |topic| topic.count.get());
-        let requests = stream::iter(0..partitions).map(|index| self.export_offsets(&ctx, index));
+        let partitions = self.metadata.topic(OFFSETS_TOPIC).map_or(0, |topic| topic.count.get());
+        let requests = stream::iter(0..partitions).map(|index| self.groups.export_offsets(&ctx, index));
         let groups: Vec<GroupOffsets> = requests.buffered(CONCURRENCY).try_concat().await?;
         let encoded = postcard::to_stdvec(&groups);
         encoded

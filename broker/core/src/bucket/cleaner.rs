@@ -6,8 +6,8 @@ use tidemill_partition_log::tier::{self, Leftover, TierConfig, TierError};
 use tidemill_types::{MemberRole, tier::TierKey};
 use tokio::time::{Instant, sleep};
 
-use super::Bucket;
-use crate::{Broker, BrokerConfig};
+use super::{Bucket, Offload};
+use crate::config::BrokerConfig;
 
 /// The orphan scan lists the whole bucket, so it is rare. The first one is early enough for a broker that restarts daily.
 const FIRST_SCAN: Duration = Duration::from_hours(1);
@@ -43,23 +43,23 @@ impl Bucket {
 }
 
 /// Runs until the broker stops.
-pub(crate) async fn run(broker: Arc<Broker>) {
-    let Some(bucket) = broker.bucket.as_ref().filter(|bucket| bucket.store.is_writable()) else { return };
+pub(crate) async fn run(offload: Arc<Offload>) {
+    let Some(bucket) = offload.bucket.as_ref().filter(|bucket| bucket.store.is_writable()) else { return };
     let mut scan_at = Instant::now() + FIRST_SCAN;
     let mut failing = false;
     loop {
-        sleep(interval(&broker.config)).await;
-        if !is_cleaner(&broker) {
-            broker.metrics.tier.note_leftover(Leftover::default());
+        sleep(interval(offload.node.config())).await;
+        if !is_cleaner(&offload) {
+            offload.node.metrics().tier.note_leftover(Leftover::default());
             continue;
         }
-        let result = delete_garbage(&broker, bucket).await;
+        let result = delete_garbage(&offload, bucket).await;
         if let Some(error) = result.as_ref().err().filter(|_| !failing) {
             tracing::warn!(%error, "cannot delete objects that are no longer needed; will retry");
         }
         failing = result.is_err();
         if !failing && Instant::now() >= scan_at {
-            let scanned = broker.logs.tier.delete_orphans(|key| bucket.is_protected(key)).await;
+            let scanned = offload.ownership.logs().tier.delete_orphans(|key| bucket.is_protected(key)).await;
             scan_at = Instant::now() + if scanned.is_ok() { SCAN_INTERVAL } else { FIRST_SCAN };
             if let Err(error) = scanned {
                 tracing::warn!(%error, "cannot scan the bucket for orphans; will retry");
@@ -68,14 +68,14 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     }
 }
 
-fn is_cleaner(broker: &Broker) -> bool {
-    let table = broker.mirror.table();
+fn is_cleaner(offload: &Offload) -> bool {
+    let table = offload.metadata.mirror().table();
     let live = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some());
-    live.map(|m| m.id).min() == Some(broker.member)
+    live.map(|m| m.id).min() == Some(offload.node.member())
 }
 
-async fn delete_garbage(broker: &Broker, bucket: &Bucket) -> Result<(), TierError> {
-    let (tier, metrics) = (&broker.logs.tier, &broker.metrics.tier);
+async fn delete_garbage(offload: &Offload, bucket: &Bucket) -> Result<(), TierError> {
+    let (tier, metrics) = (&offload.ownership.logs().tier, &offload.node.metrics().tier);
     let leftover = tier.leftover().await?;
     metrics.note_leftover(leftover);
     if leftover.objects > 0

@@ -3,21 +3,19 @@
 
 mod catalog;
 pub(crate) mod cleaner;
-pub(crate) mod config;
 mod guard;
-mod metrics;
 pub(crate) mod monitor;
 pub(crate) mod open;
 pub(crate) mod restore;
 mod tiers;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_offload::{BlockCache, CatalogKey, Store};
 use tidemill_types::{GroupName, restore::RestoreRecord};
 
-pub(crate) use self::metrics::BucketMetrics;
+use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// The cluster's object store, if it offloads or was restored.
 pub(crate) struct Bucket {
@@ -25,8 +23,8 @@ pub(crate) struct Bucket {
     pub(crate) cache: BlockCache,
     /// It does not change while a broker runs.
     pub(crate) record: RestoreRecord,
-    /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
-    pub(crate) pending_groups: Mutex<BTreeSet<GroupName>>,
+    /// The groups whose restored offsets were not stored yet when the bucket was opened.
+    pub(crate) pending_groups: BTreeSet<GroupName>,
     health: Mutex<Health>,
     /// Held while a catalog is written.
     writing: tokio::sync::Mutex<()>,
@@ -44,4 +42,27 @@ struct Health {
 struct Problem {
     reason: &'static str,
     message: String,
+}
+
+/// Watches the cluster's bucket, writes its catalog and reports where records are stored.
+pub struct Offload {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    groups: Arc<Groups>,
+    bucket: Option<Bucket>,
+}
+
+impl Offload {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        groups: Arc<Groups>,
+        bucket: Option<Bucket>,
+    ) -> Self {
+        Self { bucket, node, metadata, ownership, router, groups }
+    }
 }

@@ -9,13 +9,13 @@ use tidemill_types::{ErrorCode, MemberRole};
 use tokio::time::Instant;
 
 use super::{
-    Bucket, Problem,
+    Bucket, Offload, Problem,
     catalog::{Allow, CatalogError},
 };
 use crate::{
-    Broker, RequestContext, RequestError,
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::OffloadStatus,
+    error::RequestError,
 };
 
 /// Longest time between two checks of a healthy store.
@@ -32,10 +32,10 @@ const ATTEMPTS_WITH_NEW_OFFSETS: u32 = 5;
 const MAX_DEFERRAL: Duration = Duration::from_hours(1);
 
 /// Runs until the broker stops.
-pub(crate) async fn run(broker: Arc<Broker>) {
-    let Some(bucket) = &broker.bucket else { return };
-    broker.metrics.bucket.observe(bucket);
-    let interval = Duration::from_millis(broker.config.offload_catalog_ms);
+pub(crate) async fn run(offload: Arc<Offload>) {
+    let Some(bucket) = &offload.bucket else { return };
+    offload.node.metrics().bucket.observe(&bucket.store, &bucket.cache);
+    let interval = Duration::from_millis(offload.node.config().offload_catalog_ms);
     let (mut catalog_due, mut failures) = (Instant::now(), 0u32);
     let mut deferred_since: Option<Instant> = None;
     loop {
@@ -43,7 +43,7 @@ pub(crate) async fn run(broker: Arc<Broker>) {
             old_offsets: failures >= ATTEMPTS_WITH_NEW_OFFSETS,
             pending_compaction: deferred_since.is_some_and(|since| since.elapsed() >= MAX_DEFERRAL),
         };
-        let checking = check(&broker, bucket, interval, &mut catalog_due, allow);
+        let checking = check(&offload, bucket, interval, &mut catalog_due, allow);
         let checked = tokio::time::timeout(CHECK_TIMEOUT, checking).await;
         let failed = !matches!(checked, Ok(Ok(())));
         if let Ok(Err(CatalogError::Deferred(partition))) = &checked {
@@ -54,7 +54,7 @@ pub(crate) async fn run(broker: Arc<Broker>) {
         } else {
             failures = if failed { failures.saturating_add(1) } else { 0 };
             deferred_since = None;
-            broker.logs.tier.hold_compaction(false);
+            offload.ownership.logs().tier.hold_compaction(false);
         }
         let problem = match checked {
             Ok(Ok(()) | Err(CatalogError::Deferred(_))) => None,
@@ -72,13 +72,13 @@ pub(crate) async fn run(broker: Arc<Broker>) {
                 message: "the object store does not respond".to_owned(),
             }),
         };
-        note(&broker, bucket, problem);
+        note(&offload, bucket, problem);
         tokio::time::sleep(interval.min(if failed { RETRY_INTERVAL } else { CHECK_INTERVAL })).await;
     }
 }
 
 async fn check(
-    broker: &Broker,
+    offload: &Offload,
     bucket: &Bucket,
     interval: Duration,
     due: &mut Instant,
@@ -91,9 +91,9 @@ async fn check(
     let latest = bucket.store.latest_catalog().await?;
     bucket.health.lock().catalog = latest;
     let (is_first, now_ms) = {
-        let table = broker.mirror.table();
+        let table = offload.metadata.mirror().table();
         let live = table.members_of(MemberRole::Broker).filter(|m| m.session.is_some());
-        (live.map(|m| m.id).min().is_none_or(|first| broker.member <= first), table.wall_ms())
+        (live.map(|m| m.id).min().is_none_or(|first| offload.node.member() <= first), table.wall_ms())
     };
     let age = |created_ms: i64| {
         Duration::from_millis(u64::try_from(now_ms.saturating_sub(created_ms)).unwrap_or(0))
@@ -101,13 +101,13 @@ async fn check(
     let overdue = latest.is_none_or(|key| age(key.created_ms) > interval + OVERDUE);
     if Instant::now() >= *due && (is_first || overdue) {
         let started = Instant::now();
-        broker.upload_catalog(bucket, allow).await?;
+        offload.upload_catalog(bucket, allow).await?;
         *due = started + interval;
     }
     Ok(())
 }
 
-fn note(broker: &Broker, bucket: &Bucket, problem: Option<Problem>) {
+fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {
     let mut health = bucket.health.lock();
     match (&health.problem, &problem) {
         (Some(old), Some(new)) if old.reason == new.reason => {}
@@ -120,12 +120,12 @@ fn note(broker: &Broker, bucket: &Bucket, problem: Option<Problem>) {
         (Some(_), None) => tracing::info!("the object store is usable again"),
         (None, None) => {}
     }
-    broker.metrics.bucket.note(problem.is_none(), health.catalog.map_or(0, |key| key.created_ms));
+    offload.node.metrics().bucket.note(problem.is_none(), health.catalog.map_or(0, |key| key.created_ms));
     health.checked = true;
     health.problem = problem;
 }
 
-impl Broker {
+impl Offload {
     /// The state of the bucket as this broker last saw it, or `None` if it has none and has not needed one.
     ///
     /// # Errors
@@ -152,7 +152,7 @@ impl Broker {
 
     /// A broker without a bucket learns that the cluster has one when it fails to read an offloaded ledger.
     fn missing_bucket(&self) -> Option<OffloadStatus> {
-        (self.logs.tier.counters().read_failures.load(Relaxed) > 0).then(|| OffloadStatus {
+        (self.ownership.logs().tier.counters().read_failures.load(Relaxed) > 0).then(|| OffloadStatus {
             url: None,
             healthy: false,
             reason: "BucketNotFound",

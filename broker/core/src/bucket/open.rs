@@ -6,7 +6,7 @@ use tidemill_offload::{BlockCache, Source, Store, StoreError};
 use tidemill_types::ClusterId;
 
 use super::{Bucket, guard::PrefixGuard, restore};
-use crate::{BrokerConfig, ConfigError};
+use crate::config::{BrokerConfig, ConfigError};
 
 /// Why the bucket was not opened.
 pub(crate) enum OpenError {
@@ -61,7 +61,7 @@ pub(crate) async fn open(
         store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard),
         cache: BlockCache::new(config.block_cache_bytes()),
         record,
-        pending_groups: Mutex::new(pending.into_iter().map(|g| g.group).collect()),
+        pending_groups: pending.into_iter().map(|g| g.group).collect(),
         health: Mutex::default(),
         writing: tokio::sync::Mutex::default(),
     }))

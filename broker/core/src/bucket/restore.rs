@@ -11,8 +11,8 @@ use tidemill_types::{
     restore::{GroupOffsets, ImportScope, RestoreCommand},
 };
 
-use super::{Bucket, open::OpenError};
-use crate::{Broker, BrokerConfig, RequestError};
+use super::{Offload, open::OpenError};
+use crate::{config::BrokerConfig, error::RequestError};
 
 /// Delay between attempts to store the restored offsets.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -53,27 +53,27 @@ pub(super) async fn run(
 }
 
 /// Hands the restored offsets to the coordinators on this broker. Ends when all brokers have done so.
-pub(crate) async fn store_offsets(broker: Arc<Broker>) {
-    let Some(bucket) = &broker.bucket else { return };
-    while !bucket.pending_groups.lock().is_empty() {
-        if let Err(error) = store_pending(&broker, bucket).await {
+pub(crate) async fn store_offsets(offload: Arc<Offload>) {
+    while offload.groups.is_restoring() {
+        if let Err(error) = store_pending(&offload).await {
             tracing::debug!(%error, "cannot store the restored offsets yet");
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-async fn store_pending(broker: &Broker, bucket: &Bucket) -> Result<(), RequestError> {
+async fn store_pending(offload: &Offload) -> Result<(), RequestError> {
     const ACTION: &str = "restore committed offsets";
-    let pending = broker.client.pending_offsets().await.map_err(|e| RequestError::quorum(ACTION, &e))?;
-    *bucket.pending_groups.lock() = pending.iter().map(|g| g.group.clone()).collect();
+    let pending =
+        offload.metadata.client().pending_offsets().await.map_err(|e| RequestError::quorum(ACTION, &e))?;
+    offload.groups.set_restoring(pending.iter().map(|g| g.group.clone()).collect());
     for groups in pending.chunks(MAX_BATCH) {
-        let results = join_all(groups.iter().map(|group| broker.store_restored_offsets(group))).await;
+        let results = join_all(groups.iter().map(|group| offload.groups.store_restored_offsets(group))).await;
         // The others have their coordinator on another broker, or none yet.
         let stored: Vec<_> =
             groups.iter().zip(results).filter(|(_, r)| r.is_ok()).map(|(g, _)| g.group.clone()).collect();
         if !stored.is_empty() {
-            let reply = broker.client.restore(RestoreCommand::OffsetsStored(stored)).await;
+            let reply = offload.metadata.client().restore(RestoreCommand::OffsetsStored(stored)).await;
             reply
                 .map_err(|e| RequestError::quorum(ACTION, &e))?
                 .map_err(|e| RequestError::rejected(ACTION, &e))?;

@@ -6,16 +6,17 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::{FetchError, tier::OffloadError};
 use tidemill_types::Epoch;
 
+use super::Offload;
 use crate::{
-    Broker, RequestContext, RequestError,
-    access::{Permission, Resource},
+    access::{Permission, RequestContext, Resource},
     api::PartitionTiers,
-    route::name_of,
+    error::RequestError,
+    metadata::name_of,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Broker {
+impl Offload {
     /// The offsets and bytes of a partition in each tier. With `upload`, it first seals the open ledger and starts to upload
     /// everything acknowledged so far. The request is forwarded to the owner.
     ///
@@ -31,18 +32,22 @@ impl Broker {
     ) -> BoxFuture<'a, Result<PartitionTiers, RequestError>> {
         Box::pin(async move {
             let permission = if upload { Permission::Manage } else { Permission::Describe };
-            self.admit_admin(ctx, permission, Resource::Topic(topic)).await?;
+            self.metadata.admit_admin(ctx, permission, Resource::Topic(topic)).await?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-            let topic = self.topic(topic)?;
+            let topic = self.metadata.topic(topic)?;
             let id = topic.partition(partition)?;
             if upload {
                 self.writable_bucket()?;
             }
-            if let Some(owner) = self.forward_to(ctx, id) {
-                return self.peers.partition_tiers(ctx, &owner, &topic.name, partition, upload).await;
+            if let Some(owner) = self.ownership.forward_to(ctx, id) {
+                return self
+                    .router
+                    .peers()
+                    .partition_tiers(ctx, &owner, &topic.name, partition, upload)
+                    .await;
             }
-            let log = self.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
-            let read_failed = |e: FetchError| self.read_error(&topic, id, &e);
+            let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
+            let read_failed = |e: FetchError| self.ownership.read_error(&topic, id, &e);
             let mut target = None;
             if upload {
                 let started = ctx

@@ -6,14 +6,12 @@ use futures::future::BoxFuture;
 use tidemill_types::meta::{ControlAction, ControlReply, TopicApplied, TopicDone, TopicWish};
 
 use super::{
-    differences,
+    Control, differences,
     topic::{EFFECT_TIMEOUT, check_names, in_request_order, without_owner},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{AppliedTopic, TopicSpec},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
 };
@@ -22,7 +20,7 @@ use crate::{
 const MAX_WAIT_MS: u32 = 30_000;
 const ACTION: &str = "apply topics";
 
-impl Broker {
+impl Control {
     /// Applies each spec and returns one result for each. It then waits up to `wait_ms` for all partitions to have owners.
     ///
     /// # Errors
@@ -53,7 +51,7 @@ impl Broker {
                 let names: Vec<_> =
                     batch.iter().map(|(position, spec)| (*position, spec.name.clone())).collect();
                 let command = ControlAction::ApplyTopics(batch.into_iter().map(|(_, spec)| spec).collect());
-                let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
+                let each = match self.metadata.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
                     ControlReply::Applied(each) if each.len() == names.len() => each,
                     _ => return Err(RequestError::unexpected_response(ACTION)),
                 };
@@ -78,7 +76,7 @@ impl Broker {
 
     fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
-        let (name, config) = self.validate_topic(&spec.name, spec.partitions, &spec.config)?;
+        let (name, config) = self.admin.validate_topic(&spec.name, spec.partitions, &spec.config)?;
         Ok(TopicWish {
             name,
             partitions: spec.partitions,
@@ -91,32 +89,38 @@ impl Broker {
     /// Waits for this broker to see the changes, and then for owners. The results say how many partitions still have none.
     async fn wait_for_applied(&self, ctx: &RequestContext, applied: &[(usize, TopicApplied)], wait_ms: u32) {
         let visible = || {
-            let table = self.mirror.table();
+            let table = self.metadata.mirror().table();
             applied.iter().all(|(_, a)| {
                 let control = table.topic_control(a.topic.id).map(|c| c.version).unwrap_or_default();
                 table.topic(a.topic.id).is_some_and(|t| t.version >= a.topic.version)
                     && control >= a.control.version
             })
         };
-        if !self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await {
+        if !self.metadata.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await {
             tracing::warn!(topics = applied.len(), "applied topics have not reached this broker yet");
         }
         let owned = || {
-            let table = self.mirror.table();
+            let table = self.metadata.mirror().table();
             applied.iter().all(|(_, a)| without_owner(&a.topic, &table) == 0)
         };
         if wait_ms > 0 {
-            self.wait_until(ctx.deadline.at_most(Duration::from_millis(wait_ms.into())), owned).await;
+            self.metadata
+                .wait_until(ctx.deadline.at_most(Duration::from_millis(wait_ms.into())), owned)
+                .await;
         }
     }
 
     fn applied_topic(&self, a: &TopicApplied, dry_run: bool) -> AppliedTopic {
-        let state = self.topic_state(&a.topic, Some(&a.control), (!dry_run).then_some(&*self.mirror.table()));
+        let state = self.topic_state(
+            &a.topic,
+            Some(&a.control),
+            (!dry_run).then_some(&*self.metadata.mirror().table()),
+        );
         let changes = a.before.as_ref().map_or_else(Vec::new, |before| {
             // If the topic is reported as changed and its record is the same, the claim changed.
             let only_claim = a.done == TopicDone::Changed && *before == a.topic;
             let old = differences::claim_before(!only_claim && a.done != TopicDone::Undeleted, &a.control);
-            differences::between(before, &a.topic, (old, a.control.claim.as_ref()), &self.config)
+            differences::between(before, &a.topic, (old, a.control.claim.as_ref()), self.node.config())
         });
         AppliedTopic { state, done: a.done, changes }
     }

@@ -7,13 +7,12 @@ use tidemill_types::{
     meta::{BookieStanding, ControlAnswer, ControlQuery},
 };
 
+use super::Control;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{MemberAction as Action, Obstacle, QuorumStatus as Quorum},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    route::live_owner,
+    metadata::live_owner,
 };
 
 /// A voter that lacks more log entries than this has not caught up.
@@ -35,7 +34,7 @@ impl Reasons {
     }
 }
 
-impl Broker {
+impl Control {
     /// Returns every reason why `action` is unsafe for a member now, and the metadata revision that was evaluated.
     ///
     /// # Errors
@@ -50,15 +49,18 @@ impl Broker {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let what = "check a member";
             let (ControlAnswer::BookieStanding(standing), revision) =
-                self.control_query(ctx, what, ControlQuery::BookieStanding(id)).await?
+                self.metadata.control_query(ctx, what, ControlQuery::BookieStanding(id)).await?
             else {
                 return Err(RequestError::unexpected_response(what));
             };
             // The mirror must be at least as new as the ledgers that were counted.
-            ctx.deadline.bound(self.mirror.at_least(revision)).await.map_err(|_| RequestError::deadline())?;
-            let quorum = self.quorum_status(ctx).await?;
+            ctx.deadline
+                .bound(self.metadata.mirror().at_least(revision))
+                .await
+                .map_err(|_| RequestError::deadline())?;
+            let quorum = self.admin.quorum_status(ctx).await?;
             let mut reasons = Reasons::default();
-            let table = self.mirror.table();
+            let table = self.metadata.mirror().table();
             match (table.member(id), standing) {
                 (Some(m), Some(s)) if m.role == MemberRole::Bookie => {
                     bookie(m, &s, action, &table, &mut reasons);

@@ -9,19 +9,20 @@ use tidemill_types::{
     },
 };
 
-use super::topic::{EFFECT_TIMEOUT, check_names, in_request_order};
+use super::{
+    Control,
+    topic::{EFFECT_TIMEOUT, check_names, in_request_order},
+};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{DeletedTopic, DeletionSpec},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     names::topic_name,
 };
 
 const ACTION: &str = "delete topics";
 
-impl Broker {
+impl Control {
     /// Deletes topics, keeping their data until they are purged. Returns one result for each spec.
     ///
     /// # Errors
@@ -51,13 +52,13 @@ impl Broker {
             let command = ControlAction::TombstoneTopics(
                 valid.iter().map(|(_, deletion, _)| deletion.clone()).collect(),
             );
-            let each = match self.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
+            let each = match self.metadata.control_or_dry_run(ctx, ACTION, command, dry_run).await? {
                 ControlReply::Tombstoned(each) if each.len() == valid.len() => each,
                 _ => return Err(RequestError::unexpected_response(ACTION)),
             };
             if !dry_run {
                 let visible = || {
-                    let table = self.mirror.table();
+                    let table = self.metadata.mirror().table();
                     each.iter().all(|result| match result {
                         Ok(TopicTombstoned::Tombstone { topic, .. }) => {
                             table.is_tombstone(topic.id) || table.topic(topic.id).is_none()
@@ -65,7 +66,7 @@ impl Broker {
                         _ => true,
                     })
                 };
-                self.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await;
+                self.metadata.wait_until(ctx.deadline.at_most(EFFECT_TIMEOUT), visible).await;
             }
             for ((position, deletion, only_if_empty), result) in valid.into_iter().zip(each) {
                 let result = match result {
@@ -94,7 +95,9 @@ impl Broker {
             authorize(ctx, Permission::Manage, Resource::Topic(name))?;
             let query = ControlQuery::TopicsNamed(vec![topic_name(name)?]);
             let action = format!("purge topic {name}");
-            let (ControlAnswer::Topics(mut found), _) = self.control_query(ctx, &action, query).await? else {
+            let (ControlAnswer::Topics(mut found), _) =
+                self.metadata.control_query(ctx, &action, query).await?
+            else {
                 return Err(RequestError::unexpected_response(&action));
             };
             let (_, control) = found.pop().ok_or_else(|| RequestError::unknown_topic(name))?;
@@ -105,7 +108,8 @@ impl Broker {
                 ));
             };
             let tombstone = TombstoneRef { topic: control.topic, version: control.version, due: false };
-            let reply = self.control(ctx, &action, ControlAction::PurgeTopics(vec![tombstone])).await?;
+            let reply =
+                self.metadata.control(ctx, &action, ControlAction::PurgeTopics(vec![tombstone])).await?;
             let result = if let ControlReply::Each(mut each) = reply { each.pop() } else { None };
             result
                 .ok_or_else(|| RequestError::unexpected_response(&action))?
@@ -136,7 +140,11 @@ impl Broker {
         let TopicTombstoned::Tombstone { topic, control, news: true } = done else { return Ok(()) };
         let Err(not_empty) = self.check_empty(ctx, &topic.name, true).await else { return Ok(()) };
         let tombstone = TombstoneRef { topic: control.topic, version: control.version, due: false };
-        match self.control(ctx, "restore the topic", ControlAction::RestoreTopics(vec![tombstone])).await {
+        match self
+            .metadata
+            .control(ctx, "restore the topic", ControlAction::RestoreTopics(vec![tombstone]))
+            .await
+        {
             Ok(_) => Err(not_empty),
             // The topic may stay deleted, with all its records.
             Err(e) => {

@@ -9,14 +9,14 @@ pub(super) fn between(
     before: &TopicRecord,
     after: &TopicRecord,
     claim: (Option<&Claim>, Option<&Claim>),
-    broker: &BrokerConfig,
+    control: &BrokerConfig,
 ) -> Vec<String> {
     let mut all = Vec::new();
     if before.partitions != after.partitions {
         all.push(format!("partitions: {} -> {}", before.partitions, after.partitions));
     }
     let (old, new) =
-        (topic_config::effective(&before.config, broker), topic_config::effective(&after.config, broker));
+        (topic_config::effective(&before.config, control), topic_config::effective(&after.config, control));
     let mut keys: Vec<&String> = old.keys().chain(new.keys()).collect();
     keys.sort_unstable();
     keys.dedup();
@@ -70,9 +70,9 @@ mod tests {
         let config = TopicConfig { max_message_bytes: Some(2_000), ..TopicConfig::default() };
         let after = TopicRecord { partitions: 3, config, ..before.clone() };
         let claim = Claim { uid: "u".into(), owner: "Topic a/b".into() };
-        let broker = BrokerConfig::default();
+        let control = BrokerConfig::default();
         assert_eq!(
-            between(&before, &after, (None, Some(&claim)), &broker),
+            between(&before, &after, (None, Some(&claim)), &control),
             [
                 "partitions: 1 -> 3",
                 "config.max.message.bytes: 1048576 -> 2000",
@@ -80,6 +80,6 @@ mod tests {
                 "claim: nobody -> Topic a/b",
             ]
         );
-        assert!(between(&before, &before, (None, None), &broker).is_empty());
+        assert!(between(&before, &before, (None, None), &control).is_empty());
     }
 }

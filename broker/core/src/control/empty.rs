@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_types::{ErrorCode, Offset, TopicName};
 
-use crate::{api::PartitionDescription, broker::Broker, context::RequestContext, error::RequestError};
+use super::Control;
+use crate::{access::RequestContext, api::PartitionDescription, error::RequestError};
 
 /// Partitions that are checked at the same time.
 const CONCURRENCY: usize = 16;
@@ -14,7 +15,7 @@ const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between two requests to an owner.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-impl Broker {
+impl Control {
     /// Succeeds if the topic has no records or does not exist. With `deleted`, only an owner that knows of the deletion counts,
     /// because it accepts no more writes.
     ///
@@ -26,7 +27,7 @@ impl Broker {
         name: &TopicName,
         deleted: bool,
     ) -> Result<(), RequestError> {
-        let Ok(topic) = self.any_topic(name.as_str()) else { return Ok(()) };
+        let Ok(topic) = self.metadata.any_topic(name.as_str()) else { return Ok(()) };
         let checks =
             (0..topic.count.get()).map(|index| self.check_partition_empty(ctx, name, index, deleted));
         stream::iter(checks).buffer_unordered(CONCURRENCY).try_collect().await
@@ -44,7 +45,7 @@ impl Broker {
             RequestContext { operator_epoch: None, ..ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT)) };
         loop {
             let PartitionDescription { status, chain, .. } =
-                match self.describe_partition(&ctx, name.as_str(), partition).await {
+                match self.admin.describe_partition(&ctx, name.as_str(), partition).await {
                     Err(e) if e.code() == ErrorCode::UnknownTopic => return Ok(()),
                     described => described?,
                 };

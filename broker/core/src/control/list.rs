@@ -6,12 +6,10 @@ use tidemill_types::{
     meta::{ControlAnswer, ControlQuery},
 };
 
-use super::topic::check_names;
+use super::{Control, topic::check_names};
 use crate::{
-    access::{Resource, may_describe, require_caller},
+    access::{RequestContext, Resource, may_describe, require_caller},
     api::{TopicPage, TopicQuery},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     names::topic_name,
     topic_config,
@@ -22,7 +20,7 @@ const MAX_LIMIT: u32 = 10_000;
 const DEFAULT_LIMIT: u32 = 1_000;
 const ACTION: &str = "list topics";
 
-impl Broker {
+impl Control {
     /// Returns one page of user topics. The read is linearizable.
     ///
     /// # Errors
@@ -44,12 +42,13 @@ impl Broker {
                 check_names("names", q.names.iter().map(String::as_str))?;
                 ControlQuery::TopicsNamed(q.names.iter().map(|n| topic_name(n)).collect::<Result<_, _>>()?)
             };
-            let (ControlAnswer::Topics(found), revision) = self.control_query(ctx, ACTION, query).await?
+            let (ControlAnswer::Topics(found), revision) =
+                self.metadata.control_query(ctx, ACTION, query).await?
             else {
                 return Err(RequestError::unexpected_response(ACTION));
             };
             let full = q.names.is_empty() && found.len() == limit as usize;
-            let table = self.mirror.table();
+            let table = self.metadata.mirror().table();
             let topics = found
                 .iter()
                 .filter(|(t, _)| !t.name.is_internal() && may_describe(ctx, Resource::Topic(t.name.as_str())))
@@ -60,8 +59,8 @@ impl Broker {
                 topics,
                 next_after: found.last().filter(|_| full).map(|(t, _)| t.id),
                 revision,
-                defaults: topic_config::effective(&TopicConfig::default(), &self.config),
-                max_copies: self.config.max_copies,
+                defaults: topic_config::effective(&TopicConfig::default(), self.node.config()),
+                max_copies: self.node.config().max_copies,
             })
         })
     }

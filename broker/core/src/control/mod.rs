@@ -8,6 +8,22 @@ mod empty;
 mod list;
 mod operator;
 mod placement;
-mod quorum;
 mod topic;
 mod watch;
+
+use std::sync::Arc;
+
+use crate::{admin::Admin, metadata::Metadata, node::Node};
+
+/// Applies desired state, and tells the operator what it may do.
+pub struct Control {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    admin: Arc<Admin>,
+}
+
+impl Control {
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, admin: Arc<Admin>) -> Self {
+        Self { node, metadata, admin }
+    }
+}

@@ -6,15 +6,14 @@ use tidemill_types::{
     meta::{ClaimRelease, ControlAction, ControlAnswer, ControlQuery, ControlReply},
 };
 
+use super::Control;
 use crate::{
-    access::{Permission, Resource, authorize},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
     limits::MAX_CONTROL_ITEMS,
 };
 
-impl Broker {
+impl Control {
     /// Starts a new operator epoch, which fences every earlier operator.
     ///
     /// # Errors
@@ -27,7 +26,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Manage, Resource::Cluster)?;
             let action = "acquire the operator epoch";
-            match self.control(ctx, action, ControlAction::AcquireOperatorEpoch { holder }).await? {
+            match self.metadata.control(ctx, action, ControlAction::AcquireOperatorEpoch { holder }).await? {
                 ControlReply::Epoch(epoch) => Ok(epoch),
                 _ => Err(RequestError::unexpected_response(action)),
             }
@@ -45,7 +44,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let action = "read the operator epoch";
-            match self.control_query(ctx, action, ControlQuery::Operator).await? {
+            match self.metadata.control_query(ctx, action, ControlQuery::Operator).await? {
                 (ControlAnswer::Operator(epoch), _) => Ok(epoch),
                 _ => Err(RequestError::unexpected_response(action)),
             }
@@ -70,7 +69,7 @@ impl Broker {
                 }
             }
             let action = "release claims";
-            match self.control(ctx, action, ControlAction::ReleaseClaims(claims)).await? {
+            match self.metadata.control(ctx, action, ControlAction::ReleaseClaims(claims)).await? {
                 ControlReply::Released(released) => Ok(released),
                 _ => Err(RequestError::unexpected_response(action)),
             }
@@ -89,11 +88,15 @@ impl Broker {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Manage, Resource::Cluster)?;
-            if self.mirror.table().member(member).map(|m| m.role) != Some(MemberRole::Bookie) {
+            if self.metadata.mirror().table().member(member).map(|m| m.role) != Some(MemberRole::Bookie) {
                 return Err(RequestError::invalid("member", member, "the UUID of a registered bookie"));
             }
             let action = "announce a restart";
-            match self.control(ctx, action, ControlAction::AnnounceRestart { member, restarting }).await? {
+            match self
+                .metadata
+                .control(ctx, action, ControlAction::AnnounceRestart { member, restarting })
+                .await?
+            {
                 ControlReply::Done => Ok(()),
                 _ => Err(RequestError::unexpected_response(action)),
             }

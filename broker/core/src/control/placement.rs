@@ -6,7 +6,7 @@ use tidemill_meta_client::MetaTable;
 use tidemill_placement::Preference;
 use tidemill_types::{MemberRole, TopicRecord};
 
-use crate::{api::TopicOwnership, route::live_owner};
+use crate::{api::TopicOwnership, metadata::live_owner};
 
 /// Returns `None` while a partition has no owner or is moving to another broker.
 pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Option<TopicOwnership> {

@@ -8,19 +8,19 @@ use std::{
 use tidemill_meta_client::MetaTable;
 use tidemill_types::{ErrorCode, TopicControl, TopicRecord};
 
+use super::Control;
 use crate::{
     api::TopicState,
-    broker::Broker,
     error::{RequestError, quoted},
     limits::MAX_CONTROL_ITEMS,
-    route::live_owner,
+    metadata::live_owner,
     topic_config,
 };
 
 /// How long a response waits for its change to reach this broker's mirror.
 pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Broker {
+impl Control {
     /// A topic with its claim and tombstone. Ownership is reported only if there is a `table`.
     pub(super) fn topic_state(
         &self,
@@ -31,7 +31,7 @@ impl Broker {
         TopicState {
             topic: topic.clone(),
             control: control.cloned(),
-            config: topic_config::effective(&topic.config, &self.config),
+            config: topic_config::effective(&topic.config, self.node.config()),
             partitions_without_owner: table.map_or(0, |table| without_owner(topic, table)),
             brokers: table.map_or(0, |table| brokers(topic, table)),
             ownership: table.and_then(|table| super::placement::settled_ownership(topic, table)),

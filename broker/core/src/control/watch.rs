@@ -12,11 +12,10 @@ use tidemill_types::{Revision, TopicId, meta::Change};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::Control;
 use crate::{
-    access::{Permission, Resource, may_describe, require_caller},
+    access::{Permission, RequestContext, Resource, may_describe, require_caller},
     api::{TopicEvent as Event, TopicState},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
@@ -34,7 +33,7 @@ static STREAMS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| Arc::new(Semaphore::
 /// The watcher is gone.
 struct Closed;
 
-impl Broker {
+impl Control {
     /// Streams the changes of user topics after revision `from`, each with its revision, until the broker stops.
     ///
     /// # Errors
@@ -48,7 +47,7 @@ impl Broker {
             require_caller(ctx)?;
             let sees_all = may_describe(ctx, Resource::Cluster);
             if sees_all {
-                self.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
+                self.metadata.admit_admin(ctx, Permission::Describe, Resource::Cluster).await?;
             }
             // The other half is kept for the operator and administrators.
             if !sees_all && STREAMS.available_permits() <= MAX_STREAMS / 2 {
@@ -63,11 +62,11 @@ impl Broker {
                 )));
             };
             let (tx, rx) = mpsc::channel(IN_FLIGHT);
-            let broker = self.clone();
+            let control = self.clone();
             tokio::spawn(async move {
                 tokio::select! {
-                    Closed = Watcher { broker: &broker, ctx: &ctx, tx: &tx, at, shown }.run() => {}
-                    () = broker.stopping.cancelled() => {}
+                    Closed = Watcher { control: &control, ctx: &ctx, tx: &tx, at, shown }.run() => {}
+                    () = control.node.stopping().cancelled() => {}
                     () = tx.closed() => {}
                 }
                 drop(permit);
@@ -78,7 +77,7 @@ impl Broker {
 }
 
 struct Watcher<'a> {
-    broker: &'a Broker,
+    control: &'a Control,
     ctx: &'a RequestContext,
     /// The topics that were sent, unless the caller may describe all.
     shown: Option<BTreeSet<TopicId>>,
@@ -90,7 +89,7 @@ impl Watcher<'_> {
     /// Follows one member of the quorum after the other.
     async fn run(mut self) -> Closed {
         loop {
-            match self.broker.client.watch_topics(self.at).await {
+            match self.control.metadata.client().watch_topics(self.at).await {
                 Ok(mut events) => loop {
                     match events.next().await {
                         Ok(event) => {
@@ -151,8 +150,8 @@ impl Watcher<'_> {
 
     async fn reload(&mut self, revision: Revision) -> Result<(), Closed> {
         self.send(Event::Reload, Revision(0)).await?;
-        self.broker.mirror.at_least(revision).await;
-        let all: Vec<TopicId> = self.broker.mirror.table().topics().map(|t| t.id).collect();
+        self.control.metadata.mirror().at_least(revision).await;
+        let all: Vec<TopicId> = self.control.metadata.mirror().table().topics().map(|t| t.id).collect();
         self.send_topics(all, revision).await?;
         self.send(Event::Synced, revision).await
     }
@@ -160,10 +159,10 @@ impl Watcher<'_> {
     /// Sends topics as the mirror has them at this revision or later. One that it has dropped is reported as removed by
     /// a later event.
     async fn send_topics(&mut self, topics: Vec<TopicId>, revision: Revision) -> Result<(), Closed> {
-        self.broker.mirror.at_least(revision).await;
+        self.control.metadata.mirror().at_least(revision).await;
         for some in topics.chunks(STEP) {
             let states: Vec<TopicState> = {
-                let table = self.broker.mirror.table();
+                let table = self.control.metadata.mirror().table();
                 some.iter()
                     .filter_map(|id| table.topic(*id))
                     .filter(|t| {
@@ -171,7 +170,7 @@ impl Watcher<'_> {
                     })
                     .map(|t| {
                         let control = table.topic_control(t.id).map(AsRef::as_ref);
-                        self.broker.topic_state(t, control, None)
+                        self.control.topic_state(t, control, None)
                     })
                     .collect()
             };

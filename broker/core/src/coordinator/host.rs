@@ -16,19 +16,25 @@ use super::{
     machine::StateMachine,
     runner::Runner,
 };
-use crate::{broker::Broker, route::Topic};
+use crate::{
+    metadata::{Metadata, Topic},
+    node::Node,
+    ownership::Ownership,
+};
 
 /// Delay before a coordinator that stopped is loaded again.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// Keeps `coordinators` in step with the partitions of the topic `name`. `empty` creates the state to replay a log into.
 pub(crate) async fn run<M: StateMachine>(
-    broker: &Broker,
+    node: &Node,
+    metadata: &Metadata,
+    ownership: &Ownership,
     name: &str,
     coordinators: &Coordinators<M>,
     empty: impl Fn(&Topic, PartitionId) -> M,
 ) {
-    let mut owned = broker.owned.subscribe();
+    let mut owned = ownership.owned().subscribe();
     let mut tasks: JoinSet<(PartitionId, Epoch)> = JoinSet::new();
     let mut running: HashMap<PartitionId, Epoch> = HashMap::new();
     // These count as running until `restart_at`.
@@ -36,8 +42,8 @@ pub(crate) async fn run<M: StateMachine>(
     let mut restart_at: Option<Instant> = None;
     loop {
         owned.mark_unchanged();
-        if let Ok(topic) = broker.topic(name) {
-            let logs = topic.partitions().filter_map(|id| broker.owned.log(id));
+        if let Ok(topic) = metadata.topic(name) {
+            let logs = topic.partitions().filter_map(|id| ownership.owned().log(id));
             for log in logs.filter(|l| l.state() == LogState::Serving) {
                 let (id, epoch) = (log.id(), log.epoch());
                 if running.get(&id).is_some_and(|e| *e >= epoch) {
@@ -47,7 +53,7 @@ pub(crate) async fn run<M: StateMachine>(
                 let (operations, queue) = mpsc::channel(QUEUE);
                 let (stage_tx, stage) = watch::channel(Stage::Loading);
                 coordinators.insert(Handle { log: log.clone(), operations, stage });
-                let runner = Runner::new(empty(&topic, id), log, Inbox::new(queue), broker.clock.clone());
+                let runner = Runner::new(empty(&topic, id), log, Inbox::new(queue), node.clock().clone());
                 tasks.spawn(async move {
                     runner.run(stage_tx).await;
                     (id, epoch)

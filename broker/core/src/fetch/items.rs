@@ -5,14 +5,13 @@ use std::sync::Arc;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_types::{Offset, PartitionId};
 
+use super::Reads;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{FetchPartition, FetchedPartition, Isolation},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
-    route::Topic,
+    metadata::Topic,
 };
 
 /// One partition of a fetch.
@@ -32,12 +31,12 @@ pub(super) struct Reading {
 
 impl Item {
     pub(super) fn new(
-        broker: &Broker,
+        reads: &Reads,
         ctx: &RequestContext,
         request: FetchPartition,
         isolation: Isolation,
     ) -> Self {
-        Self { state: open(broker, ctx, &request), request, isolation }
+        Self { state: open(reads, ctx, &request), request, isolation }
     }
 
     /// The most bytes that this partition may return.
@@ -68,11 +67,11 @@ impl Item {
     }
 
     /// Stores the result of a read.
-    pub(super) fn store(&mut self, broker: &Broker, read: Result<ReadResult, FetchError>) {
+    pub(super) fn store(&mut self, reads: &Reads, read: Result<ReadResult, FetchError>) {
         let Ok(r) = &mut self.state else { return };
         match read {
             Ok(found) => r.found = Some(found),
-            Err(e) => self.state = Err(broker.read_error(&r.topic, r.id, &e)),
+            Err(e) => self.state = Err(reads.ownership.read_error(&r.topic, r.id, &e)),
         }
     }
 
@@ -109,9 +108,9 @@ impl Item {
     }
 }
 
-fn open(broker: &Broker, ctx: &RequestContext, request: &FetchPartition) -> Result<Reading, RequestError> {
+fn open(reads: &Reads, ctx: &RequestContext, request: &FetchPartition) -> Result<Reading, RequestError> {
     authorize(ctx, Permission::Read, Resource::Topic(&request.topic))?;
-    let topic = broker.topic(&request.topic)?.with_id(request.topic_id)?;
+    let topic = reads.metadata.topic(&request.topic)?.with_id(request.topic_id)?;
     let id = topic.partition(request.partition)?;
     if request.offset < Offset(0) {
         return Err(RequestError::invalid("offset", request.offset, "0 or above"));
@@ -120,6 +119,6 @@ fn open(broker: &Broker, ctx: &RequestContext, request: &FetchPartition) -> Resu
         let allowed = format!("0 to {}", limits::MAX_FETCH_BYTES);
         return Err(RequestError::invalid("max_bytes", request.max_bytes, &allowed));
     }
-    let log = broker.log(&topic, id, request.epoch)?;
+    let log = reads.ownership.log(&topic, id, request.epoch)?;
     Ok(Reading { topic, id, log, found: None })
 }

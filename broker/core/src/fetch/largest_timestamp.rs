@@ -5,10 +5,10 @@
 use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 
+use super::Reads;
 use crate::{
+    access::RequestContext,
     api::{FoundOffset, OffsetQuery},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
 };
@@ -45,7 +45,7 @@ impl Search {
     }
 }
 
-impl Broker {
+impl Reads {
     /// Returns, for each query, the first record with the largest timestamp in its partition, which this broker must own.
     /// The queries' `spec` is ignored.
     pub fn find_largest_timestamps<'a>(

@@ -3,11 +3,10 @@
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::OffsetSpec;
 
+use super::Reads;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{FoundOffset, OffsetQuery},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
 };
@@ -15,7 +14,7 @@ use crate::{
 /// Concurrent lookups; those by time read from bookies.
 const CONCURRENCY: usize = 32;
 
-impl Broker {
+impl Reads {
     /// Looks up offsets in partitions that this broker owns, and returns one result for each query.
     ///
     /// # Errors
@@ -39,7 +38,7 @@ impl Broker {
         query: OffsetQuery,
     ) -> Result<FoundOffset, RequestError> {
         authorize(ctx, Permission::Describe, Resource::Topic(&query.topic))?;
-        let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
+        let topic = self.metadata.topic(&query.topic)?.with_id(query.topic_id)?;
         let id = topic.partition(query.partition)?;
         if let OffsetSpec::Timestamp(ms @ ..0) = query.spec {
             return Err(RequestError::invalid(
@@ -48,11 +47,11 @@ impl Broker {
                 "milliseconds since the Unix epoch, 0 or above",
             ));
         }
-        let log = self.log(&topic, id, query.epoch)?;
+        let log = self.ownership.log(&topic, id, query.epoch)?;
         let found = log
             .list_offset_with(query.spec, query.isolation)
             .await
-            .map_err(|e| self.read_error(&topic, id, &e))?;
+            .map_err(|e| self.ownership.read_error(&topic, id, &e))?;
         Ok(FoundOffset {
             epoch: log.epoch(),
             offset: found.map(|f| f.offset),

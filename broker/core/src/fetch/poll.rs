@@ -9,12 +9,10 @@ use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use prometheus_client::metrics::gauge::Gauge;
 use tidemill_record::Limits;
 
-use super::{items::Item, read, records, room::Room};
+use super::{Reads, items::Item, read, records, room::Room};
 use crate::{
-    access::{Patience, ReadTurn},
+    access::{Patience, ReadTurn, RequestContext},
     api::{FetchRequest, FetchResponse},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
     limits,
@@ -24,7 +22,7 @@ use crate::{
 /// How often a long poll that already holds data checks whether others need its memory.
 const PRESSURE_CHECK: Duration = Duration::from_millis(500);
 
-impl Broker {
+impl Reads {
     /// Reads partitions that this broker owns, and returns one result for each in the request's order. It waits for
     /// `min_bytes` until `max_wait_ms` or the deadline passes, or the broker stops.
     ///
@@ -85,19 +83,19 @@ impl Broker {
                 done.map_err(|e| RequestError::internal("decode records", &e.to_string()))?;
             if let Some((partitions, bytes)) = decoded {
                 // Twice, because a front copies the records into its response.
-                self.response_memory.budget.try_resize(&mut room.charge, room.used + 2 * bytes);
+                self.memory.responses().budget.try_resize(&mut room.charge, room.used + 2 * bytes);
                 break (partitions, room);
             }
             // Start again with nothing held, so that two such fetches cannot wait for each other's memory.
             items = requests.into_iter().map(|p| Item::new(self, ctx, p, request.isolation)).collect();
             inflate_limit = Limits::DEFAULT.inflated;
         };
-        self.metrics.fetch_calls.inc();
-        self.metrics.fetch_bytes.inc_by(room.used as u64);
+        self.node.metrics().fetch_calls.inc();
+        self.node.metrics().fetch_bytes.inc_by(room.used as u64);
         let charge = if room.used == 0 {
             ResponseCharge::default()
         } else {
-            self.response_memory.hand_over(ctx, room.charge)
+            self.memory.responses().hand_over(ctx, room.charge)
         };
         Ok(FetchResponse { partitions, charge })
     }
@@ -128,7 +126,7 @@ impl Broker {
                 return Err(RequestError::deadline());
             }
             if let Some(bytes) = room.take_shortfall() {
-                let charge = ctx.deadline.bound(self.response_memory.wait_for(bytes)).await;
+                let charge = ctx.deadline.bound(self.memory.responses().wait_for(bytes)).await;
                 let why = "the broker has no memory for more fetch responses";
                 room.prepay(charge.map_err(|_| RequestError::overloaded(why))?);
                 continue;
@@ -137,13 +135,13 @@ impl Broker {
                 || room.full
                 || items.iter().any(Item::is_urgent)
                 || wait.passed()
-                || self.stopping.is_cancelled()
+                || self.node.stopping().is_cancelled()
                 // A response that waits for more data must not keep others from their memory.
-                || (room.used > 0 && self.response_memory.budget.is_exhausted())
+                || (room.used > 0 && self.memory.responses().budget.is_exhausted())
             {
                 return Ok(());
             }
-            let _waiting = Waiting::new(&self.metrics.fetch_waiting);
+            let _waiting = Waiting::new(&self.node.metrics().fetch_waiting);
             if room.used == 0 {
                 room.release();
             }
@@ -169,7 +167,7 @@ impl Broker {
         tokio::select! {
             _ = changes.next() => true,
             () = wait.wait() => true,
-            () = self.stopping.cancelled() => false,
+            () = self.node.stopping().cancelled() => false,
         }
     }
 }

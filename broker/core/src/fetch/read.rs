@@ -2,15 +2,14 @@
 
 use futures::{StreamExt, stream::FuturesOrdered};
 
-use super::{items::Item, room::Room, share};
-use crate::broker::Broker;
+use super::{Reads, items::Item, room::Room, share};
 
 /// Concurrent reads; catch-up reads wait for bookies.
 const CONCURRENCY: usize = 16;
 
 /// Reads every partition that is waiting, beginning with number `start`. Each gets an even share of what is left; what one
 /// does not use goes to those after it.
-pub(super) async fn round(broker: &Broker, items: &mut [Item], start: usize, room: &mut Room) {
+pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room: &mut Room) {
     let n = items.len();
     let order: Vec<usize> = (0..n).map(|i| (start + i) % n).filter(|i| items[*i].is_waiting()).collect();
     let (mut at, mut largest) = (0, 0);
@@ -23,22 +22,22 @@ pub(super) async fn round(broker: &Broker, items: &mut [Item], start: usize, roo
         }
         let group = &order[at..order.len().min(at + count)];
         let share = share::next(room.left, order.len() - at, usize::MAX);
-        let mut reads = FuturesOrdered::new();
+        let mut pending = FuturesOrdered::new();
         for &i in group {
             let Ok(r) = &items[i].state else { continue };
             let (log, offset, max) =
                 (r.log.clone(), items[i].request.offset, share.min(items[i].limit()).max(1));
             let isolation = items[i].isolation;
-            reads.push_back(async move { (i, log.read_with(offset, max, isolation).await) });
+            pending.push_back(async move { (i, log.read_with(offset, max, isolation).await) });
         }
-        let found: Vec<_> = reads.collect().await;
+        let found: Vec<_> = pending.collect().await;
         for (i, read) in found {
             let read = read.map(|mut r| {
                 largest = largest.max(r.batches.iter().map(|b| b.bytes.len()).sum());
-                room.admit(&broker.response_memory.budget, &mut r);
+                room.admit(&reads.memory.responses().budget, &mut r);
                 r
             });
-            items[i].store(broker, read);
+            items[i].store(reads, read);
         }
         at += group.len();
     }

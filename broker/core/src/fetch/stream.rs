@@ -7,11 +7,10 @@ use futures::{StreamExt, future::BoxFuture, stream::BoxStream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::Reads;
 use crate::{
-    access::Patience,
+    access::{Patience, RequestContext},
     api::{FetchRequest, FetchResponse, FetchStreamRequest, FetchStreamResponse, FetchedPartition, Record},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
     limits,
@@ -20,7 +19,7 @@ use crate::{
 type Requests = BoxStream<'static, Result<FetchStreamRequest, RequestError>>;
 type Responses = mpsc::Sender<Result<FetchStreamResponse, RequestError>>;
 
-impl Broker {
+impl Reads {
     /// Serves a fetch stream until the result is dropped or the broker stops. After `requests` ends, it continues until the
     /// credit is used up. An error in `requests` ends the stream with that error.
     pub fn fetch_stream(
@@ -30,9 +29,9 @@ impl Broker {
     ) -> ReceiverStream<Result<FetchStreamResponse, RequestError>> {
         // The next response is read only after the transport has taken the previous one.
         let (tx, rx) = mpsc::channel(1);
-        let (broker, ctx) = (self.clone(), ctx.with_deadline(Deadline::NONE));
+        let (reads, ctx) = (self.clone(), ctx.with_deadline(Deadline::NONE));
         tokio::spawn(async move {
-            if let Err(error) = serve(&broker, &ctx, requests, &tx).await {
+            if let Err(error) = serve(&reads, &ctx, requests, &tx).await {
                 let _gone = tx.send(Err(error)).await;
             }
         });
@@ -41,7 +40,7 @@ impl Broker {
 }
 
 async fn serve(
-    broker: &Broker,
+    reads: &Reads,
     ctx: &RequestContext,
     mut requests: Requests,
     tx: &Responses,
@@ -53,7 +52,7 @@ async fn serve(
         if in_progress.is_none()
             && let Some(request) = cursor.next_fetch()
         {
-            in_progress = Some(Box::pin(broker.fetch_paced(ctx, request, Patience::Unlimited)));
+            in_progress = Some(Box::pin(reads.fetch_paced(ctx, request, Patience::Unlimited)));
         }
         if in_progress.is_none() && !more {
             return Ok(());
@@ -65,7 +64,7 @@ async fn serve(
             }
         };
         tokio::select! {
-            () = broker.stopping.cancelled() => return Err(RequestError::stopping()),
+            () = reads.node.stopping().cancelled() => return Err(RequestError::stopping()),
             () = tx.closed() => return Ok(()),
             request = requests.next(), if more => match request {
                 Some(request) => {

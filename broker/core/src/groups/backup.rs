@@ -1,6 +1,6 @@
 //! Saves committed offsets for the bucket's catalog, and stores them again after a restore.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, Effects, Reset};
@@ -9,21 +9,19 @@ use tidemill_types::{
     restore::{GroupOffsets, SavedOffset},
 };
 
-use super::machine::GroupMachine;
+use super::{Groups, machine::GroupMachine};
 use crate::{
-    access::{Permission, Resource, authorize},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize},
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 /// Longest wait for a coordinator.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Broker {
+impl Groups {
     /// The committed offsets of all groups in one partition of the offsets topic. The request is forwarded to its owner.
     ///
     /// # Errors
@@ -36,10 +34,10 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
-            let topic = self.topic(OFFSETS_TOPIC)?;
+            let topic = self.metadata.topic(OFFSETS_TOPIC)?;
             let id = topic.partition(partition)?;
-            if let Some(owner) = self.forward_to(ctx, id) {
-                return self.peers.export_offsets(ctx, &owner, partition).await;
+            if let Some(owner) = self.ownership.forward_to(ctx, id) {
+                return self.router.peers().export_offsets(ctx, &owner, partition).await;
             }
             self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
         })
@@ -78,10 +76,20 @@ impl Broker {
 
     /// Fails while a group's restored offsets are not stored yet.
     pub(super) fn check_restored(&self, group: &GroupName) -> Result<(), RequestError> {
-        if self.bucket.as_ref().is_some_and(|bucket| bucket.pending_groups.lock().contains(group)) {
+        if self.restoring.lock().contains(group) {
             return Err(RequestError::not_ready("the group's committed offsets are being restored"));
         }
         Ok(())
+    }
+
+    /// Whether any group still waits for its restored offsets.
+    pub(crate) fn is_restoring(&self) -> bool {
+        !self.restoring.lock().is_empty()
+    }
+
+    /// Replaces the set of groups that wait for their restored offsets.
+    pub(crate) fn set_restoring(&self, groups: BTreeSet<GroupName>) {
+        *self.restoring.lock() = groups;
     }
 
     async fn local_coordinator(
@@ -90,8 +98,8 @@ impl Broker {
         id: PartitionId,
         deadline: Deadline,
     ) -> Result<Handle<GroupMachine>, RequestError> {
-        let log = self.ready_log(topic, id, Epoch(0), deadline).await?;
-        self.groups.coordinators.get(&log, &name_of(topic, id), deadline).await
+        let log = self.ownership.ready_log(topic, id, Epoch(0), deadline).await?;
+        self.coordinators.get(&log, &name_of(topic, id), deadline).await
     }
 }
 

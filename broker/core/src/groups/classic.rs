@@ -10,11 +10,9 @@ use tidemill_group::{
 };
 use tidemill_types::{Assignor, GroupName, PartitionId};
 
-use super::{grants::authorize_subscription, machine::GroupMachine};
+use super::{Groups, grants::authorize_subscription, machine::GroupMachine};
 use crate::{
-    access::{Permission, Resource, authorize, may_describe, require_caller},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     coordinator::handle::Handle,
     error::RequestError,
 };
@@ -66,7 +64,7 @@ async fn apply<T: Send + 'static>(
     coordinator.apply(ctx.deadline, apply).await
 }
 
-impl Broker {
+impl Groups {
     async fn classic_coordinator(
         &self,
         ctx: &RequestContext,
@@ -90,7 +88,7 @@ impl Broker {
         Box::pin(async move {
             let who = join.who.clone();
             // Classic records need the same feature level as listeners.
-            self.listeners_advertised(ctx.deadline).await?;
+            self.listeners.listeners_advertised(ctx.deadline).await?;
             let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
             let replaced = match apply(&coordinator, ctx, |c, now| c.classic_join(join, now)).await? {
                 Ok(replaced) => replaced,
@@ -203,7 +201,7 @@ impl Broker {
     ) -> BoxFuture<'a, GroupResult<Vec<Result<CommitDone, GroupError>>>> {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Read, &who.group).await?;
-            self.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
+            self.metadata.authorize_partitions(ctx, offsets.iter().map(|(id, _)| *id))?;
             let commit = move |c: &mut Coordinator, now| match generation {
                 Some(generation) => c.classic_commit(who, generation, offsets, now),
                 None => c.commit(Commit { group: who.group, member: None, number: 0, offsets }, now),
@@ -224,7 +222,7 @@ impl Broker {
     ) -> BoxFuture<'a, GroupResult<Vec<bool>>> {
         Box::pin(async move {
             let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
-            self.authorize_partitions(ctx, partitions.iter().copied())?;
+            self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
             apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
         })
     }
@@ -269,7 +267,7 @@ impl Broker {
                     .filter_map(|(name, _)| Some(GroupStatus::of(name, m.groups.describe(name)?)))
                     .collect()
             };
-            let coordinators = self.groups.coordinators.all();
+            let coordinators = self.coordinators.all();
             let lists =
                 futures::future::try_join_all(coordinators.iter().map(|(_, c)| c.query(ctx.deadline, read)))
                     .await?;

@@ -5,17 +5,15 @@ use tidemill_group::{Commit, CommitDone, Committed, GroupError, MemberId};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId};
 
-use super::find::group_error;
+use super::{Groups, find::group_error};
 use crate::{
-    access::{Permission, Resource, authorize, may_describe},
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
     api::{CommitRequest, FetchedOffset, Isolation, PartitionRef},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
     limits::MAX_GROUP_PARTITIONS,
 };
 
-impl Broker {
+impl Groups {
     /// Commits offsets for a group that this broker coordinates, and returns one result for each.
     ///
     /// # Errors
@@ -109,8 +107,10 @@ impl Broker {
         if partitions.is_empty() {
             // Offsets of deleted topics are left out.
             let named = |(id, committed): (PartitionId, _)| {
-                let topic =
-                    self.live_topic_name(id.topic).filter(|name| may_describe(ctx, Resource::Topic(name)))?;
+                let topic = self
+                    .metadata
+                    .live_topic_name(id.topic)
+                    .filter(|name| may_describe(ctx, Resource::Topic(name)))?;
                 Some(FetchedOffset { topic, partition: id.index, result: Ok((id.topic, committed)) })
             };
             return Ok(found.filter_map(named).collect());
@@ -135,7 +135,7 @@ impl Broker {
         p: &PartitionRef,
     ) -> Result<PartitionId, RequestError> {
         authorize(ctx, permission, Resource::Topic(&p.topic))?;
-        let topic = self.topic(&p.topic)?;
+        let topic = self.metadata.topic(&p.topic)?;
         if let Some(id) = p.topic_id.filter(|id| *id != topic.id) {
             let why = format!("topic {} was re-created: its id is {}, not {id}", quoted(&p.topic), topic.id);
             return Err(RequestError::new(ErrorCode::UnknownTopic, why));
@@ -159,11 +159,11 @@ impl Broker {
             .iter()
             .enumerate()
             .filter_map(|(i, id)| Some((i, (*id.as_ref().ok()?, OffsetSpec::Latest))))
-            .filter(|(i, (id, _))| self.groups.known_end(*id).is_none_or(|end| offsets[*i].1.offset > end.0))
+            .filter(|(i, (id, _))| self.reads.known_end(*id).is_none_or(|end| offsets[*i].1.offset > end.0))
             .unzip();
         for (i, end) in unproven
             .into_iter()
-            .zip(self.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await)
+            .zip(self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await)
         {
             let (p, Committed { offset, .. }) = &offsets[i];
             match end {

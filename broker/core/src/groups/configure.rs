@@ -6,47 +6,35 @@ use tidemill_types::{
     meta::{Answer, Command, Query, Rejection, Reply},
 };
 
+use super::Groups;
 use crate::{
-    access::{Permission, Resource, authorize},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
 };
 
-impl Broker {
-    /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
-    /// removal. With `version`, it succeeds only if that is the current one.
-    ///
-    /// # Errors
-    /// `CONFLICT`, an invalid setting or a change of mode, or `UNKNOWN_GROUP` if there is nothing to remove.
-    pub fn configure_group<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
+impl Groups {
+    /// Stores a configuration that the caller has authorized and validated, or removes it.
+    pub(crate) async fn store_group_config(
+        &self,
+        ctx: &RequestContext,
         name: GroupName,
         version: Option<Version>,
         config: Option<GroupConfig>,
-    ) -> BoxFuture<'a, Result<Version, RequestError>> {
-        Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
-            if let Some(config) = &config {
-                self.check_group_config(ctx, &name, config).await?;
+    ) -> Result<Version, RequestError> {
+        let action = format!("configure group {name}");
+        let command = match config {
+            Some(config) => Command::ConfigureGroup { name, version, config },
+            None => Command::RemoveGroup { name, version },
+        };
+        match self.metadata.try_propose(ctx, &action, command).await? {
+            Ok(Reply::Group(g)) => Ok(g.version),
+            Ok(Reply::Done) => Ok(Version(0)),
+            Ok(_) => Err(RequestError::unexpected_response(&action)),
+            Err(Rejection::NotFound { .. }) => {
+                Err(RequestError::new(ErrorCode::UnknownGroup, format!("{action}: it has no configuration")))
             }
-            let action = format!("configure group {name}");
-            let command = match config {
-                Some(config) => Command::ConfigureGroup { name, version, config },
-                None => Command::RemoveGroup { name, version },
-            };
-            match self.try_propose(ctx, &action, command).await? {
-                Ok(Reply::Group(g)) => Ok(g.version),
-                Ok(Reply::Done) => Ok(Version(0)),
-                Ok(_) => Err(RequestError::unexpected_response(&action)),
-                Err(Rejection::NotFound { .. }) => Err(RequestError::new(
-                    ErrorCode::UnknownGroup,
-                    format!("{action}: it has no configuration"),
-                )),
-                Err(r) => Err(RequestError::rejected(&action, &r)),
-            }
-        })
+            Err(r) => Err(RequestError::rejected(&action, &r)),
+        }
     }
 
     /// Returns a group's configuration, if it has one. The read is linearizable.
@@ -60,7 +48,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Option<GroupRecord>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
-            match self.read(ctx, Query::Group(name.clone())).await? {
+            match self.metadata.read(ctx, Query::Group(name.clone())).await? {
                 Answer::Group(record) => Ok(record),
                 _ => Err(RequestError::unexpected_response(&format!("read group {name}"))),
             }
@@ -70,7 +58,7 @@ impl Broker {
     /// Applies `desired`, keeping the timeouts, the retention, the last reset and the opaque settings where it leaves them unset.
     /// Returns the
     /// version and whether anything changed. A concurrent change gives `CONFLICT`, which the caller can retry.
-    pub(super) async fn merge_group_config(
+    pub(crate) async fn merge_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
@@ -98,20 +86,21 @@ impl Broker {
         }
         let action = format!("configure group {name}");
         let command = Command::ConfigureGroup { name: name.clone(), version: Some(version), config };
-        match self.propose(ctx, &action, command).await? {
+        match self.metadata.propose(ctx, &action, command).await? {
             Reply::Group(g) => Ok((g.version, true)),
             _ => Err(RequestError::unexpected_response(&action)),
         }
     }
 
     /// Removes a group's configuration if it has one.
-    pub(super) async fn remove_group_config(
+    pub(crate) async fn remove_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
     ) -> Result<(), RequestError> {
         let action = format!("remove the configuration of group {name}");
         match self
+            .metadata
             .try_propose(ctx, &action, Command::RemoveGroup { name: name.clone(), version: None })
             .await?
         {

@@ -6,16 +6,14 @@ use futures::future::BoxFuture;
 use tidemill_group::{GroupError, GroupState, MemberId, Summary};
 use tidemill_types::{GroupName, PartitionId, StartAt};
 
-use super::{find::group_error, lag::partition_lag, machine::GroupMachine};
+use super::{Groups, find::group_error, lag::partition_lag, machine::GroupMachine};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{GroupDescription, PartitionProgress},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
-impl Broker {
+impl Groups {
     /// Describes a group that this broker coordinates.
     ///
     /// # Errors
@@ -44,7 +42,7 @@ impl Broker {
                 },
             };
             self.redact_group(ctx, &mut state);
-            tracked.retain(|p| self.shows_topic(ctx, p.topic));
+            tracked.retain(|p| self.metadata.shows_topic(ctx, p.topic));
             let summary = Summary {
                 name: group.clone(),
                 epoch: state.epoch,
@@ -71,8 +69,8 @@ impl Broker {
             holders.extend(member.assigned.keys().chain(member.revoking.keys()).map(|p| (*p, id)));
         }
         let (ids, topics): (Vec<PartitionId>, Vec<String>) =
-            tracked.into_iter().filter_map(|p| Some((p, self.live_topic_name(p.topic)?))).unzip();
-        let ranges = self.partition_ranges(ctx, &ids).await;
+            tracked.into_iter().filter_map(|p| Some((p, self.metadata.live_topic_name(p.topic)?))).unzip();
+        let ranges = self.reads.partition_ranges(ctx, &ids).await;
         let one = |((id, topic), range): ((PartitionId, String), Result<_, RequestError>)| {
             let (committed, log) = (state.offsets.get(&id).cloned(), range.ok());
             let offset = committed.as_ref().map(|c| c.offset);

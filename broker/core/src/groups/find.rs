@@ -7,25 +7,24 @@ use tidemill_group::{Coordinator, GroupError, Now, Outcome};
 use tidemill_types::{Epoch, GroupName, PartitionId};
 
 use super::{
+    Groups,
     machine::{GroupMachine, partition_index},
     offsets_topic,
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::CoordinatorInfo,
-    broker::Broker,
-    context::RequestContext,
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
+    metadata::{Topic, live_owner, name_of},
     names::address,
-    route::{Topic, live_owner, name_of},
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Broker {
+impl Groups {
     /// Returns the broker that coordinates a group.
     ///
     /// # Errors
@@ -40,13 +39,13 @@ impl Broker {
             let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
             let (topic, id) = self.offsets_partition(group, deadline).await?;
             let find = || {
-                let table = self.mirror.table();
+                let table = self.metadata.mirror().table();
                 let partition = table.partition(id)?;
                 let owner = live_owner(partition, &table)?;
                 let (address, name) = (address(&owner.endpoint), owner.name.clone());
                 Some(CoordinatorInfo { address, name, partition: id.index, epoch: partition.epoch })
             };
-            self.wait_until(deadline, || find().is_some()).await;
+            self.metadata.wait_until(deadline, || find().is_some()).await;
             find().ok_or_else(|| RequestError::no_owner(&name_of(&topic, id)))
         })
     }
@@ -71,8 +70,8 @@ impl Broker {
         self.check_restored(group)?;
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, id) = self.offsets_partition(group, deadline).await?;
-        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
-        self.groups.coordinators.get(&log, &name_of(&topic, id), deadline).await
+        let log = self.ownership.ready_log(&topic, id, Epoch(0), deadline).await?;
+        self.coordinators.get(&log, &name_of(&topic, id), deadline).await
     }
 
     /// Runs an operation on a group that this broker coordinates.

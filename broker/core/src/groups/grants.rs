@@ -10,11 +10,9 @@ use tidemill_types::{
     user::{Grant, ResourceKind},
 };
 
-use super::find::group_error;
+use super::{Groups, find::group_error};
 use crate::{
-    access::{Permission, Resource, authorize, may_describe, permits},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize, may_describe, permits},
     error::RequestError,
 };
 
@@ -50,11 +48,11 @@ pub(super) fn authorize_heartbeat(ctx: &RequestContext, beat: &mut Heartbeat) ->
     authorize_subscription(ctx, &beat.group, topics, pattern.flatten())
 }
 
-impl Broker {
+impl Groups {
     /// The assignment without the topics that the caller may not describe.
     pub(super) fn visible_assignment(&self, ctx: &RequestContext, mut assignment: Assignment) -> Assignment {
-        assignment.assigned.retain(|(p, _)| self.shows_topic(ctx, p.topic));
-        assignment.revoking.retain(|(p, _)| self.shows_topic(ctx, p.topic));
+        assignment.assigned.retain(|(p, _)| self.metadata.shows_topic(ctx, p.topic));
+        assignment.revoking.retain(|(p, _)| self.metadata.shows_topic(ctx, p.topic));
         assignment
     }
 
@@ -64,15 +62,15 @@ impl Broker {
         if let Some(pattern) = &mut member.subscription.pattern {
             pattern.truncate(unscoped_pattern(pattern).len());
         }
-        member.target.retain(|p| self.shows_topic(ctx, p.topic));
-        member.assigned.retain(|p, _| self.shows_topic(ctx, p.topic));
-        member.revoking.retain(|p, _| self.shows_topic(ctx, p.topic));
+        member.target.retain(|p| self.metadata.shows_topic(ctx, p.topic));
+        member.assigned.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
+        member.revoking.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
     }
 
     /// As [`Self::redact_member`].
     pub(super) fn redact_group(&self, ctx: &RequestContext, state: &mut GroupState) {
         state.members.values_mut().for_each(|member| self.redact_member(ctx, member));
-        state.offsets.retain(|p, _| self.shows_topic(ctx, p.topic));
+        state.offsets.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
         state.declared.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
     }
 }

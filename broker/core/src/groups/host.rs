@@ -7,21 +7,22 @@ use tidemill_types::OFFSETS_TOPIC;
 use tokio::sync::watch;
 
 use super::{
+    Groups,
     machine::{Environment, GroupMachine},
     view::{View, affects_view},
 };
-use crate::{broker::Broker, coordinator, route::Topic};
+use crate::{coordinator, metadata::Topic};
 
 /// Runs until the broker stops.
-pub(crate) async fn run(broker: Arc<Broker>) {
-    let mut events = broker.mirror.events();
-    let (current, view) = watch::channel(View::of(&broker.mirror.table()));
+pub(crate) async fn run(groups: Arc<Groups>) {
+    let mut events = groups.metadata.mirror().events();
+    let (current, view) = watch::channel(View::of(&groups.metadata.mirror().table()));
     let follow = async {
         while let Some(event) = events.next().await {
             if affects_view(&event) {
                 // Building a view visits every topic and group, and it includes all changes that have arrived.
                 while events.next().now_or_never().flatten().is_some() {}
-                let new = View::of(&broker.mirror.table());
+                let new = View::of(&groups.metadata.mirror().table());
                 current.send_if_modified(|view| {
                     let changed = view.topics != new.topics || view.configs != new.configs;
                     *view = new;
@@ -32,15 +33,15 @@ pub(crate) async fn run(broker: Arc<Broker>) {
     };
     let env = Environment {
         view,
-        mirror: broker.mirror.clone(),
-        logs: broker.logs.clone(),
-        metrics: broker.metrics.clone(),
+        mirror: groups.metadata.mirror().clone(),
+        logs: groups.ownership.logs().clone(),
+        metrics: groups.node.metrics().clone(),
     };
     let empty = |topic: &Topic, id| GroupMachine::new(env.clone(), id, topic.count);
     tokio::select! {
         // The view is brought up to date before a coordinator starts.
         biased;
         () = follow => {}
-        () = coordinator::host::run(&broker, OFFSETS_TOPIC, &broker.groups.coordinators, empty) => {}
+        () = coordinator::host::run(&groups.node, &groups.metadata, &groups.ownership, OFFSETS_TOPIC, &groups.coordinators, empty) => {}
     }
 }

@@ -12,8 +12,8 @@ use std::{
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
 use tidemill_types::{GroupName, Offset, PartitionId, StartAt};
 
-use super::machine::GroupMachine;
-use crate::{broker::Broker, context::RequestContext, deadline::Deadline, metrics::lag::LagLabels};
+use super::{Groups, machine::GroupMachine};
+use crate::{access::RequestContext, deadline::Deadline, metrics::lag::LagLabels};
 
 /// How often the metric is updated.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -24,23 +24,23 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 type Key = (GroupName, PartitionId);
 
 /// Updates the metric for the groups that this broker coordinates, until it stops.
-pub(crate) async fn watch(broker: Arc<Broker>) {
+pub(crate) async fn watch(groups: Arc<Groups>) {
     let mut ticks = tokio::time::interval(INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        update(&broker).await;
+        update(&groups).await;
     }
 }
 
-async fn update(broker: &Broker) {
-    let most = usize::try_from(broker.config.group_lag_series).unwrap_or(usize::MAX);
+async fn update(groups: &Groups) {
+    let most = usize::try_from(groups.node.config().group_lag_series).unwrap_or(usize::MAX);
     if most == 0 {
         return;
     }
     let mut committed: BTreeMap<Key, Option<i64>> = BTreeMap::new();
     let mut omitted = 0;
-    for (_, handle) in broker.groups.coordinators.all().into_iter().filter(|(_, h)| h.is_serving()) {
+    for (_, handle) in groups.coordinators.all().into_iter().filter(|(_, h)| h.is_serving()) {
         let found = handle.query(Deadline::within(TIMEOUT), move |m| first_offsets(m, most)).await;
         // The coordinator is moving. Its new owner exports these groups.
         let Ok((offsets, more)) = found else { continue };
@@ -54,24 +54,24 @@ async fn update(broker: &Broker) {
     let ids: Vec<PartitionId> =
         committed.keys().map(|(_, p)| *p).collect::<BTreeSet<_>>().into_iter().collect();
     let ctx = RequestContext::system(Deadline::within(TIMEOUT));
-    let found = broker.partition_ranges(&ctx, &ids).await;
+    let found = groups.reads.partition_ranges(&ctx, &ids).await;
     let ranges: BTreeMap<_, _> =
         ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();
     // A partition whose owner did not respond has no series: a wrong figure is worse than none.
     let series = committed.into_iter().filter_map(|((group, p), offset)| {
-        let (range, topic) = (ranges.get(&p)?, broker.topic_name_of(p.topic)?);
+        let (range, topic) = (ranges.get(&p)?, groups.metadata.topic_name_of(p.topic)?);
         Some((
             LagLabels { group: group.to_string(), topic, partition: p.index },
-            partition_lag(offset, broker.start_of(&group), *range),
+            partition_lag(offset, groups.start_of(&group), *range),
         ))
     });
-    broker.metrics.lag.replace(series.collect(), omitted);
+    groups.node.metrics().lag.replace(series.collect(), omitted);
 }
 
-impl Broker {
+impl Groups {
     /// Where a group is configured to start in a partition without a commit.
     pub(super) fn start_of(&self, group: &GroupName) -> Option<StartAt> {
-        self.mirror.table().group(group).and_then(|g| g.config.start_at)
+        self.metadata.mirror().table().group(group).and_then(|g| g.config.start_at)
     }
 }
 

@@ -2,15 +2,14 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use futures::{future::BoxFuture, future::join_all};
+use futures::future::{BoxFuture, join_all};
 use tidemill_group::Summary;
-use tidemill_types::{MemberRole, OFFSETS_TOPIC};
+use tidemill_types::OFFSETS_TOPIC;
 
+use super::Groups;
 use crate::{
-    access::{Resource, may_describe, require_caller},
+    access::{RequestContext, Resource, may_describe, require_caller},
     api::{GroupList, GroupListing},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     names::address,
 };
@@ -18,7 +17,7 @@ use crate::{
 /// Timeout for all coordinators together.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-impl Broker {
+impl Groups {
     /// Lists all groups, or only this broker's if the request was forwarded. Coordinators that do not respond are named in
     /// [`GroupList::missing`].
     ///
@@ -32,10 +31,10 @@ impl Broker {
             require_caller(ctx)?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
             // The offsets topic is created with the first group.
-            let Ok(topic) = self.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
+            let Ok(topic) = self.metadata.topic(OFFSETS_TOPIC) else { return Ok(GroupList::default()) };
             let mut missing: BTreeSet<u32> = (0..topic.count.get()).collect();
             let mut groups = Vec::new();
-            for (index, handle) in self.groups.coordinators.all() {
+            for (index, handle) in self.coordinators.all() {
                 let Ok(own) = handle.query(ctx.deadline, |m| m.groups.list().collect::<Vec<_>>()).await
                 else {
                     continue;
@@ -43,9 +42,11 @@ impl Broker {
                 missing.remove(&index);
                 groups.extend(own.into_iter().map(|summary| self.listing(summary)));
             }
-            let others = if ctx.forwarded { Vec::new() } else { self.other_brokers() };
-            for list in
-                join_all(others.iter().map(|o| self.peers.list_groups(ctx, o))).await.into_iter().flatten()
+            let others = if ctx.forwarded { Vec::new() } else { self.metadata.other_brokers() };
+            for list in join_all(others.iter().map(|o| self.router.peers().list_groups(ctx, o)))
+                .await
+                .into_iter()
+                .flatten()
             {
                 let lacks: BTreeSet<u32> = list.missing.into_iter().collect();
                 missing.retain(|index| lacks.contains(index));
@@ -58,17 +59,15 @@ impl Broker {
         })
     }
 
-    pub(crate) fn other_brokers(&self) -> Vec<String> {
-        let table = self.mirror.table();
-        let live =
-            table.members_of(MemberRole::Broker).filter(|m| m.session.is_some() && m.id != self.member);
-        live.map(|m| address(&m.endpoint)).collect()
-    }
-
     /// A group that this broker coordinates.
     pub(super) fn listing(&self, summary: Summary) -> GroupListing {
-        let coordinator =
-            self.mirror.table().member(self.member).map(|m| address(&m.endpoint)).unwrap_or_default();
+        let coordinator = self
+            .metadata
+            .mirror()
+            .table()
+            .member(self.node.member())
+            .map(|m| address(&m.endpoint))
+            .unwrap_or_default();
         GroupListing { summary, coordinator }
     }
 }

@@ -4,11 +4,12 @@ use futures::future::BoxFuture;
 use tidemill_group::{Assignment, Heartbeat, Join, Leave};
 use tidemill_runtime::defaults;
 
-use super::grants::{authorize_heartbeat, authorize_subscription};
+use super::{
+    Groups,
+    grants::{authorize_heartbeat, authorize_subscription},
+};
 use crate::{
-    access::{Permission, Resource, authorize},
-    broker::Broker,
-    context::RequestContext,
+    access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
 };
 
@@ -42,7 +43,7 @@ pub fn heartbeat_interval_ms(assignment: &Assignment) -> u32 {
     usual.min(assignment.session_ms / 3).max(1)
 }
 
-impl Broker {
+impl Groups {
     /// Adds a member to a group that this broker coordinates. An empty member id gets a generated one.
     ///
     /// # Errors

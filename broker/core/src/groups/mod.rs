@@ -13,13 +13,58 @@ pub(crate) mod lag;
 mod list;
 mod machine;
 pub(crate) mod members;
-pub(crate) mod offsets_topic;
-mod partition_offsets;
+mod offsets_topic;
 mod records;
 mod reset;
 mod routed;
 mod staging;
-pub(crate) mod state;
 mod subscribe;
 mod usage;
 mod view;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use parking_lot::Mutex;
+use tidemill_types::GroupName;
+
+use self::machine::GroupMachine;
+use crate::{
+    coordinator::handle::Coordinators, fetch::Reads, listeners::Directory, metadata::Metadata, node::Node,
+    ownership::Ownership, routing::Router,
+};
+
+/// Consumer groups: their members, their committed offsets and their coordinators on this broker.
+pub struct Groups {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    listeners: Arc<Directory>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    reads: Arc<Reads>,
+    coordinators: Coordinators<GroupMachine>,
+    /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
+    restoring: Mutex<BTreeSet<GroupName>>,
+}
+
+impl Groups {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        listeners: Arc<Directory>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        reads: Arc<Reads>,
+        restoring: BTreeSet<GroupName>,
+    ) -> Self {
+        Self {
+            coordinators: Coordinators::default(),
+            restoring: Mutex::new(restoring),
+            node,
+            metadata,
+            listeners,
+            ownership,
+            router,
+            reads,
+        }
+    }
+}

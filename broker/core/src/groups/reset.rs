@@ -7,12 +7,10 @@ use tidemill_group::{Committed, GroupError, Reset, ResetOutcome};
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
-use super::find::group_error;
+use super::{Groups, find::group_error};
 use crate::{
-    access::{Permission, Resource, authorize, permits},
+    access::{Permission, RequestContext, Resource, authorize, permits},
     api::{OffsetChange, PartitionRef, ResetRequest, ResetResult, ResetTarget},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
 };
@@ -28,7 +26,7 @@ pub(super) fn permission(ctx: &RequestContext, r: &ResetRequest) -> Permission {
     if manages { Permission::Manage } else { Permission::Read }
 }
 
-impl Broker {
+impl Groups {
     /// Plans a reset of a group that this broker coordinates, and applies it if the request says so.
     ///
     /// # Errors
@@ -39,7 +37,7 @@ impl Broker {
         r: ResetRequest,
     ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
+            self.metadata.admit_admin(ctx, permission(ctx, &r), Resource::Group(r.group.as_str())).await?;
             for topic in &r.topics {
                 authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             }
@@ -74,7 +72,7 @@ impl Broker {
                 }
             }
             let change = |(p, new): (&PartitionId, &Option<Committed>)| OffsetChange {
-                topic: self.live_topic_name(p.topic).unwrap_or_default(),
+                topic: self.metadata.live_topic_name(p.topic).unwrap_or_default(),
                 partition: p.index,
                 from: before.get(p).map(|c| c.offset),
                 to: new.as_ref().map(|c| c.offset),
@@ -116,7 +114,7 @@ impl Broker {
             }
             ResetTarget::Offset(offset) => {
                 let ids = self.reset_partitions(ctx, r, before)?;
-                let ranges = self.partition_ranges(ctx, &ids).await.into_iter();
+                let ranges = self.reads.partition_ranges(ctx, &ids).await.into_iter();
                 return plan(
                     ids,
                     ranges.map(|range| range.map(|(start, end)| Offset(offset).max(start).min(end))),
@@ -128,7 +126,7 @@ impl Broker {
         };
         let ids = self.reset_partitions(ctx, r, before)?;
         let queries: Vec<_> = ids.iter().map(|id| (*id, spec)).collect();
-        plan(ids, self.partition_offsets(ctx, &queries).await.into_iter())
+        plan(ids, self.reads.partition_offsets(ctx, &queries).await.into_iter())
     }
 
     async fn plan_exact(
@@ -170,13 +168,13 @@ impl Broker {
                 ));
             }
             let all: Vec<_> =
-                before.keys().filter(|p| self.live_topic_name(p.topic).is_some()).copied().collect();
-            self.authorize_partitions(ctx, all.iter().copied())?;
+                before.keys().filter(|p| self.metadata.live_topic_name(p.topic).is_some()).copied().collect();
+            self.metadata.authorize_partitions(ctx, all.iter().copied())?;
             return Ok(all);
         }
         let mut selected = BTreeSet::new();
         for name in &r.topics {
-            let topic = self.topic(name)?;
+            let topic = self.metadata.topic(name)?;
             if r.partitions.is_empty() {
                 selected.extend(topic.partitions());
             }

@@ -1,18 +1,34 @@
 //! Group operations through any broker, for fronts whose clients cannot find the coordinator themselves.
 
-use futures::future::BoxFuture;
-use tidemill_types::GroupName;
+use std::time::Duration;
 
+use futures::future::BoxFuture;
+use tidemill_types::{ErrorCode, GroupName, PartitionId};
+
+use super::Groups;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{GroupOverview, ResetRequest, ResetResult},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    messages::forward::{Target, while_owner},
+    routing::Target,
 };
 
-impl Broker {
+/// How long a request waits for the offsets topic to be created.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Groups {
+    /// The broker that coordinates a group, and the partition of the offsets topic that makes it so.
+    pub(crate) async fn coordinator_route(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+    ) -> Result<(Target, PartitionId), RequestError> {
+        let (_, id) = self.offsets_partition(group, ctx.deadline.at_most(CREATE_TIMEOUT)).await?;
+        let none =
+            || RequestError::new(ErrorCode::NoOwner, format!("group {group} has no coordinator right now"));
+        Ok((self.router.owner_of(id).ok_or_else(none)?, id))
+    }
+
     /// A group's members and lag, from its coordinator.
     ///
     /// # Errors
@@ -24,9 +40,9 @@ impl Broker {
     ) -> BoxFuture<'a, Result<GroupOverview, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-            match Target::coordinator(self, ctx, group).await?.0 {
+            match self.coordinator_route(ctx, group).await?.0 {
                 Target::Local => self.describe_group(ctx, group).await.map(GroupOverview::from),
-                Target::Remote(address) => self.peers.group_overview(ctx, &address, group).await,
+                Target::Remote(address) => self.router.peers().group_overview(ctx, &address, group).await,
             }
         })
     }
@@ -42,14 +58,14 @@ impl Broker {
     ) -> BoxFuture<'a, Result<ResetResult, RequestError>> {
         Box::pin(async move {
             authorize(ctx, super::reset::permission(ctx, &request), Resource::Group(request.group.as_str()))?;
-            let route = Target::coordinator(self, ctx, &request.group).await?;
+            let route = self.coordinator_route(ctx, &request.group).await?;
             let reset = async {
                 match &route.0 {
                     Target::Local => self.reset_offsets(ctx, request).await,
-                    Target::Remote(address) => self.peers.reset_offsets(ctx, address, request).await,
+                    Target::Remote(address) => self.router.peers().reset_offsets(ctx, address, request).await,
                 }
             };
-            while_owner(self, ctx, &route, Box::pin(reset)).await
+            self.router.while_owner(ctx, &route, Box::pin(reset)).await
         })
     }
 }

@@ -4,11 +4,8 @@ use tidemill_group::{Commit, Coordinator, Effects, Enrolment, Outcome};
 use tidemill_transaction::{Marker, Producer};
 use tidemill_types::{ErrorCode, GroupName};
 
-use super::machine::GroupMachine;
-use crate::{
-    broker::Broker, context::RequestContext, coordinator::handle::Handle, deadline::Deadline,
-    error::RequestError,
-};
+use super::{Groups, machine::GroupMachine};
+use crate::{access::RequestContext, coordinator::handle::Handle, deadline::Deadline, error::RequestError};
 
 /// Offsets that wait for the transaction coordinator's confirmation. The guard is valid only at the coordinator that gave it.
 pub(crate) struct Staging {
@@ -29,7 +26,7 @@ impl Staging {
     }
 }
 
-impl Broker {
+impl Groups {
     /// Validates offsets for a group that this broker coordinates, and takes a guard for them.
     pub(crate) async fn begin_staging(
         &self,
@@ -78,7 +75,7 @@ impl Broker {
                 .collect::<Vec<_>>()
         };
         let mut found = Vec::new();
-        for (_, handle) in self.groups.coordinators.all() {
+        for (_, handle) in self.coordinators.all() {
             found.extend(handle.query(deadline, move |m| list(&m.groups)).await.into_iter().flatten());
         }
         found

@@ -8,11 +8,12 @@ use tidemill_types::{ErrorCode, GroupName};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::{find::group_error, grants::authorize_heartbeat, machine::GroupMachine, members::prepare_join};
+use super::{
+    Groups, find::group_error, grants::authorize_heartbeat, machine::GroupMachine, members::prepare_join,
+};
 use crate::{
+    access::RequestContext,
     api::{MemberRequest, SubscribeRequest},
-    broker::Broker,
-    context::RequestContext,
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
@@ -26,7 +27,7 @@ type Responses = mpsc::Sender<Result<Assignment, RequestError>>;
 /// Resolves with the member's next assignment, or with the reason why there is none.
 type Change = BoxFuture<'static, Result<Result<Assignment, GroupError>, RequestError>>;
 
-impl Broker {
+impl Groups {
     /// Serves a member's stream until it leaves, `requests` ends or the coordinator moves. The end of the stream does not end
     /// the membership: the member may resume with a heartbeat, within a short grace period if it set
     /// `leave_on_disconnect`. An error in `requests` ends the stream with that error.
@@ -36,9 +37,9 @@ impl Broker {
         requests: Requests,
     ) -> ReceiverStream<Result<Assignment, RequestError>> {
         let (tx, rx) = mpsc::channel(IN_FLIGHT);
-        let (broker, ctx) = (self.clone(), ctx.clone());
+        let (groups, ctx) = (self.clone(), ctx.clone());
         tokio::spawn(async move {
-            if let Err(error) = serve(&broker, &ctx, requests, &tx).await {
+            if let Err(error) = serve(&groups, &ctx, requests, &tx).await {
                 let _gone = tx.send(Err(error)).await;
             }
         });
@@ -47,7 +48,7 @@ impl Broker {
 }
 
 async fn serve(
-    broker: &Broker,
+    groups: &Groups,
     ctx: &RequestContext,
     mut requests: Requests,
     tx: &Responses,
@@ -55,7 +56,7 @@ async fn serve(
     let mut session: Option<Session> = None;
     loop {
         let assignment = tokio::select! {
-            () = broker.stopping.cancelled() => return Err(RequestError::stopping()),
+            () = groups.node.stopping().cancelled() => return Err(RequestError::stopping()),
             error = ctx.principal.ended() => return Err(error),
             changed = next_change(session.as_mut()) => changed?,
             request = requests.next() => {
@@ -66,14 +67,14 @@ async fn serve(
                         return ended.transpose().map(drop);
                     }
                 };
-                let Some(assignment) = handle(broker, ctx, &mut session, request).await? else { return Ok(()) };
+                let Some(assignment) = handle(groups, ctx, &mut session, request).await? else { return Ok(()) };
                 assignment
             }
         };
         if let Some(session) = &mut session {
             session.watch_after(&assignment);
         }
-        if tx.send(Ok(broker.visible_assignment(ctx, assignment))).await.is_err() {
+        if tx.send(Ok(groups.visible_assignment(ctx, assignment))).await.is_err() {
             disconnected(session).await;
             return Ok(());
         }
@@ -96,7 +97,7 @@ async fn disconnected(session: Option<Session>) {
 
 /// Returns the assignment to send, or `None` if the member has left.
 async fn handle(
-    broker: &Broker,
+    groups: &Groups,
     ctx: &RequestContext,
     session: &mut Option<Session>,
     SubscribeRequest { request, leave_on_disconnect }: SubscribeRequest,
@@ -104,12 +105,12 @@ async fn handle(
     match (request, session.as_mut()) {
         (MemberRequest::Join(join), _) => {
             let join = prepare_join(ctx, join)?;
-            let s = session.insert(Session::open(broker, &join.group, &join.member).await?);
+            let s = session.insert(Session::open(groups, &join.group, &join.member).await?);
             s.attach(leave_on_disconnect, |c, now| c.join(join, now)).await.map(Some)
         }
         (MemberRequest::Heartbeat(mut beat), None) => {
             authorize_heartbeat(ctx, &mut beat)?;
-            let s = session.insert(Session::open(broker, &beat.group, &beat.member).await?);
+            let s = session.insert(Session::open(groups, &beat.group, &beat.member).await?);
             s.attach(leave_on_disconnect, |c, now| c.heartbeat(beat, now)).await.map(Some)
         }
         (MemberRequest::Heartbeat(mut beat), Some(s)) => {
@@ -150,8 +151,8 @@ struct Session {
 }
 
 impl Session {
-    async fn open(broker: &Broker, group: &GroupName, member: &MemberId) -> Result<Self, RequestError> {
-        let coordinator = broker.coordinator(group, Deadline::NONE).await?;
+    async fn open(groups: &Groups, group: &GroupName, member: &MemberId) -> Result<Self, RequestError> {
+        let coordinator = groups.coordinator(group, Deadline::NONE).await?;
         Ok(Self { coordinator, group: group.clone(), member: member.clone(), watch: None, fast_leave: None })
     }
 

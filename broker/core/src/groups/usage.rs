@@ -2,9 +2,10 @@
 
 use tidemill_types::GroupName;
 
-use crate::{broker::Broker, context::RequestContext, error::RequestError};
+use super::Groups;
+use crate::{access::RequestContext, error::RequestError};
 
-impl Broker {
+impl Groups {
     /// Whether a resource claims a group that this broker coordinates, and whether it has members or committed offsets.
     pub(crate) async fn group_usage(
         &self,

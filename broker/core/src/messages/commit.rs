@@ -5,17 +5,16 @@ use std::{sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_types::ErrorCode;
 
-use super::{forward, token::Token};
+use super::{Messages, forward, token::Token};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::RefusedPartition,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
+    routing::{BACKOFF, with_retry_deadline},
 };
 
-impl Broker {
-    /// Commits the offsets in a token from [`Broker::consume`], and returns the partitions for which it is stale.
+impl Messages {
+    /// Commits the offsets in a token from [`Self::consume`], and returns the partitions for which it is stale.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` for a token that this cluster did not issue; a retryable error if the coordinator stays unavailable.
@@ -25,10 +24,10 @@ impl Broker {
         token: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<RefusedPartition>, RequestError>> {
         Box::pin(async move {
-            let token = Token::accept(token, self.cluster, &ctx.principal)?;
+            let token = Token::accept(token, self.node.cluster_id(), &ctx.principal)?;
             authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
-            let ctx = forward::with_retry_deadline(ctx);
-            let mut retry = forward::BACKOFF.start();
+            let ctx = with_retry_deadline(ctx);
+            let mut retry = BACKOFF.start();
             let results = loop {
                 let error = match forward::commit(self, &ctx, &token).await {
                     Ok(results) => {
@@ -46,14 +45,15 @@ impl Broker {
                     Err(e) => return Err(e),
                 };
                 let delay = retry.next_delay();
-                if self.stopping.is_cancelled() || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay
+                if self.node.stopping().is_cancelled()
+                    || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay
                 {
                     return Err(error);
                 }
                 tokio::time::sleep(delay).await;
             };
             let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {
-                let topic = self.live_topic_name(id.topic).unwrap_or_default();
+                let topic = self.metadata.live_topic_name(id.topic).unwrap_or_default();
                 Some(RefusedPartition { topic, partition: id.index, error: stale(&error?) })
             });
             Ok(refused.collect())

@@ -6,20 +6,18 @@ use futures::future::BoxFuture;
 use tidemill_group::Committed;
 use tidemill_types::ErrorCode;
 
-use super::{forward, token::Token};
+use super::{Messages, forward, token::Token};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Decision, EndTransaction, Flow, Producer, TransactionOffsets, TransactionOutcome},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
-impl Broker {
-    /// Adds the offsets in a token from [`Broker::consume`] to a transaction, and ends it. The request can be repeated.
+impl Messages {
+    /// Adds the offsets in a token from [`Self::consume`] to a transaction, and ends it. The request can be repeated.
     ///
     /// # Errors
-    /// As [`Broker::end_transaction`]. `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
+    /// As [`Transactions::end_transaction`](crate::Transactions::end_transaction). `INVALID_ARGUMENT` for a token that this cluster did not issue, which changes nothing.
     /// If the group refuses the offsets, or the stream has lost a partition with uncommitted records, the transaction is
     /// aborted, because another member processes the same records.
     pub fn end_transaction_with_token<'a>(
@@ -30,7 +28,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Producer, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Transaction(end.id.as_str()))?;
-            let token = Token::accept(token, self.cluster, &ctx.principal)?;
+            let token = Token::accept(token, self.node.cluster_id(), &ctx.principal)?;
             if token.incomplete {
                 let why = "its stream has lost a partition whose records were delivered and not committed";
                 let allowed = "a token of a new stream, after aborting the transaction";
@@ -48,7 +46,7 @@ impl Broker {
                 })
                 .collect();
             if offsets.is_empty() {
-                return self.end_transaction(ctx, end).await;
+                return self.transactions.end_transaction(ctx, end).await;
             }
             let member = Some((token.member.as_str().into(), token.epoch));
             let offsets = TransactionOffsets {
@@ -60,8 +58,8 @@ impl Broker {
                 offsets,
                 flow: Flow::Implicit,
             };
-            match self.commit_transaction_offsets(ctx, offsets).await {
-                Ok(()) => self.end_transaction(ctx, end).await,
+            match self.transactions.commit_transaction_offsets(ctx, offsets).await {
+                Ok(()) => self.transactions.end_transaction(ctx, end).await,
                 Err(e) if e.code().retryable() => Err(e),
                 Err(refusal) => self.abort_instead(ctx, end, refusal).await,
             }
@@ -76,14 +74,14 @@ impl Broker {
         refusal: RequestError,
     ) -> Result<Producer, RequestError> {
         let abort = EndTransaction { decision: Decision::Abort, wait_for_markers: false, ..end.clone() };
-        if let Err(e) = self.end_transaction(ctx, abort).await
+        if let Err(e) = self.transactions.end_transaction(ctx, abort).await
             && e.code().retryable()
         {
             return Err(e);
         }
         // The offsets are also refused if an earlier attempt of this request has committed the transaction.
-        match self.transaction_outcome(ctx, &end.id, end.producer).await? {
-            TransactionOutcome::Committed => self.end_transaction(ctx, end).await,
+        match self.transactions.transaction_outcome(ctx, &end.id, end.producer).await? {
+            TransactionOutcome::Committed => self.transactions.end_transaction(ctx, end).await,
             _ => Err(refusal),
         }
     }

@@ -4,8 +4,70 @@
 mod commit;
 mod commit_transaction;
 mod consume;
-pub(crate) mod forward;
+mod forward;
 pub(crate) mod publish;
-pub(crate) mod state;
 pub(crate) mod submission;
 mod token;
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::AtomicU32},
+};
+
+use parking_lot::Mutex;
+use tidemill_types::PartitionId;
+use tokio::sync::mpsc;
+
+use self::{publish::AtomicProducers, submission::Submission};
+use crate::{
+    budget::Budget, fetch::Reads, groups::Groups, metadata::Metadata, node::Node, produce::Writes,
+    routing::Router, transactions::Transactions,
+};
+
+/// The Messages service: publishes and consumes on behalf of a client.
+pub struct Messages {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    router: Arc<Router>,
+    reads: Arc<Reads>,
+    groups: Arc<Groups>,
+    transactions: Arc<Transactions>,
+    writes: Arc<Writes>,
+    /// Separate budgets, so that stalled consumers cannot block publishers. Neither is shared with the partition logs: a
+    /// publish holds its memory while it waits for theirs.
+    publish_budget: Budget,
+    consume_budget: Budget,
+    /// The queues of all running senders. The publish budget bounds them.
+    senders: Mutex<HashMap<PartitionId, mpsc::UnboundedSender<Arc<Submission>>>>,
+    /// Selects the partition for records without a key.
+    turn: AtomicU32,
+    atomic: AtomicProducers,
+}
+
+impl Messages {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        router: Arc<Router>,
+        reads: Arc<Reads>,
+        groups: Arc<Groups>,
+        transactions: Arc<Transactions>,
+        writes: Arc<Writes>,
+    ) -> Self {
+        let half = node.config().messages_bytes() / 2;
+        Self {
+            publish_budget: Budget::new(half),
+            consume_budget: Budget::new(half),
+            senders: Mutex::default(),
+            turn: AtomicU32::new(0),
+            atomic: AtomicProducers::default(),
+            node,
+            metadata,
+            router,
+            reads,
+            groups,
+            transactions,
+            writes,
+        }
+    }
+}

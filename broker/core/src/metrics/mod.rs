@@ -1,6 +1,6 @@
 //! A broker's metrics. They are documented in `docs/ops/broker.md`.
 
-pub(crate) mod access;
+pub(crate) mod bucket;
 mod compaction;
 pub(crate) mod lag;
 mod queues;
@@ -20,6 +20,7 @@ use prometheus_client::{
 use tidemill_runtime::Metrics;
 
 use self::{compaction::CompactionMetrics, lag::LagMetrics};
+use crate::access::metrics::AccessMetrics;
 
 /// A broker's metrics. Clones share the values.
 #[derive(Clone, Debug)]
@@ -56,13 +57,13 @@ pub(crate) struct BrokerMetrics {
     pub(crate) tail_cache_bytes: Gauge<u64, AtomicU64>,
     pub(crate) tail_cache_hits: Counter,
     pub(crate) tail_cache_misses: Counter,
-    pub(crate) access: access::AccessMetrics,
+    pub(crate) access: AccessMetrics,
     pub(crate) compaction: CompactionMetrics,
     pub(crate) tier: tier::TierMetrics,
     pub(crate) lag: LagMetrics,
     pub(crate) transactions: transactions::TransactionMetrics,
     pub(crate) queues: queues::QueueMetrics,
-    pub(crate) bucket: crate::bucket::BucketMetrics,
+    pub(crate) bucket: bucket::BucketMetrics,
 }
 
 impl BrokerMetrics {
@@ -102,8 +103,8 @@ impl BrokerMetrics {
             tail_cache_bytes: Gauge::default(),
             tail_cache_hits: Counter::default(),
             tail_cache_misses: Counter::default(),
-            bucket: crate::bucket::BucketMetrics::default(),
-            access: access::AccessMetrics::default(),
+            bucket: bucket::BucketMetrics::default(),
+            access: AccessMetrics::default(),
             compaction: CompactionMetrics::default(),
             tier: tier::TierMetrics::default(),
             lag: LagMetrics::default(),

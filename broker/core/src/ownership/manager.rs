@@ -20,13 +20,13 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    open,
+    Ownership, open,
     plan::{Holding, Step, step},
     release,
     table::Held,
     upkeep::{self, LogConfigs},
 };
-use crate::{broker::Broker, route::live_owner};
+use crate::metadata::live_owner;
 
 /// Maintenance of logs, and a second look at what an event may have missed.
 const TICK: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ enum Done {
 }
 
 struct Manager<'a> {
-    broker: &'a Arc<Broker>,
+    ownership: &'a Arc<Ownership>,
     session: &'a Session,
     tasks: JoinSet<Done>,
     /// Partitions to be looked at.
@@ -74,9 +74,9 @@ struct Manager<'a> {
 
 /// Owns partitions under `session` until it is lost or `drain` is cancelled. Before it returns every partition of the
 /// session is dropped or handed over (metadata, Sessions).
-pub(crate) async fn run(broker: &Arc<Broker>, session: &Session, drain: &CancellationToken) -> Ended {
-    let mut events = broker.mirror.events();
-    let mut m = Manager::new(broker, session);
+pub(crate) async fn run(ownership: &Arc<Ownership>, session: &Session, drain: &CancellationToken) -> Ended {
+    let mut events = ownership.metadata.mirror().events();
+    let mut m = Manager::new(ownership, session);
     m.mark_all_dirty();
     let mut tick = interval(TICK);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -88,7 +88,7 @@ pub(crate) async fn run(broker: &Arc<Broker>, session: &Session, drain: &Cancell
             last_valid = Instant::now();
         }
         // A quorum that is silent for so long hears of no release; once it is back, the session ends by itself.
-        if deadline.is_some() && (m.broker.owned.len() == 0 || last_valid.elapsed() > SESSION_TTL) {
+        if deadline.is_some() && (m.ownership.owned.len() == 0 || last_valid.elapsed() > SESSION_TTL) {
             break Ended::Drained;
         }
         tokio::select! {
@@ -97,7 +97,7 @@ pub(crate) async fn run(broker: &Arc<Broker>, session: &Session, drain: &Cancell
             () = drain.cancelled(), if deadline.is_none() => {
                 // What is in flight has its time, also when the quorum was gone before.
                 last_valid = Instant::now();
-                deadline = Some(last_valid + broker.config.drain_deadline());
+                deadline = Some(last_valid + ownership.node.config().drain_deadline());
                 m.draining = true;
                 session.leave();
                 m.mark_all_dirty();
@@ -116,10 +116,10 @@ pub(crate) async fn run(broker: &Arc<Broker>, session: &Session, drain: &Cancell
     };
     // Tasks first: none may put a partition back.
     m.tasks.shutdown().await;
-    let left = broker.owned.abandon_all();
-    broker.metrics.partitions_dropped.inc_by(left as u64);
-    broker.metrics.partitions_owned.set(0);
-    broker.metrics.partitions_opening.set(0);
+    let left = ownership.owned.abandon_all();
+    ownership.node.metrics().partitions_dropped.inc_by(left as u64);
+    ownership.node.metrics().partitions_owned.set(0);
+    ownership.node.metrics().partitions_opening.set(0);
     if left > 0 {
         tracing::warn!(partitions = left, ?ended, "partitions were dropped without a handover");
     }
@@ -127,9 +127,9 @@ pub(crate) async fn run(broker: &Arc<Broker>, session: &Session, drain: &Cancell
 }
 
 impl<'a> Manager<'a> {
-    fn new(broker: &'a Arc<Broker>, session: &'a Session) -> Self {
+    fn new(ownership: &'a Arc<Ownership>, session: &'a Session) -> Self {
         Self {
-            broker,
+            ownership,
             session,
             tasks: JoinSet::new(),
             dirty: HashSet::new(),
@@ -150,12 +150,12 @@ impl<'a> Manager<'a> {
 
     /// Marks every partition that can concern this broker.
     fn mark_all_dirty(&mut self) {
-        let me = self.broker.member;
-        let table = self.broker.mirror.table();
+        let me = self.ownership.node.member();
+        let table = self.ownership.metadata.mirror().table();
         let mine = |p: &PartitionRecord| p.assigned == Some(me) || p.owner.is_some_and(|o| o.broker == me);
         self.dirty.extend(table.partitions().filter(|p| mine(p)).map(|p| p.id));
         drop(table);
-        self.dirty.extend(self.broker.owned.ids());
+        self.dirty.extend(self.ownership.owned.ids());
     }
 
     fn tick(&mut self) {
@@ -165,7 +165,7 @@ impl<'a> Manager<'a> {
             self.mark_all_dirty();
         }
         // A log that lost its epoch or failed is released, so that it can be acquired again.
-        for id in upkeep::maintain_logs(self.broker) {
+        for id in upkeep::maintain_logs(self.ownership) {
             self.end(id);
         }
     }
@@ -182,8 +182,8 @@ impl<'a> Manager<'a> {
                 }
                 // A broker's session began or ended: what it held may be free.
                 Change::Member(m) if m.role == MemberRole::Broker => self.mark_all_dirty(),
-                Change::Topic(t) => self.configs.refresh(self.broker, t.id),
-                Change::TopicControl(c) => self.configs.refresh(self.broker, c.topic),
+                Change::Topic(t) => self.configs.refresh(self.ownership, t.id),
+                Change::TopicControl(c) => self.configs.refresh(self.ownership, c.topic),
                 _ => {}
             }
         }
@@ -191,16 +191,16 @@ impl<'a> Manager<'a> {
 
     /// Does all that can be done without waiting.
     fn work(&mut self) {
-        let wanted = self.broker.owned.take_wanted();
+        let wanted = self.ownership.owned.take_wanted();
         let reprioritize = wanted.iter().any(|id| !self.wanted.contains(id));
         self.wanted.extend(wanted);
         let steps: Vec<(PartitionId, Step)> = {
-            let table = self.broker.mirror.table();
-            let me = (self.broker.member, self.session.id());
+            let table = self.ownership.metadata.mirror().table();
+            let me = (self.ownership.node.member(), self.session.id());
             let evaluate = |id: PartitionId| {
                 let record = table.partition(id);
                 let live = record.is_some_and(|r| live_owner(r, &table).is_some());
-                let holding = self.broker.owned.holding(id);
+                let holding = self.ownership.owned.holding(id);
                 match step(record.map(AsRef::as_ref), live, me, holding) {
                     Step::Stay if self.draining && matches!(holding, Holding::Serving(_)) => {
                         (id, Step::Release)
@@ -227,9 +227,13 @@ impl<'a> Manager<'a> {
         }
         self.start_opening();
         self.send_release();
-        self.broker.metrics.partitions_owned.set(i64::try_from(self.broker.owned.len()).unwrap_or(i64::MAX));
+        self.ownership
+            .node
+            .metrics()
+            .partitions_owned
+            .set(i64::try_from(self.ownership.owned.len()).unwrap_or(i64::MAX));
         let waiting = self.opening + self.to_open.len();
-        self.broker.metrics.partitions_opening.set(i64::try_from(waiting).unwrap_or(i64::MAX));
+        self.ownership.node.metrics().partitions_opening.set(i64::try_from(waiting).unwrap_or(i64::MAX));
     }
 
     fn apply(&mut self, id: PartitionId, step: Step) {
@@ -243,11 +247,11 @@ impl<'a> Manager<'a> {
             Step::Adopt(epoch) => self.acquired(id, epoch),
             Step::Release => self.end(id),
             Step::Drop => {
-                if let Some(held) = self.broker.owned.remove(id) {
+                if let Some(held) = self.ownership.owned.remove(id) {
                     if let Held::Log(log) = held {
                         log.abandon();
                     }
-                    self.broker.metrics.partitions_dropped.inc();
+                    self.ownership.node.metrics().partitions_dropped.inc();
                 }
                 // It may be free for this broker again.
                 self.later.insert(id);
@@ -282,21 +286,21 @@ impl<'a> Manager<'a> {
     }
 
     fn acquired(&mut self, id: PartitionId, epoch: Epoch) {
-        self.broker.owned.put(id, Held::Opening(epoch));
+        self.ownership.owned.put(id, Held::Opening(epoch));
         let job = (id, epoch, Instant::now());
         if self.wanted.contains(&id) { self.to_open.push_front(job) } else { self.to_open.push_back(job) }
     }
 
     fn start_opening(&mut self) {
-        while self.opening < self.broker.config.takeover_concurrency {
+        while self.opening < self.ownership.node.config().takeover_concurrency {
             let Some((id, epoch, since)) = self.to_open.pop_front() else { return };
             self.wanted.remove(&id);
-            if self.broker.owned.holding(id) != Holding::Serving(epoch) {
+            if self.ownership.owned.holding(id) != Holding::Serving(epoch) {
                 continue;
             }
-            let config = self.configs.get(self.broker, id.topic);
+            let config = self.configs.get(self.ownership, id.topic);
             self.opening += 1;
-            let opened = open::open(self.broker.clone(), self.session.clone(), (id, epoch), since, config);
+            let opened = open::open(self.ownership.clone(), self.session.clone(), (id, epoch), since, config);
             self.tasks.spawn(opened.map(move |()| Done::Opened(id)));
         }
     }
@@ -304,7 +308,7 @@ impl<'a> Manager<'a> {
     /// Ends a partition in order; the `Release` follows when its log has ended.
     fn end(&mut self, id: PartitionId) {
         // One that is still being opened is ended when it has a log.
-        if let Some(log) = self.broker.owned.log(id)
+        if let Some(log) = self.ownership.owned.log(id)
             && self.ending.insert(id)
         {
             self.tasks.spawn(async move {
@@ -317,7 +321,7 @@ impl<'a> Manager<'a> {
     /// Nothing was opened yet: nothing has to be finished.
     fn forget_unopened(&mut self) {
         for (id, epoch, _) in self.to_open.drain(..) {
-            self.broker.owned.put(id, Held::Released(epoch));
+            self.ownership.owned.put(id, Held::Released(epoch));
             self.to_release.push(Release { partition: id, epoch });
         }
     }
@@ -365,16 +369,16 @@ impl<'a> Manager<'a> {
                 self.ending.remove(&id);
                 self.dirty.insert(id);
                 // From here on the log is out of reach, then the `Release` is sent (M27).
-                if self.broker.owned.holding(id) == Holding::Releasing(epoch) {
-                    self.broker.owned.put(id, Held::Released(epoch));
+                if self.ownership.owned.holding(id) == Holding::Releasing(epoch) {
+                    self.ownership.owned.put(id, Held::Released(epoch));
                     self.to_release.push(Release { partition: id, epoch });
                 }
             }
             Done::Released(items, Ok(())) => {
                 self.release_in_flight = false;
                 for r in items {
-                    self.broker.owned.remove_epoch(r.partition, r.epoch);
-                    self.broker.metrics.releases.inc();
+                    self.ownership.owned.remove_epoch(r.partition, r.epoch);
+                    self.ownership.node.metrics().releases.inc();
                     self.later.insert(r.partition);
                 }
             }

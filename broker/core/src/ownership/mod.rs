@@ -4,5 +4,63 @@ pub(crate) mod manager;
 mod open;
 mod plan;
 mod release;
+mod route;
 pub(crate) mod table;
 mod upkeep;
+
+use std::sync::{Arc, atomic::AtomicU32};
+
+use tidemill_partition_log::LogContext;
+
+use self::table::OwnedTable;
+use crate::{deadline::Deadline, metadata::Metadata, node::Node};
+
+/// The partitions that this broker owns, and their logs.
+pub(crate) struct Ownership {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    logs: Arc<LogContext>,
+    owned: OwnedTable,
+    degraded: Arc<AtomicU32>,
+}
+
+impl Ownership {
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, logs: Arc<LogContext>) -> Self {
+        Self { logs, owned: OwnedTable::new(), degraded: Arc::default(), node, metadata }
+    }
+
+    pub(crate) fn owned(&self) -> &OwnedTable {
+        &self.owned
+    }
+
+    /// What all partition logs share.
+    pub(crate) fn logs(&self) -> &Arc<LogContext> {
+        &self.logs
+    }
+
+    /// Open ledgers with fewer replicas than configured, updated every second.
+    pub(crate) fn degraded(&self) -> &Arc<AtomicU32> {
+        &self.degraded
+    }
+
+    /// Waits until `condition` holds for the mirror and the owned partitions. Returns false if the wait ends first.
+    pub(crate) async fn wait_for_partitions(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
+        let mut view = self.metadata.mirror().changed();
+        let mut owned = self.owned.subscribe();
+        let wait = async {
+            loop {
+                view.mark_unchanged();
+                owned.mark_unchanged();
+                if condition() {
+                    return true;
+                }
+                tokio::select! {
+                    r = view.changed() => if r.is_err() { return false },
+                    r = owned.changed() => if r.is_err() { return false },
+                    () = self.node.stopping().cancelled() => return false,
+                }
+            }
+        };
+        deadline.bound(wait).await.unwrap_or(false)
+    }
+}

@@ -8,14 +8,14 @@ use std::{
 use tidemill_partition_log::LogState;
 use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
 
-use crate::broker::Broker;
+use super::Ownership;
 
 /// Runs each serving log's maintenance and updates the metrics. Returns the partitions whose logs were dropped.
-pub(super) fn maintain_logs(broker: &Broker) -> Vec<PartitionId> {
-    let now = broker.clock.boottime();
+pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
+    let now = ownership.node.clock().boottime();
     let (mut dropped, mut tiers) = (Vec::new(), Vec::new());
     let (mut degraded, mut dirty, mut progress) = (0, 0, 0);
-    for log in broker.owned.logs() {
+    for log in ownership.owned.logs() {
         match log.state() {
             LogState::Dropped => dropped.push(log.id()),
             LogState::Serving => {
@@ -30,15 +30,15 @@ pub(super) fn maintain_logs(broker: &Broker) -> Vec<PartitionId> {
             _ => {}
         }
     }
-    broker.degraded.store(degraded, Ordering::Relaxed);
-    let m = &broker.metrics;
+    ownership.degraded.store(degraded, Ordering::Relaxed);
+    let m = ownership.node.metrics();
     m.degraded_ledgers.set(degraded.into());
-    m.tail_cache_bytes.set(broker.logs.tail_cache_bytes());
-    let (hits, misses) = broker.logs.tail_cache_reads();
+    m.tail_cache_bytes.set(ownership.logs.tail_cache_bytes());
+    let (hits, misses) = ownership.logs.tail_cache_reads();
     m.tail_cache_hits.inc_by(hits.saturating_sub(m.tail_cache_hits.get()));
     m.tail_cache_misses.inc_by(misses.saturating_sub(m.tail_cache_misses.get()));
-    m.compaction.note(&broker.logs.compaction(), dirty, progress);
-    m.tier.note(broker.logs.tier.counters(), &tiers, broker.logs.meta.quorum_time_ms());
+    m.compaction.note(&ownership.logs.compaction(), dirty, progress);
+    m.tier.note(ownership.logs.tier.counters(), &tiers, ownership.logs.meta.quorum_time_ms());
     dropped
 }
 
@@ -47,8 +47,8 @@ pub(super) fn maintain_logs(broker: &Broker) -> Vec<PartitionId> {
 pub(super) struct LogConfigs(HashMap<TopicId, ((Version, Version), Arc<TopicConfig>)>);
 
 impl LogConfigs {
-    pub(super) fn get(&mut self, broker: &Broker, topic: TopicId) -> Arc<TopicConfig> {
-        let table = broker.mirror.table();
+    pub(super) fn get(&mut self, ownership: &Ownership, topic: TopicId) -> Arc<TopicConfig> {
+        let table = ownership.metadata.mirror().table();
         let Some(record) = table.topic(topic).cloned() else { return Arc::default() };
         let control = table.topic_control(topic).map(|c| c.version).unwrap_or_default();
         let deleted = table.is_tombstone(topic);
@@ -75,13 +75,13 @@ impl LogConfigs {
     }
 
     /// Gives the logs of a changed topic its new configuration.
-    pub(super) fn refresh(&mut self, broker: &Broker, topic: TopicId) {
-        if broker.mirror.table().topic(topic).is_none() {
+    pub(super) fn refresh(&mut self, ownership: &Ownership, topic: TopicId) {
+        if ownership.metadata.mirror().table().topic(topic).is_none() {
             self.0.remove(&topic);
             return;
         }
-        let config = self.get(broker, topic);
-        for log in broker.owned.logs().into_iter().filter(|l| l.id().topic == topic) {
+        let config = self.get(ownership, topic);
+        for log in ownership.owned.logs().into_iter().filter(|l| l.id().topic == topic) {
             log.set_config(config.clone());
         }
     }

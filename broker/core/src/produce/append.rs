@@ -10,13 +10,12 @@ use tidemill_partition_log::{
 use tidemill_record::Batch;
 use tidemill_types::PartitionId;
 
-use super::{batches, encode};
+use super::{Writes, batches, encode};
 use crate::{
+    access::RequestContext,
     api::{Payload, Producer},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 /// The size and arrival time of a write, for the metrics.
@@ -36,7 +35,7 @@ pub(super) struct Append {
 impl Append {
     /// Checks a payload against the topic's rules.
     pub(super) fn validate(
-        broker: &Broker,
+        writes: &Writes,
         ctx: &RequestContext,
         topic: &Topic,
         payload: Payload,
@@ -48,11 +47,16 @@ impl Append {
                 if let Some(i) = records.iter().position(|r| topic.compacted && r.key.is_none()) {
                     return Err(batches::no_key(&format!("records[{i}]")));
                 }
-                vec![encode::batch(&records, compression, broker.clock.realtime_ms(), topic.max_batch)?]
+                vec![encode::batch(
+                    &records,
+                    compression,
+                    writes.node.clock().realtime_ms(),
+                    topic.max_batch,
+                )?]
             }
         };
         if topic.stamps {
-            batches::stamp(&mut batches, broker.clock.realtime_ms())?;
+            batches::stamp(&mut batches, writes.node.clock().realtime_ms())?;
         }
         let bytes = batches.iter().map(|b| b.bytes.len() as u64).sum();
         let append = Self { usage: Usage { bytes, records: batches::count(&batches), arrived }, batches };
@@ -115,8 +119,8 @@ pub(super) struct InFlight {
 }
 
 impl InFlight {
-    pub(super) fn new(broker: &Broker) -> Self {
-        Self { gauge: broker.metrics.in_flight_bytes.clone(), bytes: 0 }
+    pub(super) fn new(writes: &Writes) -> Self {
+        Self { gauge: writes.node.metrics().in_flight_bytes.clone(), bytes: 0 }
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -140,10 +144,10 @@ impl Drop for InFlight {
     }
 }
 
-impl Broker {
+impl Writes {
     /// Counts a finished write; `None` is one that failed.
     pub(super) fn count_append(&self, written: Option<(Usage, &ProduceOutcome)>) {
-        let m = &self.metrics;
+        let m = self.node.metrics();
         m.produce_calls.inc();
         let Some((usage, outcome)) = written else {
             m.produce_failed.inc();
@@ -159,13 +163,13 @@ impl Broker {
     pub(crate) fn append_error(&self, topic: &Topic, id: PartitionId, e: &ProduceError) -> RequestError {
         let error = || RequestError::new(e.code(), format!("append to {}: {e}", name_of(topic, id)));
         match e {
-            ProduceError::NotOwner => self.not_here(topic, id),
+            ProduceError::NotOwner => self.ownership.not_here(topic, id),
             ProduceError::OutOfOrder { expected, .. } => error().with_expected_sequence(*expected),
             ProduceError::TooLarge { max, .. } => {
                 error().with_field("batches", &format!("at most {max} bytes"))
             }
             ProduceError::Overloaded { retry_after } => {
-                self.metrics.overloaded.inc();
+                self.node.metrics().overloaded.inc();
                 error().with_retry(*retry_after)
             }
             ProduceError::DiskFull { retry_after, .. } => error().with_retry(*retry_after),

@@ -6,19 +6,18 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::{BatchOutcome, producers::Sequenced};
 use tidemill_types::Epoch;
 
-use super::ids;
+use super::Writes;
 use crate::{
-    access::{Permission, Resource, authorize, authorize_producer},
+    access::{Permission, RequestContext, Resource, authorize, authorize_producer},
     api::{OutcomeQuery, ProducerId},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
+    producer_ids::next_epoch,
 };
 
 /// Longest wait for an outcome.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl Broker {
+impl Writes {
     /// Returns the next epoch of the producer `previous`, or a new producer id.
     ///
     /// # Errors
@@ -30,10 +29,10 @@ impl Broker {
     ) -> BoxFuture<'a, Result<ProducerId, RequestError>> {
         Box::pin(async move {
             authorize_producer(ctx)?;
-            if let Some(next) = previous.map(ids::next_epoch).transpose()?.flatten() {
+            if let Some(next) = previous.map(next_epoch).transpose()?.flatten() {
                 return Ok(next);
             }
-            let id = ctx.deadline.bound(self.producer_ids.next(&self.client)).await;
+            let id = ctx.deadline.bound(self.producer_ids.next()).await;
             Ok(ProducerId { id: id.map_err(|_| RequestError::deadline())??, epoch: 0 })
         })
     }
@@ -50,13 +49,13 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Topic(&query.topic))?;
             let deadline = ctx.deadline.at_most(OUTCOME_TIMEOUT);
-            let topic = self.topic(&query.topic)?.with_id(query.topic_id)?;
+            let topic = self.metadata.topic(&query.topic)?.with_id(query.topic_id)?;
             let id = topic.partition(query.partition)?;
             let batch = sequenced(query)?;
-            let log = self.ready_log(&topic, id, query.epoch, deadline).await?;
+            let log = self.ownership.ready_log(&topic, id, query.epoch, deadline).await?;
             let found = deadline.bound(log.batch_outcome(batch, query.close)).await;
             let found = found.map_err(|_| RequestError::deadline())?;
-            Ok((found.map_err(|e| self.read_error(&topic, id, &e))?, log.epoch()))
+            Ok((found.map_err(|e| self.ownership.read_error(&topic, id, &e))?, log.epoch()))
         })
     }
 }

@@ -5,10 +5,40 @@ mod batches;
 mod encode;
 mod enrolling;
 mod idempotence;
-pub(crate) mod ids;
 mod lane;
+mod routed;
 mod stream;
 mod topic_cache;
 mod unary;
 
+use std::sync::Arc;
+
+use crate::{
+    metadata::Metadata, node::Node, ownership::Ownership, producer_ids::ProducerIds, routing::Router,
+    transactions::Transactions,
+};
+
 pub use unary::PendingWrite;
+
+/// Writes records to partitions.
+pub struct Writes {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    producer_ids: Arc<ProducerIds>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    transactions: Arc<Transactions>,
+}
+
+impl Writes {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        producer_ids: Arc<ProducerIds>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        transactions: Arc<Transactions>,
+    ) -> Self {
+        Self { node, metadata, producer_ids, ownership, router, transactions }
+    }
+}

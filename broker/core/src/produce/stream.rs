@@ -22,19 +22,18 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
+    Writes,
     append::{Append, InFlight, Usage},
     enrolling::Enrolling,
     lane::{Frame, Item, Lane, State},
     topic_cache::TopicCache,
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Credit, Flow, Payload, ProduceEvent, ProduceFrame},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 /// Responses that wait for the client to read them.
@@ -47,7 +46,7 @@ type LaneResult = Result<LogResult, RequestError>;
 type LogHandle = Map<ProduceHandle, fn(LogResult) -> LaneResult>;
 type Reserving = BoxFuture<'static, Result<Reservation, ProduceError>>;
 
-impl Broker {
+impl Writes {
     /// Serves a produce stream until `frames` ends, the deadline passes or the broker stops. Every frame that was read gets a
     /// result first, unless the deadline passes. An error in `frames` ends the stream with that error.
     pub fn produce_stream(
@@ -56,11 +55,11 @@ impl Broker {
         frames: Frames,
     ) -> ReceiverStream<Result<ProduceEvent, RequestError>> {
         let (tx, rx) = mpsc::channel(RESPONSES);
-        let streams = self.metrics.produce_streams.clone();
+        let streams = self.node.metrics().produce_streams.clone();
         streams.inc();
         let session = Session {
             in_flight: InFlight::new(self),
-            broker: self.clone(),
+            writes: self.clone(),
             ctx,
             tx,
             topics: TopicCache::default(),
@@ -117,7 +116,7 @@ enum Blocked {
 }
 
 struct Session {
-    broker: Arc<Broker>,
+    writes: Arc<Writes>,
     ctx: RequestContext,
     tx: mpsc::Sender<Result<ProduceEvent, RequestError>>,
     topics: TopicCache,
@@ -132,7 +131,7 @@ struct Session {
 
 impl Session {
     async fn serve(mut self, mut frames: Frames) {
-        let config = &self.broker.config;
+        let config = self.writes.node.config();
         let credit = Credit {
             stream_bytes: config.stream_credit_bytes,
             partition_bytes: config.partition_credit_bytes,
@@ -140,7 +139,7 @@ impl Session {
         if self.tx.send(Ok(ProduceEvent::Credit(credit))).await.is_err() {
             return;
         }
-        let stopping = self.broker.stopping.clone();
+        let stopping = self.writes.node.stopping().clone();
         let passed = self.ctx.deadline.wait();
         tokio::pin!(passed);
         // How the stream ends once every frame that was read has its result.
@@ -181,7 +180,7 @@ impl Session {
     /// Frames beyond the client's credit wait in the transport.
     fn has_room(&self) -> bool {
         self.blocked.is_none()
-            && self.in_flight.bytes() < self.broker.config.stream_credit_bytes
+            && self.in_flight.bytes() < self.writes.node.config().stream_credit_bytes
             && self.frames_in_flight < limits::MAX_FRAMES_IN_FLIGHT
     }
 
@@ -218,7 +217,7 @@ impl Session {
         self.in_flight.add(usage.bytes);
         self.frames_in_flight += 1;
         let found = authorize(&self.ctx, Permission::Write, Resource::Topic(&f.topic))
-            .and_then(|()| self.topics.get(&self.broker, &f.topic)?.with_id(f.topic_id))
+            .and_then(|()| self.topics.get(&self.writes, &f.topic)?.with_id(f.topic_id))
             .and_then(|topic| topic.partition(f.partition).map(|id| (topic, id)));
         let (topic, id) = match found {
             Ok(found) => found,
@@ -250,12 +249,13 @@ impl Session {
             Held::Unchecked(frame) => match frame
                 .append
                 .transaction()
-                .filter(|p| !self.broker.is_enrolled(&self.ctx, &frame.log, *p))
+                .filter(|p| !self.writes.transactions.is_enrolled(&self.ctx, &frame.log, *p))
             {
                 Some(producer) => {
-                    let (broker, ctx, log) = (self.broker.clone(), self.ctx.clone(), frame.log.clone());
-                    let enrol =
-                        async move { broker.enrol_partition(&ctx, &log, producer, Flow::Implicit).await };
+                    let (writes, ctx, log) = (self.writes.clone(), self.ctx.clone(), frame.log.clone());
+                    let enrol = async move {
+                        writes.transactions.enrol_partition(&ctx, &log, producer, Flow::Implicit).await
+                    };
                     self.enrolling.start(id, Held::Unchecked(frame), enrol);
                 }
                 None => self.admit(frame),
@@ -290,20 +290,20 @@ impl Session {
         f: ProduceFrame,
         arrived: Instant,
     ) -> Result<(Arc<PartitionLog>, Append), RequestError> {
-        let log = self.broker.log(topic, id, f.epoch)?;
+        let log = self.writes.ownership.log(topic, id, f.epoch)?;
         // Frames may wait for a takeover, so that they keep their order, but they must leave credit for other partitions.
         if log.state() == LogState::Recovering
-            && self.in_flight.bytes() > self.broker.config.stream_credit_bytes / 2
+            && self.in_flight.bytes() > self.writes.node.config().stream_credit_bytes / 2
         {
             return Err(RequestError::opening(&name_of(topic, id)));
         }
-        Ok((log, Append::validate(&self.broker, &self.ctx, topic, Payload::Batches(f.batches), arrived)?))
+        Ok((log, Append::validate(&self.writes, &self.ctx, topic, Payload::Batches(f.batches), arrived)?))
     }
 
     /// Submits a frame if the partition's credit and the broker's budget have room, and blocks on it otherwise.
     fn admit(&mut self, frame: Validated) {
         let used = self.lanes.get(&frame.id).map_or(0, |(_, lane)| lane.bytes());
-        if used > 0 && used + frame.append.usage.bytes > self.broker.config.partition_credit_bytes {
+        if used > 0 && used + frame.append.usage.bytes > self.writes.node.config().partition_credit_bytes {
             self.blocked = Some(Blocked::Credit(frame));
             return;
         }
@@ -353,7 +353,7 @@ impl Session {
             self.lanes.remove(&id);
         }
         for (frame, result) in completed {
-            let result = result.and_then(|r| r.map_err(|e| self.broker.append_error(&topic, id, &e)));
+            let result = result.and_then(|r| r.map_err(|e| self.writes.append_error(&topic, id, &e)));
             self.finish(frame, result);
         }
     }
@@ -361,7 +361,7 @@ impl Session {
     fn finish(&mut self, frame: Frame, result: Result<ProduceOutcome, RequestError>) {
         self.in_flight.remove(frame.usage.bytes);
         self.frames_in_flight -= 1;
-        self.broker.count_append(result.as_ref().ok().map(|outcome| (frame.usage, outcome)));
+        self.writes.count_append(result.as_ref().ok().map(|outcome| (frame.usage, outcome)));
         self.results.push((frame.correlation, result));
     }
 }

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use tidemill_types::Revision;
 
-use crate::{broker::Broker, error::RequestError, route::Topic};
+use super::Writes;
+use crate::{error::RequestError, metadata::Topic};
 
 /// The cache is cleared when it grows beyond this many topics.
 const MAX_TOPICS: usize = 1_024;
@@ -16,9 +17,9 @@ pub(super) struct TopicCache {
 }
 
 impl TopicCache {
-    /// Like [`Broker::client_topic`].
-    pub(super) fn get(&mut self, broker: &Broker, name: &str) -> Result<Topic, RequestError> {
-        let now = broker.mirror.revision();
+    /// Like `Metadata::client_topic`.
+    pub(super) fn get(&mut self, writes: &Writes, name: &str) -> Result<Topic, RequestError> {
+        let now = writes.metadata.mirror().revision();
         if self.revision != now || self.known.len() > MAX_TOPICS {
             self.known.clear();
             self.revision = now;
@@ -26,7 +27,7 @@ impl TopicCache {
         if let Some(t) = self.known.get(name) {
             return Ok(t.clone());
         }
-        let t = broker.client_topic(name)?;
+        let t = writes.metadata.client_topic(name)?;
         self.known.insert(name.to_owned(), t.clone());
         Ok(t)
     }

@@ -10,15 +10,16 @@ use tidemill_partition_log::{LogState, ProduceHandle};
 use tidemill_record::partition_for_key;
 use tidemill_types::{Epoch, PartitionId};
 
-use super::append::{Append, InFlight, Usage};
+use super::{
+    Writes,
+    append::{Append, InFlight, Usage},
+};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Flow, Payload, ProduceRequest, Produced},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    route::Topic,
+    metadata::Topic,
 };
 
 /// Longest wait for this broker to finish taking the partition over.
@@ -37,7 +38,7 @@ pub struct PendingWrite {
     in_flight: InFlight,
 }
 
-impl Broker {
+impl Writes {
     /// Writes to one partition that this broker owns, and returns once the write is durable.
     ///
     /// # Errors
@@ -92,7 +93,7 @@ impl Broker {
     ) -> Result<PendingWrite, RequestError> {
         let (arrived, deadline) = (Instant::now(), ctx.deadline);
         authorize(ctx, Permission::Write, Resource::Topic(&request.topic))?;
-        let topic = self.client_topic(&request.topic)?.with_id(request.topic_id)?;
+        let topic = self.metadata.client_topic(&request.topic)?.with_id(request.topic_id)?;
         let partition = match request.partition {
             Some(index) => index,
             None => self.choose_partition(&topic, &request.payload)?,
@@ -105,11 +106,12 @@ impl Broker {
         if deadline.passed() {
             return Err(RequestError::deadline_not_written());
         }
-        let log = self.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
+        let log =
+            self.ownership.ready_log(&topic, id, request.epoch, deadline.at_most(TAKEOVER_TIMEOUT)).await?;
         if let Some(producer) =
-            append.transaction().filter(|producer| !self.is_enrolled(ctx, &log, *producer))
+            append.transaction().filter(|producer| !self.transactions.is_enrolled(ctx, &log, *producer))
         {
-            Box::pin(self.enrol_partition(ctx, &log, producer, flow)).await?;
+            Box::pin(self.transactions.enrol_partition(ctx, &log, producer, flow)).await?;
         }
         let room =
             deadline.bound(append.reserve(&log)).await.map_err(|_| RequestError::deadline_not_written())?;
@@ -132,7 +134,7 @@ impl Broker {
             return Ok(partition_for_key(key, topic.count));
         }
         let serving = |index: &u32| {
-            let log = self.owned.log(PartitionId { topic: topic.id, index: *index });
+            let log = self.ownership.owned().log(PartitionId { topic: topic.id, index: *index });
             log.is_some_and(|l| l.state() == LogState::Serving)
         };
         let turn = TURN.fetch_add(1, Ordering::Relaxed);

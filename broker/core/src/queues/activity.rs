@@ -11,6 +11,7 @@ use tidemill_queue::{Now, PartitionQueue, Store};
 use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId};
 
 use super::{
+    Queues,
     feed::Feeds,
     full::disk_full,
     machine::{Changes, QueueMachine, queue_time},
@@ -18,12 +19,11 @@ use super::{
     state_topic,
 };
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::RequestContext,
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -96,7 +96,7 @@ impl Activity {
     }
 }
 
-impl Broker {
+impl Queues {
     /// The activity of a queue that this broker coordinates. After an error nothing was done.
     pub(super) async fn activity(
         &self,
@@ -105,7 +105,7 @@ impl Broker {
     ) -> Result<Arc<Activity>, RequestError> {
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, log) = self.state_log(name, deadline).await?;
-        match self.queues.coordinators.get(&log, &name_of(&topic, log.id()), deadline).await {
+        match self.coordinators.get(&log, &name_of(&topic, log.id()), deadline).await {
             Ok(handle) => Ok(self.activity_at(&handle, name)),
             // A coordinator that has something to store at its start cannot finish loading.
             Err(e) if e.code() == ErrorCode::NotReady && log.disks_are_full() => Err(disk_full(name)),
@@ -119,14 +119,16 @@ impl Broker {
         name: &GroupName,
         deadline: Deadline,
     ) -> Result<(Topic, Arc<PartitionLog>), RequestError> {
-        let topic = self.topic(state_topic::NAME).map_err(|e| RequestError::not_ready(&e.to_string()))?;
+        let topic =
+            self.metadata.topic(state_topic::NAME).map_err(|e| RequestError::not_ready(&e.to_string()))?;
         let id = state_topic::partition_of(&topic, name);
-        let log = self.ready_log(&topic, id, Epoch(0), deadline.at_most(COORDINATOR_TIMEOUT)).await?;
+        let log =
+            self.ownership.ready_log(&topic, id, Epoch(0), deadline.at_most(COORDINATOR_TIMEOUT)).await?;
         Ok((topic, log))
     }
 
     pub(super) fn activity_at(&self, handle: &Handle<QueueMachine>, name: &GroupName) -> Arc<Activity> {
-        let mut active = self.queues.active.lock();
+        let mut active = self.active.lock();
         if let Some(activity) = active.get(name).and_then(Weak::upgrade).filter(|a| a.handle.is_same(handle))
         {
             return activity;
@@ -146,7 +148,8 @@ impl Broker {
 
     /// Runs a task of a queue until it ends or the coordinator stops.
     pub(super) fn spawn_for(&self, activity: &Activity, task: impl Future<Output = ()> + Send + 'static) {
-        let (handle, stopping, task) = (activity.handle.clone(), self.stopping.clone(), Box::pin(task));
+        let (handle, stopping, task) =
+            (activity.handle.clone(), self.node.stopping().clone(), Box::pin(task));
         tokio::spawn(async move {
             tokio::select! {
                 biased;

@@ -10,19 +10,20 @@ use tidemill_types::{
 };
 
 use super::{
+    Queues,
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
     grants::{authorize_config, authorize_sources},
     trim::DELETE_ON_ACK,
     wire::{self, Operation, QueueOperation, Response},
 };
 use crate::{
-    access::{Permission, Resource, authorize, authorize_or_manage, may_describe, require_caller},
+    access::{
+        Permission, RequestContext, Resource, authorize, authorize_or_manage, may_describe, require_caller,
+    },
     api::{QueueInfo, QueueSpec, QueueStats},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
-    messages::forward,
     names::group_name,
+    routing::with_retry_deadline,
 };
 
 /// A body of 1 MiB, as SQS allows, with its headers.
@@ -52,7 +53,7 @@ fn exists(name: &GroupName, what: &str) -> RequestError {
     )
 }
 
-impl Broker {
+impl Queues {
     /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
     /// queue reads that. Repeating the request completes one that failed halfway.
     ///
@@ -64,7 +65,7 @@ impl Broker {
         spec: QueueSpec,
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
             let name = group_name(&spec.name)?;
             let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
             let (settings, start_at) = (spec.settings.clone(), spec.start_at);
@@ -74,14 +75,14 @@ impl Broker {
             let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
             if options.topics.is_empty() {
                 authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
-                self.validate_topic(&spec.name, partitions, &topic_config)?;
+                self.admin.validate_topic(&spec.name, partitions, &topic_config)?;
             } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
                 let (why, allowed) =
                     ("the queue reads existing topics", "no partitions and no topic configuration");
                 return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
             }
-            forward::refresh_metadata(self, ctx).await?;
-            let old = self.mirror.table().group(&name).cloned();
+            self.metadata.refresh_metadata(ctx).await?;
+            let old = self.metadata.mirror().table().group(&name).cloned();
             match &old {
                 Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
                 Some(old) if old.config.mode != mode || old.config.settings != config.settings => {
@@ -96,8 +97,10 @@ impl Broker {
             }
             self.check_queue_level(ctx, &config).await?;
             options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
-            if let Some(dead) =
-                options.dead_letter_topic.as_ref().filter(|dead| self.any_topic(dead.as_str()).is_err())
+            if let Some(dead) = options
+                .dead_letter_topic
+                .as_ref()
+                .filter(|dead| self.metadata.any_topic(dead.as_str()).is_err())
                 && spec.create_dead_letter_queue
             {
                 let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
@@ -112,7 +115,9 @@ impl Broker {
             }
             self.check_dead_letter_topic(&options)?;
             if options.topics.is_empty() {
-                match Box::pin(self.create_topic(ctx, &spec.name, partitions, &topic_config, false)).await {
+                match Box::pin(self.admin.create_topic(ctx, &spec.name, partitions, &topic_config, false))
+                    .await
+                {
                     Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
                     _ => {}
                 }
@@ -128,7 +133,7 @@ impl Broker {
                 {
                     Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
                     // Another request was faster.
-                    Err(e) => match self.group_config(ctx, &name).await? {
+                    Err(e) => match self.groups.group_config(ctx, &name).await? {
                         Some(other) if spec.if_not_exists && other.config == config => {}
                         Some(_) => return Err(exists(&name, "it exists")),
                         None => return Err(e),
@@ -136,7 +141,7 @@ impl Broker {
                     Ok(_) => {}
                 }
             }
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             self.fix_start(ctx, &queue).await?;
             Ok(queue.info(self))
@@ -163,12 +168,12 @@ impl Broker {
         changes: &'a [(String, Option<String>)],
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
             let (name, mut attempts) = (group_name(name)?, 0);
             loop {
                 attempts += 1;
-                forward::refresh_metadata(self, ctx).await?;
+                self.metadata.refresh_metadata(ctx).await?;
                 let old = self.definition(&name)?;
                 let mut config = old.record.config.clone();
                 for (key, value) in changes {
@@ -196,7 +201,7 @@ impl Broker {
                     Err(e) => return Err(e),
                 }
             }
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             self.fix_start(ctx, &queue).await?;
             Ok(queue.info(self))
@@ -228,7 +233,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Vec<QueueInfo>, RequestError>> {
         Box::pin(async move {
             require_caller(ctx)?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let visible = self
                 .queue_records()
                 .into_iter()
@@ -249,7 +254,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name))?;
             let name = group_name(name)?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             match self.call_queue(ctx, &name, QueueOperation::Describe).await? {
                 Response::Stats(stats) => Ok((queue.info(self), stats)),
@@ -270,7 +275,7 @@ impl Broker {
         name: &'a str,
     ) -> BoxFuture<'a, Result<u64, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
@@ -293,7 +298,7 @@ impl Broker {
         max: Option<u64>,
     ) -> BoxFuture<'a, Result<u64, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             let mut redrive_to = None;
@@ -329,9 +334,9 @@ impl Broker {
         name: &'a str,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             let name = group_name(name)?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             if self.name_usage(ctx, &name).await?.0 {
                 let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
@@ -339,7 +344,7 @@ impl Broker {
             }
             // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
             if self.has_own_topic(&queue) {
-                match Box::pin(self.delete_topic(ctx, name.as_str())).await {
+                match Box::pin(self.admin.delete_topic(ctx, name.as_str())).await {
                     Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
                         return Err(e);
                     }
@@ -349,7 +354,7 @@ impl Broker {
             let removed = Box::pin(self.configure_group(ctx, name.clone(), None, None)).await;
             removed
                 .map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
             if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
                 tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
@@ -366,7 +371,7 @@ impl Broker {
     }
 
     /// Refuses to delete a queue as a consumer group if that would leave its own topic behind.
-    pub(crate) fn check_group_deletion(&self, record: GroupRecord) -> Result<(), RequestError> {
+    pub(super) fn check_group_deletion(&self, record: GroupRecord) -> Result<(), RequestError> {
         let name = record.name.clone();
         if is_queue(&record) && self.has_own_topic(&Definition::of(self, Arc::new(record))) {
             let why =
@@ -377,18 +382,22 @@ impl Broker {
     }
 
     /// Validates a group's configuration before it is stored.
-    pub(crate) async fn check_group_config(
+    pub(super) async fn check_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
         config: &GroupConfig,
     ) -> Result<(), RequestError> {
         definition::validate(name, config)?;
-        let old = self.mirror.table().group(name).cloned();
+        let old = self.metadata.mirror().table().group(name).cloned();
         authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
         let old = old.map(|group| group.config.mode);
         if old.is_some_and(|mode| mode != config.mode)
-            && self.group_config(ctx, name).await?.is_some_and(|group| group.config.mode != config.mode)
+            && self
+                .groups
+                .group_config(ctx, name)
+                .await?
+                .is_some_and(|group| group.config.mode != config.mode)
         {
             let why = format!("group {name} exists with another mode");
             return Err(RequestError::field(ErrorCode::InvalidArgument, "mode", &why, "its current mode"));
@@ -404,7 +413,7 @@ impl Broker {
         if config.mode == GroupMode::Stream {
             return Ok(());
         }
-        match self.feature_level(&ctx.elevated()).await?.level {
+        match self.admin.feature_level(&ctx.elevated()).await?.level {
             SETTINGS_LEVEL.. => Ok(()),
             level => Err(RequestError::rejected(
                 "create a queue",
@@ -414,7 +423,7 @@ impl Broker {
     }
 
     fn check_topic(&self, field: &str, topic: &str) -> Result<(), RequestError> {
-        self.topic(topic).map(drop).map_err(|e| e.with_field(field, "an existing topic"))
+        self.metadata.topic(topic).map(drop).map_err(|e| e.with_field(field, "an existing topic"))
     }
 
     fn check_dead_letter_topic(&self, options: &Options) -> Result<(), RequestError> {
@@ -430,12 +439,10 @@ impl Broker {
         ctx: &RequestContext,
         name: &GroupName,
     ) -> Result<(bool, bool), RequestError> {
-        if self.topic(OFFSETS_TOPIC).is_err() {
+        if self.metadata.topic(OFFSETS_TOPIC).is_err() {
             return Ok((false, false));
         }
-        match self
-            .call_responsible(&forward::with_retry_deadline(ctx), || Operation::GroupUsage(name.clone()))
-            .await?
+        match self.call_responsible(&with_retry_deadline(ctx), || Operation::GroupUsage(name.clone())).await?
         {
             Response::GroupUsage { claimed, consumed } => Ok((claimed, consumed)),
             _ => Err(wire::unexpected()),

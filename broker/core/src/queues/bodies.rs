@@ -11,15 +11,13 @@ use tidemill_partition_log::StoredBatch;
 use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Record};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
-use super::activity::Activity;
+use super::{Queues, activity::Activity};
 use crate::{
+    access::RequestContext,
     api::{FetchPartition, FetchRequest},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
-    messages::forward::{self, Target},
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
@@ -151,7 +149,7 @@ fn is_compressed(batch: &StoredBatch) -> bool {
         .is_ok_and(|h| !matches!(h.attributes.compression(), Ok(Compression::None)))
 }
 
-impl Broker {
+impl Queues {
     /// Reads committed records from `offset` on, and waits up to `wait` for the first.
     pub(super) async fn read_records(
         &self,
@@ -171,11 +169,12 @@ impl Broker {
         };
         let max_wait_ms = u32::try_from(wait.as_millis()).unwrap_or(limits::MAX_FETCH_WAIT_MS);
         let request = FetchRequest { partitions: vec![partition], max_wait_ms, ..FetchRequest::default() };
-        let route = (Target::owner(self, id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?, id);
+        let route =
+            (self.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?, id);
         // The records go into a cache that all receivers share.
         let own = ctx.elevated();
-        let fetch = Box::pin(forward::fetch(self, &own, &route.0, request));
-        let fetched = forward::while_owner(self, ctx, &route, fetch).await?.pop();
+        let fetch = Box::pin(self.reads.fetch_from(&own, &route.0, request));
+        let fetched = self.router.while_owner(ctx, &route, fetch).await?.pop();
         let fetched = fetched.ok_or_else(|| RequestError::internal("fetch", "the response is empty"))?;
         if let Some(error) = fetched.error {
             return match error.details().log.map(|(start, _)| unsigned(start)) {
@@ -193,7 +192,7 @@ impl Broker {
             decode(id, &batches, usize::MAX)
         };
         for chunk in &chunks {
-            self.queues.bodies.insert(id, chunk);
+            self.bodies.insert(id, chunk);
         }
         let next = rest.unwrap_or(unsigned(fetched.next_offset)).max(offset);
         Ok(Read { chunks, next, log_start: unsigned(fetched.log_start) })
@@ -207,12 +206,12 @@ impl Broker {
         (topic, id): (&Topic, PartitionId),
         offset: u64,
     ) -> Result<Option<Record>, RequestError> {
-        if let Some(record) = self.queues.bodies.get(id, offset) {
+        if let Some(record) = self.bodies.get(id, offset) {
             return Ok(Some(record));
         }
         let _reading =
             ctx.deadline.bound(activity.reading.lock()).await.map_err(|_| RequestError::deadline())?;
-        if let Some(record) = self.queues.bodies.get(id, offset) {
+        if let Some(record) = self.bodies.get(id, offset) {
             return Ok(Some(record));
         }
         let read = self.read_records(ctx, (topic, id), offset, READ_AHEAD_BYTES, Duration::ZERO).await?;

@@ -7,16 +7,15 @@ use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, PartitionId, Revision};
 
 use super::{
+    Queues,
     definition::millis,
     state_topic,
     wire::{self, Operation, QueueOperation, Request, Response},
 };
 use crate::{
-    access::require_broker,
-    broker::Broker,
-    context::RequestContext,
+    access::{RequestContext, require_broker},
     error::RequestError,
-    messages::forward::{self, BACKOFF, Target},
+    routing::{BACKOFF, Target, with_retry_deadline},
 };
 
 /// The longest that a forwarded operation runs: a long poll and its delivery.
@@ -24,7 +23,7 @@ const MAX_TIMEOUT: Duration = Duration::from_secs(330);
 /// One attempt takes at most this long besides waiting for messages.
 const ATTEMPT: Duration = Duration::from_secs(25);
 
-impl Broker {
+impl Queues {
     /// Runs an operation that another broker has forwarded.
     ///
     /// # Errors
@@ -39,7 +38,11 @@ impl Broker {
             let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
             let ctx =
                 ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
-            let current = ctx.deadline.at_most(ATTEMPT).bound(self.mirror.at_least(Revision(revision))).await;
+            let current = ctx
+                .deadline
+                .at_most(ATTEMPT)
+                .bound(self.metadata.mirror().at_least(Revision(revision)))
+                .await;
             current.map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
             wire::encode(&self.execute_operation(&ctx, operation).await?)
         })
@@ -67,7 +70,7 @@ impl Broker {
                 return Err(error);
             }
             let waited = ctx.deadline.bound(tokio::time::sleep(retry.next_delay())).await;
-            if waited.is_err() || ctx.deadline.passed() || self.stopping.is_cancelled() {
+            if waited.is_err() || ctx.deadline.passed() || self.node.stopping().is_cancelled() {
                 let why = format!("an earlier attempt may have taken effect: {error} ({})", error.code());
                 return Err(if in_doubt && !unknown { RequestError::outcome_unknown(why) } else { error });
             }
@@ -81,10 +84,8 @@ impl Broker {
         name: &tidemill_types::GroupName,
         operation: QueueOperation,
     ) -> Result<Response, RequestError> {
-        self.call_responsible(&forward::with_retry_deadline(ctx), || {
-            Operation::Queue(name.clone(), operation.clone())
-        })
-        .await
+        self.call_responsible(&with_retry_deadline(ctx), || Operation::Queue(name.clone(), operation.clone()))
+            .await
     }
 
     async fn attempt_operation(
@@ -99,15 +100,17 @@ impl Broker {
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(wait + ATTEMPT));
         let id = Box::pin(self.responsible(ctx, &operation)).await?;
         let target =
-            Target::owner(self, id).ok_or_else(|| RequestError::no_owner(&format!("partition {id}")))?;
+            self.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&format!("partition {id}")))?;
         let route = (target, id);
         let Target::Remote(address) = &route.0 else {
-            return forward::while_owner(self, ctx, &route, self.execute_operation(ctx, operation)).await;
+            return self.router.while_owner(ctx, &route, self.execute_operation(ctx, operation)).await;
         };
-        let revision = self.mirror.table().revision().0;
+        let revision = self.metadata.mirror().table().revision().0;
         let timeout_ms = millis(ctx.deadline.remaining().unwrap_or(ATTEMPT));
         let request = wire::encode(&Request { revision, timeout_ms, operation })?;
-        wire::decode(&forward::while_owner(self, ctx, &route, self.peers.queue(ctx, address, request)).await?)
+        wire::decode(
+            &self.router.while_owner(ctx, &route, self.router.peers().queue(ctx, address, request)).await?,
+        )
     }
 
     /// The partition whose owner runs the operation.
@@ -120,11 +123,11 @@ impl Broker {
             Operation::Queue(name, _) => {
                 Ok(state_topic::partition_of(&state_topic::get_or_create(self, ctx).await?, name))
             }
-            Operation::Append { partition, .. } => match self.live_topic_name(partition.topic) {
+            Operation::Append { partition, .. } => match self.metadata.live_topic_name(partition.topic) {
                 Some(_) => Ok(*partition),
                 None => Err(RequestError::new(ErrorCode::UnknownTopic, "the topic was deleted")),
             },
-            Operation::GroupUsage(name) => Ok(self.offsets_partition(name, ctx.deadline).await?.1),
+            Operation::GroupUsage(name) => Ok(self.groups.offsets_partition(name, ctx.deadline).await?.1),
         }
     }
 
@@ -168,7 +171,7 @@ impl Broker {
                 Box::pin(self.append_new(ctx, partition, window_ms, records))
             }
             Operation::GroupUsage(name) => Box::pin(async move {
-                let (claimed, consumed) = self.group_usage(ctx, &name).await?;
+                let (claimed, consumed) = self.groups.group_usage(ctx, &name).await?;
                 Ok(Response::GroupUsage { claimed, consumed })
             }),
         }

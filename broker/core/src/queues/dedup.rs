@@ -11,19 +11,19 @@ use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
+    Queues,
     bodies::unsigned,
     send::{append, encoded_size},
     window::{Window, parse_key},
     wire::Response,
 };
 use crate::{
+    access::RequestContext,
     api::Record,
-    broker::Broker,
     budget::{Budget, Charge},
-    context::RequestContext,
     error::RequestError,
     limits,
-    route::Topic,
+    metadata::Topic,
 };
 
 /// Keys in the window of one partition, each of about 100 bytes.
@@ -63,7 +63,7 @@ impl Appenders {
     }
 }
 
-impl Broker {
+impl Queues {
     /// Appends the records whose deduplication key, their last header, is new within `window_ms`.
     pub(super) async fn append_new(
         self: &Arc<Self>,
@@ -73,23 +73,25 @@ impl Broker {
         records: Vec<Record>,
     ) -> Result<Response, RequestError> {
         let name = self
+            .metadata
             .live_topic_name(id.topic)
             .ok_or_else(|| RequestError::unknown_topic(&id.topic.to_string()))?;
-        let topic = self.client_topic(&name)?.with_id(Some(id.topic))?;
+        let topic = self.metadata.client_topic(&name)?.with_id(Some(id.topic))?;
         let bytes = records.iter().map(encoded_size).sum();
         let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
         let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
         let records =
             records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
         let log = self
+            .ownership
             .ready_log(&topic, topic.partition(id.index)?, Epoch(0), ctx.deadline.at_most(TAKEOVER_TIMEOUT))
             .await?;
         let busy =
             || RequestError::overloaded("too many deduplicated writes are waiting; nothing was written");
         let charge = ctx
             .deadline
-            .at_most(self.config.produce_wait())
-            .bound(self.queues.appenders.budget.charge(bytes));
+            .at_most(self.node.config().produce_wait())
+            .bound(self.appenders.budget.charge(bytes));
         let (reply, outcome) = oneshot::channel();
         let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
         let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };
@@ -99,7 +101,7 @@ impl Broker {
     }
 
     fn appender(self: &Arc<Self>, log: Arc<PartitionLog>) -> mpsc::Sender<Job> {
-        let mut running = self.queues.appenders.running.lock();
+        let mut running = self.appenders.running.lock();
         // A task of a later epoch also serves a request that has found an earlier log.
         if let Some((_, jobs)) =
             running.get(&log.id()).filter(|(epoch, jobs)| *epoch >= log.epoch() && !jobs.is_closed())
@@ -108,13 +110,13 @@ impl Broker {
         }
         let (jobs, inbox) = mpsc::channel(MAX_WAITING);
         running.insert(log.id(), (log.epoch(), jobs.clone()));
-        tokio::spawn(Appender { broker: self.clone(), log, window: None }.run(inbox));
+        tokio::spawn(Appender { queues: self.clone(), log, window: None }.run(inbox));
         jobs
     }
 }
 
 struct Appender {
-    broker: Arc<Broker>,
+    queues: Arc<Queues>,
     log: Arc<PartitionLog>,
     window: Option<Window>,
 }
@@ -158,16 +160,16 @@ impl Appender {
         let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
         let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
             Some(window) => window,
-            None => {
-                Window::load(&self.log, length_ms, self.broker.clock.realtime_ms()).await.map_err(|e| {
+            None => Window::load(&self.log, length_ms, self.queues.node.clock().realtime_ms())
+                .await
+                .map_err(|e| {
                     RequestError::not_ready(&format!(
                         "cannot read the deduplication window of {}: {e}",
                         topic.name
                     ))
-                })?
-            }
+                })?,
         };
-        let (window, now_ms) = (self.window.insert(window), self.broker.clock.realtime_ms());
+        let (window, now_ms) = (self.window.insert(window), self.queues.node.clock().realtime_ms());
         window.expire(now_ms);
         // A new record is known by its position among the new ones until they have offsets.
         let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());
@@ -196,17 +198,17 @@ impl Appender {
             let written = match self.log.produce(batches).await {
                 Ok(written) => written,
                 Err(e) => {
-                    let error = self.broker.append_error(topic, id, &e);
+                    let error = self.queues.writes.append_error(topic, id, &e);
                     self.window.take_if(|_| error.code() == ErrorCode::OutcomeUnknown);
                     return Err(error);
                 }
             };
             base = unsigned(written.base_offset);
             positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, written.append_time_ms));
-            self.broker.metrics.produce_records.inc_by(new.len() as u64);
-            self.broker.metrics.produce_bytes.inc_by(bytes);
+            self.queues.node.metrics().produce_records.inc_by(new.len() as u64);
+            self.queues.node.metrics().produce_bytes.inc_by(bytes);
         }
-        self.broker.metrics.queues.duplicates.inc_by((placed.len() - new.len()) as u64);
+        self.queues.node.metrics().queues.duplicates.inc_by((placed.len() - new.len()) as u64);
         Ok(placed
             .into_iter()
             .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))

@@ -5,14 +5,13 @@ use std::{sync::Arc, time::Duration};
 use tidemill_queue::{OptionError, Options};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, TopicId};
 
+use super::Queues;
 use crate::{
+    access::RequestContext,
     api::{QueueInfo, QueueTopic},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
-    messages::forward,
+    metadata::Topic,
     names::group_name,
-    route::Topic,
 };
 
 /// A queue as of one moment.
@@ -81,10 +80,11 @@ pub(super) fn validate(name: &GroupName, config: &GroupConfig) -> Result<Options
 }
 
 impl Definition {
-    pub(super) fn of(broker: &Broker, record: Arc<GroupRecord>) -> Self {
+    pub(super) fn of(queues: &Queues, record: Arc<GroupRecord>) -> Self {
         let options = Arc::new(Options::stored(&record.config.settings));
-        let topics = topic_names(&record.name, &options).filter_map(|name| broker.topic(name).ok()).collect();
-        Self { record, options, topics, revision: broker.mirror.table().revision().0 }
+        let topics =
+            topic_names(&record.name, &options).filter_map(|name| queues.metadata.topic(name).ok()).collect();
+        Self { record, options, topics, revision: queues.metadata.mirror().table().revision().0 }
     }
 
     pub(super) fn name(&self) -> &GroupName {
@@ -103,10 +103,10 @@ impl Definition {
         self.topics.iter().find(|topic| topic.id == id)
     }
 
-    pub(super) fn info(&self, broker: &Broker) -> QueueInfo {
+    pub(super) fn info(&self, queues: &Queues) -> QueueInfo {
         let topic = |t: &Topic| QueueTopic { name: t.name.to_string(), id: t.id, partitions: t.count.get() };
         let created_ms =
-            self.topics.first().and_then(|t| Some(broker.mirror.table().topic(t.id)?.created_ms));
+            self.topics.first().and_then(|t| Some(queues.metadata.mirror().table().topic(t.id)?.created_ms));
         QueueInfo {
             name: self.name().to_string(),
             fifo: self.is_fifo(),
@@ -119,10 +119,10 @@ impl Definition {
     }
 }
 
-impl Broker {
+impl Queues {
     /// A queue as this broker's mirror has it.
     pub(super) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
-        let record = self.mirror.table().group(name).filter(|record| is_queue(record)).cloned();
+        let record = self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned();
         Ok(Definition::of(self, record.ok_or_else(|| unknown_queue(name))?))
     }
 
@@ -135,14 +135,15 @@ impl Broker {
         let name = group_name(name)?;
         match self.definition(&name) {
             Ok(queue) if !queue.topics.is_empty() => return Ok(queue),
-            _ => forward::refresh_metadata(self, ctx).await?,
+            _ => self.metadata.refresh_metadata(ctx).await?,
         }
         self.definition(&name)
     }
 
     /// All queues in the mirror, in order of name.
     pub(super) fn queue_records(&self) -> Vec<Arc<GroupRecord>> {
-        let mut records: Vec<_> = self.mirror.table().groups().filter(|g| is_queue(g)).cloned().collect();
+        let mut records: Vec<_> =
+            self.metadata.mirror().table().groups().filter(|g| is_queue(g)).cloned().collect();
         records.sort_by(|a, b| a.name.cmp(&b.name));
         records
     }
@@ -153,7 +154,7 @@ impl Broker {
             let topics = g.config.settings.get(tidemill_queue::keys::TOPICS);
             topics.map_or(g.name.as_str() == topic, |list| list.split(',').any(|name| name == topic))
         };
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let queues = table.groups().filter(|g| is_queue(g) && reads(g));
         queues.map(|g| g.name.clone()).collect()
     }

@@ -11,6 +11,7 @@ use tidemill_record::Record;
 use tidemill_types::PartitionId;
 
 use super::{
+    Queues,
     activity::Activity,
     bodies::{self, signed},
     definition::{Definition, unknown_queue},
@@ -23,11 +24,10 @@ use super::{
     wire::{Receive, Response},
 };
 use crate::{
+    access::RequestContext,
     api::{Received, ReceivedMessage},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    route::Topic,
+    metadata::Topic,
 };
 
 /// A waiting request reads the queue's definition again, and keeps its feeds running, this often.
@@ -61,7 +61,7 @@ impl Drop for Undelivered {
     }
 }
 
-impl Broker {
+impl Queues {
     pub(super) async fn deliver(
         self: &Arc<Self>,
         ctx: &RequestContext,
@@ -131,9 +131,9 @@ impl Broker {
                 biased;
                 ready = ready => ready?,
                 // The metadata changes for many reasons, so this compares only what is cheap.
-                _ = self.wait_until(wait.at_most(RECHECK), || self.is_replaced(&queue)) => {}
+                _ = self.metadata.wait_until(wait.at_most(RECHECK), || self.is_replaced(&queue)) => {}
             }
-            if self.stopping.is_cancelled() {
+            if self.node.stopping().is_cancelled() {
                 return Err(RequestError::stopping());
             }
         }
@@ -141,7 +141,7 @@ impl Broker {
 
     /// Whether the queue or one of its topics has been changed or deleted since it was read.
     fn is_replaced(&self, queue: &Definition) -> bool {
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let same =
             |t: &Topic| table.topic(t.id).is_some_and(|now| !now.deleting && now.partitions == t.count.get());
         !(table.group(queue.name()).is_some_and(|now| Arc::ptr_eq(now, &queue.record))
@@ -157,7 +157,7 @@ impl Broker {
         max_bytes: usize,
     ) -> Result<Vec<ReceivedMessage>, RequestError> {
         let activity = leases.activity.clone();
-        let receipts = Receipts::of(self.cluster, queue.name());
+        let receipts = Receipts::of(self.node.cluster_id(), queue.name());
         let (mut messages, mut rest, mut bytes) = (Vec::new(), Vec::new(), 0);
         let (mut failed, mut error, mut is_full) = (BTreeSet::new(), None, false);
         for &(id, grant) in &leases.grants {
@@ -210,7 +210,7 @@ impl Broker {
         record: Record,
     ) -> ReceivedMessage {
         ReceivedMessage {
-            id: headers::id_of(&record, self.cluster, id, grant.offset),
+            id: headers::id_of(&record, self.node.cluster_id(), id, grant.offset),
             receipt: receipts.encode(&Receipt { partition: id, offset: grant.offset, token: grant.token }),
             topic: topic.name.to_string(),
             partition: id.index,
@@ -247,7 +247,8 @@ impl Broker {
             }
             first
         });
-        let (receipts, mut messages, mut bytes) = (Receipts::of(self.cluster, queue.name()), Vec::new(), 0);
+        let (receipts, mut messages, mut bytes) =
+            (Receipts::of(self.node.cluster_id(), queue.name()), Vec::new(), 0);
         for (_, id, grant) in first.await? {
             let Some(topic) = queue.topic(id.topic) else { continue };
             let Some(record) = self.body(ctx, activity, (topic, id), grant.offset).await? else { continue };

@@ -8,15 +8,14 @@ use tidemill_types::{PartitionId, StartAt};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
+    Queues,
     activity::{Activity, step_context},
     bodies::{Read, signed, unsigned},
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
 };
-use crate::{
-    api::Isolation, broker::Broker, context::RequestContext, error::RequestError, messages::forward::BACKOFF,
-};
+use crate::{access::RequestContext, api::Isolation, error::RequestError, routing::BACKOFF};
 
 /// Bytes in one read.
 const READ_BYTES: u32 = 1 << 20;
@@ -67,7 +66,7 @@ impl Activity {
     }
 }
 
-impl Broker {
+impl Queues {
     /// The current extent of each partition of a queue.
     pub(super) async fn extents(
         &self,
@@ -78,7 +77,7 @@ impl Broker {
             .partitions()
             .flat_map(|id| [(id, OffsetSpec::Earliest), (id, OffsetSpec::Latest)])
             .collect();
-        let found = self.partition_offsets(ctx, &queries).await;
+        let found = self.reads.partition_offsets(ctx, &queries).await;
         let extents = queue.partitions().zip(found.as_chunks().0);
         extents.map(|(id, [start, end])| Ok((id, unsigned(start.clone()?)..unsigned(end.clone()?)))).collect()
     }
@@ -97,7 +96,7 @@ impl Broker {
         feeds.cursors.insert(id, cursor.clone());
         self.spawn_for(
             activity,
-            Feed { broker: self.clone(), activity: activity.clone(), id, reached }.run(),
+            Feed { queues: self.clone(), activity: activity.clone(), id, reached }.run(),
         );
         cursor
     }
@@ -145,7 +144,7 @@ impl Broker {
 }
 
 struct Feed {
-    broker: Arc<Broker>,
+    queues: Arc<Queues>,
     activity: Arc<Activity>,
     id: PartitionId,
     reached: watch::Sender<Option<u64>>,
@@ -159,7 +158,7 @@ impl Feed {
                 Some(from) => self.wait_locally(from).await,
                 None => Duration::ZERO,
             };
-            let queue = self.broker.definition(&self.activity.name).ok();
+            let queue = self.queues.definition(&self.activity.name).ok();
             let Some(queue) = queue.filter(|queue| queue.topic(self.id.topic).is_some()) else {
                 self.activity.feeds.lock().cursors.remove(&self.id);
                 return;
@@ -201,7 +200,9 @@ impl Feed {
         if !self.activity.feeds.lock().is_wanted() {
             return Duration::ZERO;
         }
-        let Some(log) = self.broker.owned.log(self.id).filter(|log| log.state() == LogState::Serving) else {
+        let Some(log) =
+            self.queues.ownership.owned().log(self.id).filter(|log| log.state() == LogState::Serving)
+        else {
             return POLL;
         };
         let visible = log.wait_for_visible(signed(from), Isolation::ReadCommitted);
@@ -230,7 +231,7 @@ impl Feed {
         if spec != OffsetSpec::Earliest {
             let queries: Vec<_> =
                 queue.partitions().filter(|p| p.topic == id.topic).map(|p| (p, spec)).collect();
-            let found = self.broker.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);
+            let found = self.queues.reads.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);
             starts = found
                 .map(|(start, (p, _))| Ok((p, unsigned(start?))))
                 .collect::<Result<_, RequestError>>()?;
@@ -252,9 +253,9 @@ impl Feed {
         let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
         let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
         let Read { chunks, next, log_start } =
-            self.broker.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
+            self.queues.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
         // The options may have changed during the wait.
-        let options = self.broker.definition(&name).map_or_else(|_| queue.options.clone(), |now| now.options);
+        let options = self.queues.definition(&name).map_or_else(|_| queue.options.clone(), |now| now.options);
         let hash = stable_hash(name.as_str().as_bytes());
         let batches: Vec<(Vec<Message>, i64, u64)> = (chunks.iter())
             .map(|chunk| {

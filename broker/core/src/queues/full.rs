@@ -9,13 +9,10 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
-    activity::step_context, bodies::signed, definition::Definition, feed::Extent, maintain,
+    Queues, activity::step_context, bodies::signed, definition::Definition, feed::Extent, maintain,
     trim::DELETE_ON_ACK, wire::Response,
 };
-use crate::{
-    broker::Broker, context::RequestContext, deadline::Deadline, error::RequestError, messages::forward,
-    route::Topic,
-};
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::Topic};
 
 /// How long a purge waits for the coordinator to count the messages.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,7 +25,7 @@ pub(super) fn disk_full(name: &GroupName) -> RequestError {
     RequestError::new(ErrorCode::DiskFull, why)
 }
 
-impl Broker {
+impl Queues {
     /// Deletes the records that an ordinary purge would leave to delete on acknowledgement. If that would keep any, it
     /// deletes none.
     pub(super) async fn purge_by_truncation(
@@ -42,7 +39,7 @@ impl Broker {
         let extents: Vec<_> = self.extents(ctx, &queue).await.into_iter().collect::<Result<_, _>>()?;
         let count = self.count_before_purge(ctx.deadline, name, &extents).await;
         // A queue that was created before this point keeps its messages.
-        forward::refresh_metadata(self, ctx).await?;
+        self.metadata.refresh_metadata(ctx).await?;
         queue.topics.iter().try_for_each(|topic| self.check_sole_reader(name, topic))?;
         let truncations: Vec<_> = extents
             .iter()
@@ -79,8 +76,8 @@ impl Broker {
         end: u64,
     ) -> Result<(), RequestError> {
         let Some(topic) = queue.topic(id.topic) else { return Ok(()) };
-        Box::pin(self.delete_records(ctx, &topic.name, id.index, Some(signed(end)))).await?;
-        self.queues.bodies.forget(id, end);
+        Box::pin(self.admin.delete_records(ctx, &topic.name, id.index, Some(signed(end)))).await?;
+        self.bodies.forget(id, end);
         Ok(())
     }
 

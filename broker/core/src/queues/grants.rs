@@ -6,9 +6,8 @@ use tidemill_types::{GroupConfig, GroupMode, GroupName};
 
 use super::definition::{Definition, topic_names};
 use crate::{
-    access::{Permission, Resource, authorize, authorize_or_manage},
+    access::{Permission, RequestContext, Resource, authorize, authorize_or_manage},
     api::ShareConfig,
-    context::RequestContext,
     error::RequestError,
 };
 

@@ -11,15 +11,14 @@ use tidemill_queue::PartitionQueue;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{
-    activity::step_context, bodies::unsigned, definition::Definition, machine::QueueMachine, maintain,
-    state_topic, trim,
+    Queues, activity::step_context, bodies::unsigned, definition::Definition, machine::QueueMachine,
+    maintain, state_topic, trim,
 };
 use crate::{
     api::QueueStats,
-    broker::Broker,
     coordinator::{self, handle::Handle},
     error::RequestError,
-    route::Topic,
+    metadata::Topic,
 };
 
 /// How often idle queues look for new records, and the metrics are updated.
@@ -28,77 +27,81 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const SERIES: u64 = 9;
 
 /// Runs until the broker stops.
-pub(crate) async fn run(broker: Arc<Broker>) {
-    let empty = |_: &Topic, _| QueueMachine::new(broker.clone());
+pub(crate) async fn run(queues: Arc<Queues>) {
+    let empty = |_: &Topic, _| QueueMachine::new(queues.clone());
     tokio::select! {
         biased;
-        () = Box::pin(coordinator::host::run(&broker, state_topic::NAME, &broker.queues.coordinators, empty)) => {}
-        () = start_movers(&broker) => {}
-        () = Box::pin(inspect(&broker)) => {}
-        () = Box::pin(trim::run(&broker)) => {}
+        () = Box::pin(coordinator::host::run(&queues.node, &queues.metadata, &queues.ownership, state_topic::NAME, &queues.coordinators, empty)) => {}
+        () = start_movers(&queues) => {}
+        () = Box::pin(inspect(&queues)) => {}
+        () = Box::pin(trim::run(&queues)) => {}
     }
 }
 
 /// The coordinators that serve here, by the index of their partition.
-fn serving(broker: &Broker) -> BTreeMap<u32, Handle<QueueMachine>> {
-    broker.queues.coordinators.all().into_iter().filter(|(_, handle)| handle.is_serving()).collect()
+fn serving(queues: &Queues) -> BTreeMap<u32, Handle<QueueMachine>> {
+    queues.coordinators.all().into_iter().filter(|(_, handle)| handle.is_serving()).collect()
 }
 
-async fn start_movers(broker: &Arc<Broker>) {
+async fn start_movers(queues: &Arc<Queues>) {
     loop {
-        broker.queues.moves_signal.notified().await;
-        let due = std::mem::take(&mut *broker.queues.moves_due.lock());
-        let (Ok(topic), handles) = (broker.topic(state_topic::NAME), serving(broker)) else { continue };
+        queues.moves_signal.notified().await;
+        let due = std::mem::take(&mut *queues.moves_due.lock());
+        let (Ok(topic), handles) = (queues.metadata.topic(state_topic::NAME), serving(queues)) else {
+            continue;
+        };
         for name in due {
             if let Some(handle) = handles.get(&state_topic::partition_of(&topic, &name).index) {
-                broker.start_mover(&broker.activity_at(handle, &name));
+                queues.start_mover(&queues.activity_at(handle, &name));
             }
         }
     }
 }
 
-async fn inspect(broker: &Arc<Broker>) {
+async fn inspect(queues: &Arc<Queues>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
-        broker.queues.active.lock().retain(|_, activity| activity.strong_count() > 0);
-        broker.queues.appenders.sweep();
-        broker.queues.started.sweep();
-        let mut all = inspect_all(broker).await.unwrap_or_else(|error| {
+        queues.active.lock().retain(|_, activity| activity.strong_count() > 0);
+        queues.appenders.sweep();
+        queues.started.sweep();
+        let mut all = inspect_all(queues).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot inspect the queues");
             BTreeMap::new()
         });
-        let (count, most) = (all.len(), u64::from(broker.config.group_lag_series) / SERIES);
+        let (count, most) = (all.len(), u64::from(queues.node.config().group_lag_series) / SERIES);
         while all.len() as u64 > most {
             all.pop_last();
         }
-        broker.metrics.queues.replace(&all, count, broker.clock.realtime_ms());
+        queues.node.metrics().queues.replace(&all, count, queues.node.clock().realtime_ms());
     }
 }
 
 /// Starts the feeds of the queues that are behind their partitions, and returns the counts of all that are coordinated here.
-async fn inspect_all(broker: &Arc<Broker>) -> Result<BTreeMap<GroupName, QueueStats>, RequestError> {
-    let (records, mut all) = (broker.queue_records(), BTreeMap::new());
+async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueStats>, RequestError> {
+    let (records, mut all) = (queues.queue_records(), BTreeMap::new());
     if records.is_empty() {
         return Ok(all);
     }
-    let topic = state_topic::get_or_create(broker, &step_context()).await?;
-    let (handles, mut queues) = (serving(broker), BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new());
+    let topic = state_topic::get_or_create(queues, &step_context()).await?;
+    let (handles, mut by_partition) =
+        (serving(queues), BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new());
     for record in records {
         let index = state_topic::partition_of(&topic, &record.name).index;
         if handles.contains_key(&index) {
-            let queue = Definition::of(broker, record);
-            queues.entry(index).or_default().push((queue.name().clone(), queue.partitions().collect()));
+            let queue = Definition::of(queues, record);
+            by_partition.entry(index).or_default().push((queue.name().clone(), queue.partitions().collect()));
         }
     }
-    let ids: BTreeSet<PartitionId> = queues.values().flatten().flat_map(|(_, ids)| ids).copied().collect();
+    let ids: BTreeSet<PartitionId> =
+        by_partition.values().flatten().flat_map(|(_, ids)| ids).copied().collect();
     let queries: Vec<_> =
         ids.iter().flat_map(|id| [(*id, OffsetSpec::Earliest), (*id, OffsetSpec::Latest)]).collect();
-    let found = broker.partition_offsets(&step_context(), &queries).await;
+    let found = queues.reads.partition_offsets(&step_context(), &queries).await;
     let ranges = ids.into_iter().zip(found.as_chunks().0).filter_map(|(id, [start, end])| {
         Some((id, (unsigned(*start.as_ref().ok()?), unsigned(*end.as_ref().ok()?))))
     });
     let ranges: Arc<BTreeMap<_, _>> = Arc::new(ranges.collect());
-    for (index, queues) in queues {
+    for (index, hosted) in by_partition {
         let (Some(handle), ranges) = (handles.get(&index), ranges.clone()) else { continue };
         let inspected = handle.query(step_context().deadline, move |machine| {
             let inspect = |(name, ids): (GroupName, Vec<PartitionId>)| {
@@ -114,12 +117,12 @@ async fn inspect_all(broker: &Arc<Broker>) -> Result<BTreeMap<GroupName, QueueSt
                     maintain::stats(machine.store.queue(&name), known().map(|(id, (_, end))| (id, end)));
                 (name, behind, stats)
             };
-            queues.into_iter().map(inspect).collect::<Vec<_>>()
+            hosted.into_iter().map(inspect).collect::<Vec<_>>()
         });
         // A coordinator that does not respond is moving, and its new owner takes over.
         for (name, behind, stats) in inspected.await.unwrap_or_default() {
             for id in behind {
-                broker.feed(&broker.activity_at(handle, &name), id);
+                queues.feed(&queues.activity_at(handle, &name), id);
             }
             all.insert(name, stats);
         }

@@ -7,9 +7,11 @@ use tidemill_queue::{Now, Options, Record, Store};
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId};
 
-use super::definition::{is_queue, topic_names};
+use super::{
+    Queues,
+    definition::{is_queue, topic_names},
+};
 use crate::{
-    broker::Broker,
     coordinator::machine::{Effects, StateMachine},
     limits,
 };
@@ -68,7 +70,7 @@ pub(super) fn queue_time(now: tidemill_group::Now) -> Now {
 /// The queues of one partition of the state topic.
 pub(crate) struct QueueMachine {
     pub(super) store: Store,
-    broker: Arc<Broker>,
+    queues: Arc<Queues>,
     /// The options of the queues in the store, each with the record that it was parsed from.
     options: BTreeMap<GroupName, (Arc<GroupRecord>, Options)>,
     /// The revision of the metadata that the store was last compared with.
@@ -76,13 +78,13 @@ pub(crate) struct QueueMachine {
 }
 
 impl QueueMachine {
-    pub(super) fn new(broker: Arc<Broker>) -> Self {
-        Self { store: Store::default(), broker, options: BTreeMap::new(), reconciled: None }
+    pub(super) fn new(queues: Arc<Queues>) -> Self {
+        Self { store: Store::default(), queues, options: BTreeMap::new(), reconciled: None }
     }
 
     /// Reads changed options, and forgets the partitions that no longer belong to a queue.
     pub(super) fn reconcile(&mut self) -> Changes {
-        let table = self.broker.mirror.table();
+        let table = self.queues.metadata.mirror().table();
         let revision = table.revision().0;
         if self.reconciled.replace(revision) == Some(revision) {
             return Changes::default();
@@ -112,7 +114,7 @@ impl QueueMachine {
         let mut changes = Changes::default();
         for (name, id) in gone {
             changes.records.extend(self.store.close(&name, id));
-            self.broker.queues.active.lock().remove(&name);
+            self.queues.active.lock().remove(&name);
             if self.store.queue(&name).is_none() {
                 self.options.remove(&name);
             }
@@ -156,7 +158,7 @@ impl StateMachine for QueueMachine {
     /// It takes all events that are not stored yet, as the snapshot that may follow requires.
     fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
         let mut changes = self.reconcile();
-        let queues = &self.broker.queues;
+        let queues = &self.queues;
         let records = self.store.sweep(|name, queue| {
             if queue.partitions.values().all(|p| p.is_empty()) {
                 return;

@@ -6,12 +6,12 @@ use tidemill_queue::{PartitionQueue, Queue, Reason, Runs, stable_hash};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response};
+use super::{
+    Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response,
+};
 use crate::{
-    access::{Permission, Resource, authorize_or_manage},
+    access::{Permission, RequestContext, Resource, authorize_or_manage},
     api::QueueStats,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
@@ -64,7 +64,7 @@ impl Activity {
     }
 }
 
-impl Broker {
+impl Queues {
     /// The queue and the ends of its partitions, once it has caught up with them.
     async fn caught_up(
         self: &Arc<Self>,

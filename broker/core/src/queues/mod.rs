@@ -19,6 +19,7 @@ mod deliver;
 mod feed;
 mod full;
 mod grants;
+mod group_config;
 mod headers;
 pub(crate) mod host;
 mod machine;
@@ -31,8 +32,87 @@ mod redrive_task;
 mod send;
 mod share;
 mod start;
-pub(crate) mod state;
 mod state_topic;
 mod trim;
 mod window;
 mod wire;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Weak, atomic::AtomicU64},
+};
+
+use parking_lot::Mutex;
+use tidemill_types::GroupName;
+use tokio::sync::Notify;
+
+use self::{activity::Activity, bodies::BodyCache, dedup::Appenders, machine::QueueMachine, start::Started};
+use crate::{
+    admin::Admin, coordinator::handle::Coordinators, fetch::Reads, groups::Groups, messages::Messages,
+    metadata::Metadata, node::Node, ownership::Ownership, produce::Writes, routing::Router,
+};
+
+/// The cache of message bodies and the deduplicated writes each get this fraction of the broker's memory.
+const MEMORY_DIVISOR: u64 = 32;
+
+/// Queues and share groups, and their coordinators on this broker.
+pub struct Queues {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    reads: Arc<Reads>,
+    groups: Arc<Groups>,
+    writes: Arc<Writes>,
+    messages: Arc<Messages>,
+    admin: Arc<Admin>,
+    coordinators: Coordinators<QueueMachine>,
+    /// The queues that have a request or a task running here.
+    active: Mutex<BTreeMap<GroupName, Weak<Activity>>>,
+    /// The queues with messages to move, and the signal that there are some.
+    moves_due: Mutex<BTreeSet<GroupName>>,
+    moves_signal: Notify,
+    bodies: BodyCache,
+    appenders: Appenders,
+    started: Started,
+    share_members: Mutex<share::Roster>,
+    /// Numbers this broker's requests.
+    requests: AtomicU64,
+}
+
+impl Queues {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        reads: Arc<Reads>,
+        groups: Arc<Groups>,
+        writes: Arc<Writes>,
+        messages: Arc<Messages>,
+        admin: Arc<Admin>,
+    ) -> Self {
+        let bytes = node.config().memory_bytes / MEMORY_DIVISOR;
+        Self {
+            coordinators: Coordinators::default(),
+            active: Mutex::default(),
+            moves_due: Mutex::default(),
+            moves_signal: Notify::new(),
+            bodies: BodyCache::new(bytes),
+            appenders: Appenders::new(bytes),
+            share_members: Mutex::default(),
+            started: Started::default(),
+            requests: AtomicU64::new(0),
+            node,
+            metadata,
+            ownership,
+            router,
+            reads,
+            groups,
+            writes,
+            messages,
+            admin,
+        }
+    }
+}

@@ -11,15 +11,13 @@ use tidemill_record::{BatchBuilder, Compression, HEADER_BYTES, Limits, ProducerF
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::{
+    Queues,
     activity::{Activity, step_context},
     definition::Definition,
     headers::{self, Origin},
     send::{append, encoded_size},
 };
-use crate::{
-    api::Record, broker::Broker, context::RequestContext, error::RequestError, limits, messages::forward,
-    route::Topic,
-};
+use crate::{access::RequestContext, api::Record, error::RequestError, limits, metadata::Topic};
 
 /// The most messages in one move.
 const MAX_MESSAGES: usize = 500;
@@ -36,17 +34,17 @@ pub(super) struct Producer {
     next_sequence: BTreeMap<PartitionId, i32>,
 }
 
-impl Broker {
+impl Queues {
     /// Moves the marked messages of a queue, unless a task is doing that already.
     pub(super) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
         let Ok(mut producer) = activity.mover.clone().try_lock_owned() else { return };
-        let (broker, running) = (self.clone(), activity.clone());
+        let (queues, running) = (self.clone(), activity.clone());
         self.spawn_for(activity, async move {
-            let Ok(queue) = broker.definition(&running.name) else { return };
+            let Ok(queue) = queues.definition(&running.name) else { return };
             let mut pause = Duration::ZERO;
             for topic in &queue.topics {
                 for id in topic.partitions() {
-                    let mover = Mover { broker: &broker, activity: &running, queue: &queue, topic, id };
+                    let mover = Mover { queues: &queues, activity: &running, queue: &queue, topic, id };
                     let Err(error) = Box::pin(mover.run(&mut producer)).await else { continue };
                     if error.code().retryable() {
                         tracing::debug!(queue = %running.name, %error, "cannot move messages; retrying");
@@ -59,15 +57,15 @@ impl Broker {
             }
             // A change of the metadata, such as a new dead-letter topic, may help.
             tokio::time::sleep(pause.min(RETRY_DELAY)).await;
-            let changed = || broker.mirror.table().revision().0 > queue.revision;
-            broker.wait_until(crate::deadline::Deadline::within(pause.saturating_sub(RETRY_DELAY)), changed).await;
+            let changed = || queues.metadata.mirror().table().revision().0 > queue.revision;
+            queues.metadata.wait_until(crate::deadline::Deadline::within(pause.saturating_sub(RETRY_DELAY)), changed).await;
         });
     }
 }
 
 /// The moves of one partition.
 struct Mover<'a> {
-    broker: &'a Broker,
+    queues: &'a Queues,
     activity: &'a Activity,
     queue: &'a Definition,
     topic: &'a Topic,
@@ -113,7 +111,7 @@ impl Mover<'_> {
     }
 
     fn moved(&self, record: &tidemill_record::Record, pending: &Pending) -> Record {
-        let (cluster, queue) = (self.broker.cluster, self.queue.name().as_str());
+        let (cluster, queue) = (self.queues.node.cluster_id(), self.queue.name().as_str());
         headers::moved(
             record,
             pending,
@@ -125,8 +123,8 @@ impl Mover<'_> {
     async fn reread(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Vec<Record>, RequestError> {
         let mut records = Vec::new();
         for message in pending {
-            let record = self.broker.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
-            let timestamp = self.broker.clock.realtime_ms();
+            let record = self.queues.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
+            let timestamp = self.queues.node.clock().realtime_ms();
             let empty = tidemill_record::Record {
                 offset_delta: 0,
                 timestamp,
@@ -142,13 +140,15 @@ impl Mover<'_> {
     /// The topic that a message goes to, or `None` if it is to be dropped.
     fn target_topic(&self, reason: Reason) -> Result<Option<Topic>, RequestError> {
         let name = match reason {
-            Reason::Redrive { topic, .. } => self.broker.live_topic_name(topic).ok_or_else(deleted)?,
+            Reason::Redrive { topic, .. } => {
+                self.queues.metadata.live_topic_name(topic).ok_or_else(deleted)?
+            }
             _ => match &self.queue.options.dead_letter_topic {
                 Some(name) => name.to_string(),
                 None => return Ok(None),
             },
         };
-        self.broker.topic(&name).map(Some)
+        self.queues.metadata.topic(&name).map(Some)
     }
 
     /// Collects the messages that go to the same partition as the first, as many as fit one batch.
@@ -158,7 +158,7 @@ impl Mover<'_> {
             let routed = match self.target_topic(message.reason) {
                 Ok(Some(topic)) => {
                     let record =
-                        self.broker.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
+                        self.queues.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
                     record.map(|record| self.route(topic, self.moved(&record, message))).transpose()
                 }
                 other => other.map(|_| None),
@@ -225,7 +225,7 @@ impl Mover<'_> {
         let mut producer = match kept.take() {
             Some(producer) => producer,
             None => Producer {
-                id: self.broker.init_producer(ctx, None).await?.id,
+                id: self.queues.writes.init_producer(ctx, None).await?.id,
                 next_sequence: BTreeMap::new(),
             },
         };
@@ -249,8 +249,10 @@ impl Mover<'_> {
 
     /// Sends the batch of a move that has begun, and ends the move.
     async fn finish(&self, ctx: &RequestContext, begun: Move, batch: Bytes) -> Result<(), RequestError> {
-        let sent = match self.broker.live_topic_name(begun.target.topic) {
-            Some(topic) => forward::produce(self.broker, ctx, &topic, begun.target, batch).await.map(drop),
+        let sent = match self.queues.metadata.live_topic_name(begun.target.topic) {
+            Some(topic) => {
+                self.queues.writes.produce_at_owner(ctx, &topic, begun.target, batch).await.map(drop)
+            }
             None => Err(deleted()),
         };
         let refusal = match sent {
@@ -258,8 +260,8 @@ impl Mover<'_> {
             Err(e) if e.code() == ErrorCode::DuplicateSequence => None,
             // A broker that is behind may not know the topic yet.
             Err(e) if e.code() == ErrorCode::UnknownTopic => {
-                forward::refresh_metadata(self.broker, ctx).await?;
-                if self.broker.live_topic_name(begun.target.topic).is_some() {
+                self.queues.metadata.refresh_metadata(ctx).await?;
+                if self.queues.metadata.live_topic_name(begun.target.topic).is_some() {
                     return Err(RequestError::not_ready(&e.to_string()));
                 }
                 Some(e)

@@ -11,6 +11,7 @@ use tidemill_types::{ErrorCode, GroupName};
 use tokio::time::Instant;
 
 use super::{
+    Queues,
     definition::millis,
     grants::authorize_reader,
     headers::MAX_ERROR_BYTES,
@@ -18,10 +19,8 @@ use super::{
     wire::{self, Operation, QueueOperation, Receive, Response},
 };
 use crate::{
-    access::{Patience, Permission, ReadTurn, Resource, authorize},
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
     api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
     limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
 };
@@ -107,7 +106,7 @@ fn hand_over(
     Ok(received)
 }
 
-impl Broker {
+impl Queues {
     /// Leases messages, and waits for the first if the request allows that. It sees every message whose send had finished
     /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, leases that have
     /// not left the coordinator are undone.
@@ -172,7 +171,7 @@ impl Broker {
                     Response::Received(received) => hand_over(&ctx, queue.name(), received),
                     _ => Err(wire::unexpected()),
                 },
-                () = self.stopping.cancelled() => Err(RequestError::stopping()),
+                () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
             }
         })
     }
@@ -215,7 +214,7 @@ impl Broker {
             RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
             let queue = self.find_queue(ctx, &request.queue).await?;
             authorize_reader(ctx, &queue)?;
-            let receipts = Receipts::of(self.cluster, queue.name());
+            let receipts = Receipts::of(self.node.cluster_id(), queue.name());
             let (mut items, mut results) = (Vec::new(), Vec::new());
             for (i, (text, settlement)) in request.items.into_iter().enumerate() {
                 let action = action(i, settlement)?;
@@ -282,7 +281,7 @@ impl Broker {
 
     /// Text that no other request in the cluster has.
     pub(super) fn unique_id(&self) -> String {
-        let number = self.queues.requests.fetch_add(1, Ordering::Relaxed);
-        format!("{}/{}/{number}", self.member, self.clock.realtime_ms())
+        let number = self.requests.fetch_add(1, Ordering::Relaxed);
+        format!("{}/{}/{number}", self.node.member(), self.node.clock().realtime_ms())
     }
 }

@@ -12,14 +12,13 @@ use tidemill_types::{
 };
 use tokio::time::Instant;
 
-use super::redrive_task::CANCEL;
+use super::{Queues, redrive_task::CANCEL};
 use crate::{
+    access::RequestContext,
     api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveStatus, RedriveTask},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    lifecycle::StopTokens,
+    stop::StopTokens,
 };
 
 /// Messages that a task without a rate moves between two checks for a cancellation.
@@ -31,7 +30,7 @@ const BROKER_STOPPED: &str =
     "The broker that ran the task stopped. Start another task to move the remaining messages.";
 const NO_QUEUE: &str = "The specified queue does not exist.";
 
-impl Broker {
+impl Queues {
     /// Starts a task that moves the waiting messages of the queue `source`, at most `rate` per second. Without a
     /// `destination`, each returns to the queue that gave it up. Returns `None` if the queue already has an active task.
     ///
@@ -47,7 +46,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Option<RedriveTask>, RequestError>> {
         Box::pin(async move {
             let (source, stats) = self.describe_queue(ctx, source).await?;
-            let now_ms = self.clock.realtime_ms();
+            let now_ms = self.node.clock().realtime_ms();
             let earlier = RedriveTask::all(&source.settings, now_ms);
             if earlier.iter().any(|task| task.status.is_active()) {
                 return Ok(None);
@@ -61,7 +60,7 @@ impl Broker {
             // The task outlives the request's connection.
             let mut ctx = ctx.clone();
             ctx.disconnect = None;
-            let job = Job { broker: self.clone(), ctx, source, destination, tokens };
+            let job = Job { queues: self.clone(), ctx, source, destination, tokens };
             tokio::spawn(job.run(task.clone()));
             Ok(Some(task))
         })
@@ -70,7 +69,7 @@ impl Broker {
     /// The tasks of the queue `source` that the caller may see, newest first.
     #[must_use]
     pub fn redrive_tasks(&self, ctx: &RequestContext, source: &QueueInfo) -> Vec<RedriveTask> {
-        let mut tasks = RedriveTask::all(&source.settings, self.clock.realtime_ms());
+        let mut tasks = RedriveTask::all(&source.settings, self.node.clock().realtime_ms());
         tasks.retain(|task| task.is_visible_to(ctx));
         tasks
     }
@@ -99,7 +98,7 @@ impl Broker {
 
 /// What a running task works with.
 struct Job {
-    broker: Arc<Broker>,
+    queues: Arc<Queues>,
     ctx: RequestContext,
     source: QueueInfo,
     destination: Option<String>,
@@ -159,7 +158,7 @@ impl Job {
         let mut reported = Instant::now();
         loop {
             let began = Instant::now();
-            let current = match self.broker.queue_info(&self.fresh(), name).await {
+            let current = match self.queues.queue_info(&self.fresh(), name).await {
                 Ok(current) if current.created_ms == self.source.created_ms => current,
                 Err(error) if !is_missing_queue(&error) => return Err(error.into()),
                 _ => return Ok(None),
@@ -172,7 +171,7 @@ impl Job {
             }
             let moved = match task.total.saturating_sub(task.moved).min(task.rate.unwrap_or(STEP).into()) {
                 0 => 0,
-                step => self.broker.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
+                step => self.queues.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
             };
             task.moved += moved;
             if moved == 0 || task.moved >= task.total {
@@ -190,8 +189,8 @@ impl Job {
     }
 
     async fn report(&self, task: &mut RedriveTask) -> Result<(), Failure> {
-        task.updated_ms = self.broker.clock.realtime_ms();
-        self.broker.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
+        task.updated_ms = self.queues.node.clock().realtime_ms();
+        self.queues.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
         Ok(())
     }
 

@@ -10,8 +10,8 @@ use tidemill_types::{
 use uuid::Uuid;
 
 use crate::{
+    access::RequestContext,
     api::{RedriveStatus, RedriveTask},
-    context::RequestContext,
 };
 
 /// Followed by a task's id: the task as JSON. Only the task itself updates it.

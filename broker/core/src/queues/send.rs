@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::{future::BoxFuture, future::join_all};
+use futures::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
 use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
 use tidemill_record::{BatchBuilder, BatchError, HEADER_BYTES, Limits, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
 use super::{
+    Queues,
     bodies::{signed, unsigned},
     definition::{Definition, topic_names},
     headers::{self, header},
@@ -17,15 +18,14 @@ use super::{
     wire::{self, Operation, Response},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{OutgoingMessage, Published, Record, SentMessage},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
     limits,
-    messages::{forward, publish, submission::header_refs},
+    messages::{publish, submission::header_refs},
+    metadata::Topic,
     names::user_topic_name,
-    route::Topic,
+    routing::with_retry_deadline,
 };
 
 /// The topic setting that enables deduplication.
@@ -136,7 +136,7 @@ fn total_failure(placed: &[Placed]) -> Option<RequestError> {
     errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())
 }
 
-impl Broker {
+impl Queues {
     /// Stores messages in a queue's first topic, and returns one result for each. After a message fails, all later ones
     /// for the same partition fail too.
     ///
@@ -154,7 +154,7 @@ impl Broker {
             let queue = self.find_queue(ctx, queue).await?;
             let topic = self.first_topic(&queue)?;
             authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
-            let now_ms = self.clock.realtime_ms();
+            let now_ms = self.node.clock().realtime_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
             let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
@@ -191,24 +191,31 @@ impl Broker {
                     let place = |p: Published| {
                         (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
                     };
-                    Box::pin(self.publish(ctx, &topic.name, records)).await?.into_iter().map(place).collect()
+                    Box::pin(self.messages.publish(ctx, &topic.name, records))
+                        .await?
+                        .into_iter()
+                        .map(place)
+                        .collect()
                 }
             };
             let sent = |((partition, result), has_id): (Placed, bool)| {
                 let (offset, duplicate) = result?;
-                let id =
-                    headers::id_at(self.cluster, PartitionId { topic: topic.id, index: partition }, offset);
+                let id = headers::id_at(
+                    self.node.cluster_id(),
+                    PartitionId { topic: topic.id, index: partition },
+                    offset,
+                );
                 Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
             };
             Ok(placed.into_iter().zip(has_id).map(sent).collect())
         })
     }
 
-    /// [`Self::publish`], except that repeating the request with the same `key` within the topic's deduplication window
+    /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` within the topic's deduplication window
     /// writes nothing twice, and returns the original offsets.
     ///
     /// # Errors
-    /// As [`Self::publish`]; `UNSUPPORTED` if the topic has no deduplication window.
+    /// As [`Messages::publish`](crate::Messages::publish); `UNSUPPORTED` if the topic has no deduplication window.
     pub fn publish_once<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
@@ -221,10 +228,10 @@ impl Broker {
             user_topic_name("topic", topic)?;
             check_id("idempotency_key", key)?;
             RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
-            let topic = forward::existing_topic(self, ctx, "topic", topic).await?;
+            let topic = self.metadata.existing_topic(ctx, "topic", topic).await?;
             let mut window_ms = self.topic_window(&topic).or_else(|| self.longest_window(&topic));
             if window_ms.is_none() {
-                forward::refresh_metadata(self, ctx).await?;
+                self.metadata.refresh_metadata(ctx).await?;
                 window_ms = self.longest_window(&topic);
             }
             let window_ms = window_ms.ok_or_else(|| {
@@ -235,7 +242,7 @@ impl Broker {
             for (i, record) in records.iter_mut().enumerate() {
                 record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
             }
-            publish::validate(&topic, &mut records, self.clock.realtime_ms())?;
+            publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
             let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
@@ -245,11 +252,11 @@ impl Broker {
 
     /// The topic that `send` writes to.
     pub(super) fn first_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
-        self.topic(topic_names(queue.name(), &queue.options).next().unwrap_or_default())
+        self.metadata.topic(topic_names(queue.name(), &queue.options).next().unwrap_or_default())
     }
 
     fn topic_window(&self, topic: &Topic) -> Option<u64> {
-        self.mirror.table().topic(topic.id)?.config.settings.parse(DEDUP_WINDOW)
+        self.metadata.mirror().table().topic(topic.id)?.config.settings.parse(DEDUP_WINDOW)
     }
 
     fn queue_window(&self, topic: &Topic, fifo: bool, options: &tidemill_queue::Options) -> Option<u64> {
@@ -274,7 +281,7 @@ impl Broker {
         window_ms: u64,
         records: Vec<Record>,
     ) -> Result<Vec<Placed>, RequestError> {
-        let ctx = &forward::with_retry_deadline(ctx);
+        let ctx = &with_retry_deadline(ctx);
         let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
         for record in records {
             let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());

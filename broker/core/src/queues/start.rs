@@ -11,8 +11,8 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::{GroupName, GroupRecord, StartAt, TopicId};
 
-use super::{definition::Definition, wire::QueueOperation};
-use crate::{broker::Broker, context::RequestContext, error::RequestError, messages::forward};
+use super::{Queues, definition::Definition, wire::QueueOperation};
+use crate::{access::RequestContext, error::RequestError};
 
 /// A queue's record, and its topics that are open.
 type Opened = (Weak<GroupRecord>, Vec<TopicId>);
@@ -40,14 +40,14 @@ pub(super) fn is_relative(start_at: Option<StartAt>) -> bool {
     matches!(start_at, Some(StartAt::Latest | StartAt::Timestamp(_)))
 }
 
-impl Broker {
+impl Queues {
     /// Returns once the queue is certain to read every record that is stored from now on.
     pub(super) async fn fix_start(
         self: &Arc<Self>,
         ctx: &RequestContext,
         queue: &Definition,
     ) -> Result<(), RequestError> {
-        let started = &self.queues.started;
+        let started = &self.started;
         if !is_relative(queue.record.config.start_at) || queue.topics.is_empty() || started.contains(queue) {
             return Ok(());
         }
@@ -58,7 +58,7 @@ impl Broker {
     }
 
     /// [`Self::fix_start`] for a queue that has just been declared with `start_at`.
-    pub(crate) async fn fix_declared_start(
+    pub(super) async fn fix_declared_start(
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
@@ -67,7 +67,7 @@ impl Broker {
         if !is_relative(start_at) {
             return Ok(());
         }
-        forward::refresh_metadata(self, ctx).await?;
+        self.metadata.refresh_metadata(ctx).await?;
         self.fix_start(ctx, &self.definition(name)?).await
     }
 }

@@ -8,12 +8,13 @@ use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
 use super::{
+    Queues,
     activity::step_context,
     bodies::signed,
     window,
     wire::{self, QueueOperation, Response},
 };
-use crate::{broker::Broker, error::RequestError, messages::forward};
+use crate::error::RequestError;
 
 /// The topic setting.
 pub(super) const DELETE_ON_ACK: &str = "delete.on.ack";
@@ -26,9 +27,13 @@ const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
 /// Partitions that are checked at once.
 const CONCURRENCY: usize = 4;
 
-impl Broker {
+impl Queues {
     pub(super) fn deletes_on_ack(&self, topic: TopicId) -> bool {
-        self.mirror.table().topic(topic).is_some_and(|t| t.config.settings.parse(DELETE_ON_ACK) == Some(true))
+        self.metadata
+            .mirror()
+            .table()
+            .topic(topic)
+            .is_some_and(|t| t.config.settings.parse(DELETE_ON_ACK) == Some(true))
     }
 }
 
@@ -62,46 +67,47 @@ impl Schedule {
     }
 }
 
-pub(super) async fn run(broker: &Arc<Broker>) {
+pub(super) async fn run(queues: &Arc<Queues>) {
     let mut schedules: BTreeMap<PartitionId, Schedule> = BTreeMap::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
-        let mut logs = broker.owned.logs();
-        logs.retain(|log| log.high_watermark() > log.log_start() && broker.deletes_on_ack(log.id().topic));
+        let mut logs = queues.ownership.owned().logs();
+        logs.retain(|log| log.high_watermark() > log.log_start() && queues.deletes_on_ack(log.id().topic));
         logs.sort_by_key(|log| log.id());
         schedules.retain(|id, _| logs.binary_search_by_key(id, |log| log.id()).is_ok());
         let (now, mut checks) = (Instant::now(), Vec::new());
         for log in logs.into_iter().filter(|log| log.state() == LogState::Serving) {
             let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
             if let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start()) {
-                checks.push(check(broker, log, limit));
+                checks.push(check(queues, log, limit));
             }
         }
         stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<()>().await;
     }
 }
 
-async fn check(broker: &Arc<Broker>, log: Arc<PartitionLog>, limit: Offset) {
-    if let Err(error) = Box::pin(free(broker, &log, limit)).await {
+async fn check(queues: &Arc<Queues>, log: Arc<PartitionLog>, limit: Offset) {
+    if let Err(error) = Box::pin(free(queues, &log, limit)).await {
         tracing::debug!(partition = %log.id(), %error, "cannot delete acknowledged records; will retry");
     }
 }
 
-async fn free(broker: &Arc<Broker>, log: &Arc<PartitionLog>, limit: Offset) -> Result<(), RequestError> {
+async fn free(queues: &Arc<Queues>, log: &Arc<PartitionLog>, limit: Offset) -> Result<(), RequestError> {
     let (ctx, id) = (&step_context(), log.id());
     // A queue that was created before this point keeps everything that it has not read.
-    forward::refresh_metadata(broker, ctx).await?;
-    let Some(name) = broker.live_topic_name(id.topic).filter(|_| broker.deletes_on_ack(id.topic)) else {
+    queues.metadata.refresh_metadata(ctx).await?;
+    let Some(name) = queues.metadata.live_topic_name(id.topic).filter(|_| queues.deletes_on_ack(id.topic))
+    else {
         return Ok(());
     };
-    let (topic, queues) = (broker.topic(&name)?, broker.queues_of_topic(&name));
-    if queues.is_empty() {
+    let (topic, readers) = (queues.metadata.topic(&name)?, queues.queues_of_topic(&name));
+    if readers.is_empty() {
         return Ok(());
     }
-    let failed = |e| broker.read_error(&topic, id, &e);
+    let failed = |e| queues.ownership.read_error(&topic, id, &e);
     let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
-    for queue in &queues {
-        let Response::Needed(runs, from) = broker.call_queue(ctx, queue, QueueOperation::Needed(id)).await?
+    for queue in &readers {
+        let Response::Needed(runs, from) = queues.call_queue(ctx, queue, QueueOperation::Needed(id)).await?
         else {
             return Err(wire::unexpected());
         };
@@ -109,8 +115,8 @@ async fn free(broker: &Arc<Broker>, log: &Arc<PartitionLog>, limit: Offset) -> R
         end = end.min(signed(from));
     }
     // A new owner rebuilds the deduplication window from the log.
-    if let Some(window_ms) = broker.longest_window(&topic) {
-        let since_ms = broker.clock.realtime_ms().saturating_sub_unsigned(window_ms);
+    if let Some(window_ms) = queues.longest_window(&topic) {
+        let since_ms = queues.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);

@@ -9,9 +9,8 @@ use tidemill_transaction::{Coordinator, Effects, Settings, TransactionalId, log:
 use tidemill_types::{Offset, PartitionId};
 use tokio::task::JoinSet;
 
-use super::markers;
+use super::{Transactions, markers};
 use crate::{
-    broker::Broker,
     coordinator::machine::{self, StateMachine},
     limits,
 };
@@ -29,7 +28,7 @@ pub(super) fn now_of(now: Now) -> tidemill_transaction::Now {
 /// The transactional ids of one partition of the transactions topic.
 pub(super) struct TransactionMachine {
     pub(super) state: Coordinator,
-    broker: Arc<Broker>,
+    transactions: Arc<Transactions>,
     partition: PartitionId,
     /// One task for each decided transaction. They stop with this coordinator, and the next one starts them again.
     completions: JoinSet<()>,
@@ -37,9 +36,9 @@ pub(super) struct TransactionMachine {
 }
 
 impl TransactionMachine {
-    pub(super) fn new(broker: Arc<Broker>, partition: PartitionId) -> Self {
+    pub(super) fn new(transactions: Arc<Transactions>, partition: PartitionId) -> Self {
         let state = Coordinator::new(Settings::default());
-        Self { state, broker, partition, completions: JoinSet::new(), next_expiry: Duration::ZERO }
+        Self { state, transactions, partition, completions: JoinSet::new(), next_expiry: Duration::ZERO }
     }
 }
 
@@ -81,7 +80,7 @@ impl StateMachine for TransactionMachine {
                 tracing::error!(partition = %self.partition, %error, "writing the markers of a transaction failed");
             }
         }
-        let metrics = &self.broker.metrics.transactions;
+        let metrics = &self.transactions.node.metrics().transactions;
         metrics.timed_out.inc_by(self.state.abort_overdue(now_of(now)) as u64);
         let started =
             self.state.unfinished().filter_map(|entry| Some(entry.transaction.as_ref()?.started_ms));
@@ -89,7 +88,7 @@ impl StateMachine for TransactionMachine {
         if now.mono >= self.next_expiry {
             self.next_expiry = now.mono + EXPIRY_INTERVAL;
             // Ids expire only once both the quorum's clock and this broker's say so.
-            if let Some(quorum_ms) = self.broker.logs.meta.quorum_time_ms() {
+            if let Some(quorum_ms) = self.transactions.ownership.logs().meta.quorum_time_ms() {
                 self.state.expire_ids(quorum_ms.min(now.wall_ms));
             }
         }
@@ -100,7 +99,7 @@ impl StateMachine for TransactionMachine {
     fn durable(&mut self, effects: &Effects) {
         for completion in &effects.completions {
             self.completions.spawn(markers::complete(
-                self.broker.clone(),
+                self.transactions.clone(),
                 self.partition,
                 completion.clone(),
             ));
@@ -121,7 +120,11 @@ impl StateMachine for TransactionMachine {
 
 impl Drop for TransactionMachine {
     fn drop(&mut self) {
-        self.broker.metrics.transactions.note_coordinator(self.partition.index, std::iter::empty());
+        self.transactions
+            .node
+            .metrics()
+            .transactions
+            .note_coordinator(self.partition.index, std::iter::empty());
     }
 }
 

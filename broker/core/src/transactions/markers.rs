@@ -6,13 +6,12 @@ use futures::{StreamExt, future::join_all, stream};
 use tidemill_transaction::{Completion, Marker, Participant};
 use tidemill_types::PartitionId;
 
-use super::{machine::now_of, route::send, wire::Request};
+use super::{Transactions, machine::now_of, route::send, wire::Request};
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::forward::{BACKOFF, Target, refresh_metadata},
+    routing::{BACKOFF, Target},
 };
 
 /// Timeout of one attempt.
@@ -28,11 +27,15 @@ pub(super) fn own_request() -> RequestContext {
 }
 
 /// Sends the marker until every participant has confirmed it, then completes the transaction. It never gives up (T4).
-pub(super) async fn complete(broker: Arc<Broker>, coordinator: PartitionId, completion: Completion) {
+pub(super) async fn complete(
+    transactions: Arc<Transactions>,
+    coordinator: PartitionId,
+    completion: Completion,
+) {
     let Completion { id, marker, mut participants } = completion;
     let (mut retry, mut attempts) = (BACKOFF.start(), 0_u32);
     loop {
-        participants = Box::pin(deliver(&broker, marker, participants)).await;
+        participants = Box::pin(deliver(&transactions, marker, participants)).await;
         let Some(waiting_for) = participants.first() else { break };
         attempts = attempts.wrapping_add(1);
         if attempts.is_multiple_of(WARN_EVERY) {
@@ -40,13 +43,13 @@ pub(super) async fn complete(broker: Arc<Broker>, coordinator: PartitionId, comp
         }
         retry.pause().await;
     }
-    let metrics = &broker.metrics.transactions;
+    let metrics = &transactions.node.metrics().transactions;
     let counter = if marker.commit { &metrics.committed } else { &metrics.aborted };
     counter.inc();
     loop {
         let (id, deadline) = (id.clone(), Deadline::within(TIMEOUT));
         let completed = async {
-            let (_, handle) = broker.transaction_coordinator(coordinator, deadline).await?;
+            let (_, handle) = transactions.transaction_coordinator(coordinator, deadline).await?;
             let applied = handle.apply(deadline, move |machine, now| {
                 machine.state.complete(&id, marker.number, now_of(now));
                 (machine.state.take_effects(), ())
@@ -60,13 +63,17 @@ pub(super) async fn complete(broker: Arc<Broker>, coordinator: PartitionId, comp
 }
 
 /// One attempt, with one request to each broker. Returns the participants that have not confirmed.
-async fn deliver(broker: &Broker, marker: Marker, participants: Vec<Participant>) -> Vec<Participant> {
+async fn deliver(
+    transactions: &Transactions,
+    marker: Marker,
+    participants: Vec<Participant>,
+) -> Vec<Participant> {
     let ctx = &own_request();
-    let is_unknown = |p: &Participant| matches!(p, Participant::Partition(id) if broker.live_topic_name(id.topic).is_none());
+    let is_unknown = |p: &Participant| matches!(p, Participant::Partition(id) if transactions.metadata.live_topic_name(id.topic).is_none());
     // A topic that this broker does not know is purged, or newer than its metadata.
     let mut purged = false;
     if participants.iter().any(is_unknown) {
-        purged = refresh_metadata(broker, ctx).await.is_ok();
+        purged = transactions.metadata.refresh_metadata(ctx).await.is_ok();
     }
     let mut left = Vec::new();
     let mut by_owner: BTreeMap<Target, (PartitionId, Vec<Participant>)> = BTreeMap::new();
@@ -75,18 +82,22 @@ async fn deliver(broker: &Broker, marker: Marker, participants: Vec<Participant>
             _ if purged && is_unknown(&participant) => continue,
             Participant::Partition(id) => Some(*id),
             Participant::Group(group) => {
-                broker.offsets_partition(group, ctx.deadline).await.ok().map(|(_, id)| id)
+                transactions.groups.offsets_partition(group, ctx.deadline).await.ok().map(|(_, id)| id)
             }
         };
-        match partition.and_then(|id| Some((Target::owner(broker, id)?, id))) {
+        match partition.and_then(|id| Some((transactions.router.owner_of(id)?, id))) {
             Some((owner, id)) => by_owner.entry(owner).or_insert((id, Vec::new())).1.push(participant),
             None => left.push(participant),
         }
     }
     let requests = by_owner.into_iter().map(|(owner, (id, participants))| async move {
-        let response =
-            send::<Vec<bool>>(broker, ctx, &(owner, id), Request::Markers(marker, participants.clone()))
-                .await;
+        let response = send::<Vec<bool>>(
+            transactions,
+            ctx,
+            &(owner, id),
+            Request::Markers(marker, participants.clone()),
+        )
+        .await;
         let mut confirmed = response
             .inspect_err(|error| tracing::debug!(%error, "cannot send markers yet"))
             .unwrap_or_default()
@@ -97,7 +108,7 @@ async fn deliver(broker: &Broker, marker: Marker, participants: Vec<Participant>
     left
 }
 
-impl Broker {
+impl Transactions {
     /// Writes a marker to participants on this broker, and returns for each whether it is durable.
     pub(super) async fn write_markers(
         &self,
@@ -122,11 +133,11 @@ impl Broker {
         participant: &Participant,
     ) -> Result<(), RequestError> {
         match participant {
-            Participant::Group(group) => self.end_staging(deadline, group, marker).await,
+            Participant::Group(group) => self.groups.end_staging(deadline, group, marker).await,
             // Also for a deleted topic, which may be restored.
             Participant::Partition(id) => {
-                let Some(log) = self.owned.log(*id) else {
-                    self.owned.want(*id);
+                let Some(log) = self.ownership.owned().log(*id) else {
+                    self.ownership.owned().want(*id);
                     return Err(RequestError::no_owner(&id.to_string()));
                 };
                 log.write_marker(marker).await.map_err(|e| RequestError::new(e.code(), e.to_string()))

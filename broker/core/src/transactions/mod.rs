@@ -20,24 +20,56 @@ use tidemill_transaction::TRANSACTIONS_TOPIC;
 
 use self::machine::TransactionMachine;
 use crate::{
-    broker::Broker,
+    access::KnownProducers,
     coordinator::{self, handle::Coordinators},
-    route::Topic,
+    groups::Groups,
+    metadata::{Metadata, Topic},
+    node::Node,
+    ownership::Ownership,
+    producer_ids::ProducerIds,
+    routing::Router,
 };
 
-/// The transaction coordinators of this broker.
-#[derive(Default)]
-pub(crate) struct Transactions {
-    known_producers: crate::access::KnownProducers,
+/// Transactions, and their coordinators on this broker.
+pub struct Transactions {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    producer_ids: Arc<ProducerIds>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    groups: Arc<Groups>,
+    known_producers: KnownProducers,
     coordinators: Coordinators<TransactionMachine>,
 }
 
+impl Transactions {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        producer_ids: Arc<ProducerIds>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        groups: Arc<Groups>,
+    ) -> Self {
+        Self {
+            known_producers: KnownProducers::default(),
+            coordinators: Coordinators::default(),
+            node,
+            metadata,
+            producer_ids,
+            ownership,
+            router,
+            groups,
+        }
+    }
+}
+
 /// Runs until the broker stops.
-pub(crate) async fn run(broker: Arc<Broker>) {
-    let empty = |_: &Topic, id| TransactionMachine::new(broker.clone(), id);
+pub(crate) async fn run(transactions: Arc<Transactions>) {
+    let empty = |_: &Topic, id| TransactionMachine::new(transactions.clone(), id);
     tokio::select! {
         biased;
-        () = coordinator::host::run(&broker, TRANSACTIONS_TOPIC, &broker.transactions.coordinators, empty) => {}
-        () = orphans::watch(&broker) => {}
+        () = coordinator::host::run(&transactions.node, &transactions.metadata, &transactions.ownership, TRANSACTIONS_TOPIC, &transactions.coordinators, empty) => {}
+        () = orphans::watch(&transactions) => {}
     }
 }

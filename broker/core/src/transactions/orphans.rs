@@ -8,25 +8,25 @@ use tidemill_transaction::{Marker, Participant, Producer};
 use tidemill_types::ErrorCode;
 use tokio::time::sleep;
 
-use super::{markers::own_request, route::ask, topic, wire::Operation};
-use crate::{broker::Broker, error::RequestError};
+use super::{Transactions, markers::own_request, route::ask, topic, wire::Operation};
+use crate::error::RequestError;
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often open transactions are checked, and the age from which they are.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs until it is dropped.
-pub(super) async fn watch(broker: &Broker) {
+pub(super) async fn watch(transactions: &Transactions) {
     let metrics = async {
         loop {
             sleep(METRICS_INTERVAL).await;
-            update_metrics(broker);
+            update_metrics(transactions);
         }
     };
     let orphans = async {
         loop {
             sleep(CHECK_INTERVAL).await;
-            if let Err(error) = Box::pin(abort_orphans(broker)).await {
+            if let Err(error) = Box::pin(abort_orphans(transactions)).await {
                 tracing::debug!(%error, "cannot check all open transactions; will retry");
             }
         }
@@ -34,27 +34,33 @@ pub(super) async fn watch(broker: &Broker) {
     tokio::join!(metrics, orphans);
 }
 
-fn update_metrics(broker: &Broker) {
+fn update_metrics(transactions: &Transactions) {
     let (mut oldest_ms, mut lag) = (None, 0);
-    for log in broker.owned.logs() {
+    for log in transactions.ownership.owned().logs() {
         for open in log.open_transactions() {
             oldest_ms = Some(oldest_ms.map_or(open.started_ms, |ms: i64| ms.min(open.started_ms)));
             lag = lag.max(log.high_watermark().0 - open.first.0);
         }
     }
-    broker.metrics.transactions.note_partitions(oldest_ms, lag, broker.clock.realtime_ms());
+    transactions.node.metrics().transactions.note_partitions(
+        oldest_ms,
+        lag,
+        transactions.node.clock().realtime_ms(),
+    );
 }
 
 /// Checks everything, and returns the last error.
-async fn abort_orphans(broker: &Broker) -> Result<(), RequestError> {
-    let now_ms = broker.clock.realtime_ms();
+async fn abort_orphans(transactions: &Transactions) -> Result<(), RequestError> {
+    let now_ms = transactions.node.clock().realtime_ms();
     // A time in the future comes from a wrong clock, and must not postpone the check.
     let is_old = move |ms: i64| u128::from(now_ms.abs_diff(ms)) >= CHECK_INTERVAL.as_millis();
     let mut result = Ok(());
-    for log in broker.owned.logs().into_iter().filter(|log| log.state() == LogState::Serving) {
+    for log in
+        transactions.ownership.owned().logs().into_iter().filter(|log| log.state() == LogState::Serving)
+    {
         for open in log.open_transactions().into_iter().filter(|open| is_old(open.started_ms)) {
             let aborted = async {
-                if !is_orphan(broker, open.producer, Participant::Partition(log.id())).await? {
+                if !is_orphan(transactions, open.producer, Participant::Partition(log.id())).await? {
                     return Ok(false);
                 }
                 let aborted = own_request()
@@ -66,7 +72,7 @@ async fn abort_orphans(broker: &Broker) -> Result<(), RequestError> {
             };
             match aborted.await {
                 Ok(true) => {
-                    broker.metrics.transactions.orphans.inc();
+                    transactions.node.metrics().transactions.orphans.inc();
                     tracing::warn!(partition = %log.id(), producer_id = open.producer.id, first = %open.first,
                         "aborted a transaction that its coordinator does not know");
                 }
@@ -75,11 +81,15 @@ async fn abort_orphans(broker: &Broker) -> Result<(), RequestError> {
             }
         }
     }
-    for (group, producer, number) in broker.staged_transactions(own_request().deadline, is_old).await {
+    for (group, producer, number) in
+        transactions.groups.staged_transactions(own_request().deadline, is_old).await
+    {
         // If the real marker has arrived meanwhile, this one changes nothing.
         let abort = Marker { producer, number, commit: false };
-        result = match is_orphan(broker, producer, Participant::Group(group.clone())).await {
-            Ok(true) => broker.end_staging(own_request().deadline, &group, abort).await.and(result),
+        result = match is_orphan(transactions, producer, Participant::Group(group.clone())).await {
+            Ok(true) => {
+                transactions.groups.end_staging(own_request().deadline, &group, abort).await.and(result)
+            }
             checked => checked.and(result),
         };
     }
@@ -87,14 +97,16 @@ async fn abort_orphans(broker: &Broker) -> Result<(), RequestError> {
 }
 
 async fn is_orphan(
-    broker: &Broker,
+    transactions: &Transactions,
     producer: Producer,
     participant: Participant,
 ) -> Result<bool, RequestError> {
     let ctx = &own_request();
-    let partition = match topic::existing(broker, ctx).await {
+    let partition = match topic::existing(transactions, ctx).await {
         Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(true),
         found => topic::partition_of_producer(&found?, producer),
     };
-    ask(broker, ctx, partition, Operation::OwesMarker(producer, participant)).await.map(|owes: bool| !owes)
+    ask(transactions, ctx, partition, Operation::OwesMarker(producer, participant))
+        .await
+        .map(|owes: bool| !owes)
 }

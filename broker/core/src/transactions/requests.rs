@@ -2,31 +2,30 @@
 
 use std::time::Duration;
 
-use futures::{future::BoxFuture, future::join_all};
+use futures::future::{BoxFuture, join_all};
 use serde::de::DeserializeOwned;
 use tidemill_partition_log::PartitionLog;
 use tidemill_transaction::Participant;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
+    Transactions,
     route::{ask, call},
     topic,
     wire::{self, Operation, Request, Stage},
 };
 use crate::{
-    access::{Permission, Resource, authorize, may_describe, require_caller},
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{
         CoordinatorInfo, EndTransaction, Flow, InitTransactions, PartitionRef, Producer, ProducerDescription,
         TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionOffsets, TransactionOutcome,
         TransactionalId,
     },
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
-    messages::forward::{BACKOFF, existing_topic, with_retry_deadline},
+    metadata::{live_owner, name_of},
     names::{address, user_topic_name},
-    route::{live_owner, name_of},
+    routing::{BACKOFF, with_retry_deadline},
 };
 
 /// Longest wait for a coordinator to be assigned, and for all coordinators to list their ids.
@@ -34,7 +33,7 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longest time that a write waits for its partition to join the transaction.
 const ENROL_TIMEOUT: Duration = Duration::from_secs(10);
 
-impl Broker {
+impl Transactions {
     /// Starts a producer for a transactional id. It fences earlier producers and aborts their open transaction.
     ///
     /// # Errors
@@ -69,7 +68,8 @@ impl Broker {
             for p in partitions {
                 authorize(ctx, Permission::Write, Resource::Topic(&p.topic))?;
                 user_topic_name("topic", &p.topic)?;
-                let topic = existing_topic(self, ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
+                let topic =
+                    self.metadata.existing_topic(ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
                 participants.push(Participant::Partition(topic.partition(p.partition)?));
             }
             let add = Operation::Add(id.clone(), producer, participants);
@@ -98,7 +98,7 @@ impl Broker {
     /// Stages offsets, all or none. They become the group's committed offsets if the transaction commits.
     ///
     /// # Errors
-    /// As [`Self::commit_offsets`] and [`Self::end_transaction`].
+    /// As [`Groups::commit_offsets`](crate::Groups::commit_offsets) and [`Self::end_transaction`].
     pub fn commit_transaction_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -112,16 +112,22 @@ impl Broker {
             let ctx = &with_retry_deadline(ctx);
             for (partition, _) in &offsets {
                 authorize(ctx, Permission::Read, Resource::Topic(&partition.topic))?;
-                existing_topic(self, ctx, "topic", &partition.topic).await?;
+                self.metadata.existing_topic(ctx, "topic", &partition.topic).await?;
             }
             let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
             let ids = loop {
-                match self.check_offsets(ctx, &offsets).await.into_iter().collect::<Result<Vec<_>, _>>() {
+                match self
+                    .groups
+                    .check_offsets(ctx, &offsets)
+                    .await
+                    .into_iter()
+                    .collect::<Result<Vec<_>, _>>()
+                {
                     Err(e) if e.code().retryable() && retry.pause().await => {}
                     checked => break checked?,
                 }
             };
-            let (_, partition) = self.offsets_partition(&group, ctx.deadline).await?;
+            let (_, partition) = self.groups.offsets_partition(&group, ctx.deadline).await?;
             let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
             let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
             Box::pin(call(self, ctx, partition, Request::Stage(stage))).await
@@ -207,9 +213,10 @@ impl Broker {
                 Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
                 found => found?,
             };
-            let (request, others) = (wire::encode(&Request::List)?, self.other_brokers());
-            let remote =
-                join_all(others.iter().map(|other| self.peers.transaction(ctx, other, request.clone())));
+            let (request, others) = (wire::encode(&Request::List)?, self.metadata.other_brokers());
+            let remote = join_all(
+                others.iter().map(|other| self.router.peers().transaction(ctx, other, request.clone())),
+            );
             let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
             let mut all = all?;
             for response in remote.into_iter().flatten() {
@@ -221,6 +228,29 @@ impl Broker {
             all.transactions.sort_by(|a, b| a.id.cmp(&b.id));
             all.transactions.dedup_by(|a, b| a.id == b.id);
             Ok(all)
+        })
+    }
+
+    /// The transactional ids that this broker coordinates.
+    ///
+    /// # Errors
+    /// As [`Self::list_transactions`], or `NOT_READY` while a coordinator is missing.
+    pub fn coordinated_transactions<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<TransactionDescription>, RequestError>> {
+        Box::pin(async move {
+            let list = self.list_transactions(ctx).await?;
+            if !list.missing.is_empty() {
+                return Err(RequestError::not_ready("a transaction coordinator is loading"));
+            }
+            let own = self
+                .metadata
+                .mirror()
+                .table()
+                .member(self.node.member())
+                .map(|member| address(&member.endpoint));
+            Ok(list.transactions.into_iter().filter(|t| own.as_ref() == Some(&t.coordinator)).collect())
         })
     }
 
@@ -236,7 +266,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Vec<ProducerDescription>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Topic(topic))?;
-            let id = existing_topic(self, ctx, "topic", topic).await?.partition(partition)?;
+            let id = self.metadata.existing_topic(ctx, "topic", topic).await?.partition(partition)?;
             Box::pin(call(self, ctx, id, Request::Producers(id))).await
         })
     }
@@ -255,14 +285,16 @@ impl Broker {
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT));
             let topic = topic::get_or_create(self, ctx).await?;
             let partition = topic::partition_of_id(&topic, id);
-            self.wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some()).await;
+            self.metadata
+                .wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some())
+                .await;
             self.transaction_coordinator_of(partition)
                 .ok_or_else(|| RequestError::no_owner(&name_of(&topic, partition)))
         })
     }
 
     pub(super) fn transaction_coordinator_of(&self, id: PartitionId) -> Option<CoordinatorInfo> {
-        let table = self.mirror.table();
+        let table = self.metadata.mirror().table();
         let partition = table.partition(id)?;
         let owner = live_owner(partition, &table)?;
         let (address, name) = (address(&owner.endpoint), owner.name.clone());
@@ -283,7 +315,7 @@ impl Broker {
             let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
             let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()), flow);
             let number: u64 = ask(self, ctx, partition, enrol).await?;
-            self.transactions.known_producers.remember(&ctx.principal, producer.id);
+            self.known_producers.remember(&ctx.principal, producer.id);
             let granted = ctx
                 .deadline
                 .bound(log.grant(producer, number))
@@ -304,7 +336,7 @@ impl Broker {
 
     /// Whether the caller's transactional batches can be appended without [`Self::enrol_partition`].
     pub(crate) fn is_enrolled(&self, ctx: &RequestContext, log: &PartitionLog, producer: Producer) -> bool {
-        log.admits(producer) && self.transactions.known_producers.allows(&ctx.principal, producer.id)
+        log.admits(producer) && self.known_producers.allows(&ctx.principal, producer.id)
     }
 
     async fn ask_coordinator<T: DeserializeOwned>(

@@ -3,31 +3,35 @@
 use serde::de::DeserializeOwned;
 use tidemill_types::{ErrorCode, PartitionId};
 
-use super::wire::{self, Operation, Request};
+use super::{
+    Transactions,
+    wire::{self, Operation, Request},
+};
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::RequestContext,
     error::RequestError,
-    messages::forward::{BACKOFF, Target, while_owner, with_retry_deadline},
+    routing::{BACKOFF, Target, with_retry_deadline},
 };
 
 /// One attempt. It ends when the partition gets another owner.
 pub(super) async fn send<T: DeserializeOwned>(
-    broker: &Broker,
+    transactions: &Transactions,
     ctx: &RequestContext,
     route: &(Target, PartitionId),
     request: Request,
 ) -> Result<T, RequestError> {
     let response = match &route.0 {
-        Target::Local => broker.serve_transaction(ctx, request),
-        Target::Remote(address) => broker.peers.transaction(ctx, address, wire::encode(&request)?),
+        Target::Local => transactions.serve_transaction(ctx, request),
+        Target::Remote(address) => {
+            transactions.router.peers().transaction(ctx, address, wire::encode(&request)?)
+        }
     };
-    wire::decode(&while_owner(broker, ctx, route, response).await?)
+    wire::decode(&transactions.router.while_owner(ctx, route, response).await?)
 }
 
 /// Sends `request` to the owner of `partition` until it gets a final response or the deadline nears.
 pub(super) async fn call<T: DeserializeOwned>(
-    broker: &Broker,
+    transactions: &Transactions,
     ctx: &RequestContext,
     partition: PartitionId,
     request: Request,
@@ -37,13 +41,13 @@ pub(super) async fn call<T: DeserializeOwned>(
     let repeatable = !matches!(request, Request::Coordinator(_, Operation::Abort(_)));
     let (mut retry, mut maybe_applied) = (BACKOFF.start(), false);
     loop {
-        let error = match Target::owner(broker, partition) {
-            Some(target) => match send(broker, ctx, &(target, partition), request.clone()).await {
+        let error = match transactions.router.owner_of(partition) {
+            Some(target) => match send(transactions, ctx, &(target, partition), request.clone()).await {
                 Err(error) if error.code().retryable() => error,
                 done => return done,
             },
             None => {
-                let topic = broker.topic_name_of(partition.topic).unwrap_or_default();
+                let topic = transactions.metadata.topic_name_of(partition.topic).unwrap_or_default();
                 RequestError::no_owner(&format!("{topic}/{}", partition.index))
             }
         };
@@ -52,7 +56,7 @@ pub(super) async fn call<T: DeserializeOwned>(
         // Full disks outlast a request. The client retries, and reports the cause at its timeout.
         let full = error.code() == ErrorCode::DiskFull
             && matches!(request, Request::Coordinator(_, Operation::Init(_)));
-        let give_up = full || (unknown && !repeatable) || broker.stopping.is_cancelled();
+        let give_up = full || (unknown && !repeatable) || transactions.node.stopping().is_cancelled();
         if give_up || ctx.deadline.bound(retry.pause()).await.is_err() || ctx.deadline.passed() {
             return Err(match error.code() {
                 _ if maybe_applied => RequestError::outcome_unknown(error.to_string()),
@@ -66,10 +70,10 @@ pub(super) async fn call<T: DeserializeOwned>(
 
 /// [`call`] for a transaction coordinator.
 pub(super) async fn ask<T: DeserializeOwned>(
-    broker: &Broker,
+    transactions: &Transactions,
     ctx: &RequestContext,
     partition: PartitionId,
     operation: Operation,
 ) -> Result<T, RequestError> {
-    Box::pin(call(broker, ctx, partition, Request::Coordinator(partition, operation))).await
+    Box::pin(call(transactions, ctx, partition, Request::Coordinator(partition, operation))).await
 }

@@ -9,22 +9,21 @@ use tidemill_transaction::{AbortReason, Coordinator, Entry, Init, Now, Participa
 use tidemill_types::{Epoch, ErrorCode, PartitionId, user::ResourceKind};
 
 use super::{
+    Transactions,
     machine::{TransactionMachine, now_of},
     route::ask,
     topic,
     wire::{Operation, Request, Stage, decode, encode},
 };
 use crate::{
-    access::{Permission, Resource, deny, permits, require_broker},
+    access::{Permission, RequestContext, Resource, deny, permits, require_broker},
     api::{
         ProducerDescription, TRANSACTIONS_TOPIC, TransactionDescription, TransactionList, TransactionalId,
     },
-    broker::Broker,
-    context::RequestContext,
     coordinator::handle::Handle,
     deadline::Deadline,
     error::{RequestError, quoted},
-    route::{Topic, name_of},
+    metadata::{Topic, name_of},
 };
 
 /// Longest wait for a coordinator to load, or for the markers of a transaction.
@@ -50,7 +49,7 @@ fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
     }
 }
 
-impl Broker {
+impl Transactions {
     /// Serves what another broker sent with [`Peers::transaction`](crate::Peers::transaction).
     ///
     /// # Errors
@@ -95,11 +94,12 @@ impl Broker {
         deadline: Deadline,
     ) -> Result<(Topic, Handle<TransactionMachine>), RequestError> {
         let topic = self
+            .metadata
             .topic(TRANSACTIONS_TOPIC)
             .map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
         let id = topic.partition(partition.index)?;
-        let log = self.ready_log(&topic, id, Epoch(0), deadline).await?;
-        let handle = self.transactions.coordinators.get(&log, &name_of(&topic, id), deadline).await?;
+        let log = self.ownership.ready_log(&topic, id, Epoch(0), deadline).await?;
+        let handle = self.coordinators.get(&log, &name_of(&topic, id), deadline).await?;
         Ok((topic, handle))
     }
 
@@ -111,13 +111,13 @@ impl Broker {
     ) -> Result<Bytes, RequestError> {
         // Checked first, because a failed append makes the coordinator load its state again.
         if matches!(operation, Operation::Init(_))
-            && self.owned.log(partition).is_some_and(|log| log.disks_are_full())
+            && self.ownership.owned().log(partition).is_some_and(|log| log.disks_are_full())
         {
             let why = "the bookies' disks are full, so the state of a transaction cannot be stored";
             return Err(RequestError::new(ErrorCode::DiskFull, why));
         }
         let (topic, handle) = self.transaction_coordinator(partition, bounded_wait(ctx)).await?;
-        let local = Local { broker: self, ctx, topic, partition, handle };
+        let local = Local { transactions: self, ctx, topic, partition, handle };
         match operation {
             Operation::Init(r) => {
                 let init = Init { flow: r.flow, timeout_ms: r.timeout_ms, current: r.current };
@@ -162,7 +162,7 @@ impl Broker {
                     match participant {
                         Participant::Partition(p) => description
                             .partitions
-                            .extend(self.live_topic_name(p.topic).map(|name| (name, p.index))),
+                            .extend(self.metadata.live_topic_name(p.topic).map(|name| (name, p.index))),
                         Participant::Group(group) => description.groups.push(group),
                     }
                 }
@@ -192,7 +192,7 @@ impl Broker {
         &self,
         ctx: &RequestContext,
     ) -> Result<TransactionList, RequestError> {
-        let topic = self.topic(TRANSACTIONS_TOPIC)?;
+        let topic = self.metadata.topic(TRANSACTIONS_TOPIC)?;
         let mut list =
             TransactionList { transactions: Vec::new(), missing: (0..topic.count.get()).collect() };
         let (mut bytes, deadline) = (0, bounded_wait(ctx));
@@ -222,11 +222,12 @@ impl Broker {
         id: PartitionId,
     ) -> Result<Vec<ProducerDescription>, RequestError> {
         let name = self
+            .metadata
             .live_topic_name(id.topic)
             .ok_or_else(|| RequestError::not_ready("it does not know the topic"))?;
-        let topic = self.topic(&name)?.with_id(Some(id.topic))?;
-        let log = self.ready_log(&topic, id, Epoch(0), bounded_wait(ctx)).await?;
-        log.confirm_ownership().await.map_err(|e| self.read_error(&topic, id, &e))?;
+        let topic = self.metadata.topic(&name)?.with_id(Some(id.topic))?;
+        let log = self.ownership.ready_log(&topic, id, Epoch(0), bounded_wait(ctx)).await?;
+        log.confirm_ownership().await.map_err(|e| self.ownership.read_error(&topic, id, &e))?;
         let describe = |p: tidemill_partition_log::producers::ProducerSummary| ProducerDescription {
             producer: p.producer,
             last_sequence: p.last_sequence,
@@ -240,7 +241,7 @@ impl Broker {
     async fn stage(&self, ctx: &RequestContext, stage: Stage) -> Result<(), RequestError> {
         let Stage { id, producer, group, member, member_optional, offsets, flow } = stage;
         let commit = Commit { group: group.clone(), member, number: 0, offsets };
-        let staging = self.begin_staging(ctx, commit, producer.id).await?;
+        let staging = self.groups.begin_staging(ctx, commit, producer.id).await?;
         let partition = topic::partition_of_id(&topic::existing(self, ctx).await?, &id);
         let enrol = Operation::Enrol(Some(id), producer, Participant::Group(group), flow);
         let number: u64 = ask(self, ctx, partition, enrol).await?;
@@ -273,7 +274,7 @@ fn summary(id: &TransactionalId, entry: &Entry, coordinator: &str) -> Transactio
 
 /// A request at a coordinator of this broker.
 struct Local<'a> {
-    broker: &'a Broker,
+    transactions: &'a Transactions,
     ctx: &'a RequestContext,
     topic: Topic,
     partition: PartitionId,
@@ -321,11 +322,7 @@ impl Local<'_> {
             })?;
             match result {
                 Err(TransactionError::NeedsProducerId) if fresh.is_none() => {
-                    let next = self.broker.producer_ids.next_of(
-                        &self.broker.client,
-                        self.partition.index,
-                        self.topic.count,
-                    );
+                    let next = self.transactions.producer_ids.next_of(self.partition.index, self.topic.count);
                     fresh = Some(self.ctx.deadline.bound(next).await.map_err(|_| RequestError::deadline())??);
                 }
                 Err(e @ TransactionError::Completing) => {

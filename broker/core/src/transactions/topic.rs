@@ -7,10 +7,8 @@ use tidemill_types::{
     meta::{Answer, Query},
 };
 
-use crate::{
-    broker::Broker, context::RequestContext, error::RequestError, groups::offsets_topic::create,
-    messages::forward::refresh_metadata, names::topic_name, route::Topic,
-};
+use super::Transactions;
+use crate::{access::RequestContext, error::RequestError, metadata::Topic, names::topic_name};
 
 /// The feature level of transactions. Nothing of a transaction is stored before the topic exists, so its creation is the only check.
 const LEVEL: u32 = 9;
@@ -26,29 +24,35 @@ pub(super) fn partition_of_producer(topic: &Topic, producer: Producer) -> Partit
 }
 
 /// The topic, or `UNKNOWN_TRANSACTION` if no producer was ever initialised.
-pub(super) async fn existing(broker: &Broker, ctx: &RequestContext) -> Result<Topic, RequestError> {
-    if let Ok(topic) = broker.topic(TRANSACTIONS_TOPIC) {
+pub(super) async fn existing(
+    transactions: &Transactions,
+    ctx: &RequestContext,
+) -> Result<Topic, RequestError> {
+    if let Ok(topic) = transactions.metadata.topic(TRANSACTIONS_TOPIC) {
         return Ok(topic);
     }
-    refresh_metadata(broker, ctx).await?;
+    transactions.metadata.refresh_metadata(ctx).await?;
     let unknown = |_| {
         RequestError::new(
             ErrorCode::UnknownTransaction,
             "no transactional id was initialised in this cluster",
         )
     };
-    broker.topic(TRANSACTIONS_TOPIC).map_err(unknown)
+    transactions.metadata.topic(TRANSACTIONS_TOPIC).map_err(unknown)
 }
 
 /// The topic, which is created if necessary.
-pub(super) async fn get_or_create(broker: &Broker, ctx: &RequestContext) -> Result<Topic, RequestError> {
-    if let Ok(topic) = broker.topic(TRANSACTIONS_TOPIC) {
+pub(super) async fn get_or_create(
+    transactions: &Transactions,
+    ctx: &RequestContext,
+) -> Result<Topic, RequestError> {
+    if let Ok(topic) = transactions.metadata.topic(TRANSACTIONS_TOPIC) {
         return Ok(topic);
     }
     let action = format!("create topic {TRANSACTIONS_TOPIC}");
     let cluster = ctx
         .deadline
-        .bound(broker.client.read(&Query::Cluster))
+        .bound(transactions.metadata.client().read(&Query::Cluster))
         .await
         .map_err(|_| RequestError::deadline())?;
     let (Answer::Cluster(cluster), _) = cluster.map_err(|e| RequestError::quorum(&action, &e))? else {
@@ -61,16 +65,22 @@ pub(super) async fn get_or_create(broker: &Broker, ctx: &RequestContext) -> Resu
         );
         return Err(RequestError::new(ErrorCode::FeatureLevelTooLow, why));
     }
-    let reply =
-        create(broker, &topic_name(TRANSACTIONS_TOPIC)?, CleanupPolicy::Compact, ctx.deadline).await?;
+    let reply = transactions
+        .metadata
+        .create_internal_topic(&topic_name(TRANSACTIONS_TOPIC)?, CleanupPolicy::Compact, ctx.deadline)
+        .await?;
     // If it exists, another broker was faster.
     if let Err(e) = reply.map_err(|r| RequestError::rejected(&action, &r))
         && e.code() != ErrorCode::TopicExists
     {
         return Err(e);
     }
-    broker.wait_until(ctx.deadline, || broker.topic(TRANSACTIONS_TOPIC).is_ok()).await;
-    broker
+    transactions
+        .metadata
+        .wait_until(ctx.deadline, || transactions.metadata.topic(TRANSACTIONS_TOPIC).is_ok())
+        .await;
+    transactions
+        .metadata
         .topic(TRANSACTIONS_TOPIC)
         .map_err(|_| RequestError::not_ready(&format!("topic {TRANSACTIONS_TOPIC} is being created")))
 }

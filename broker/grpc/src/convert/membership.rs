@@ -75,7 +75,7 @@ fn owned(broker: &Broker, partitions: &[v1::GroupPartition]) -> Result<BTreeSet<
         tidemill_group::MAX_PARTITIONS as usize,
     )?;
     let id = |p: &v1::GroupPartition| {
-        let topic = optional(TopicId(p.topic_id)).or_else(|| broker.topic_id_of(&p.topic))?;
+        let topic = optional(TopicId(p.topic_id)).or_else(|| broker.metadata().topic_id_of(&p.topic))?;
         Some(PartitionId { topic, index: p.partition })
     };
     Ok(partitions.iter().filter_map(id).collect())
@@ -87,7 +87,7 @@ pub(crate) fn assigned(
 ) -> Vec<v1::AssignedPartition> {
     let one = |(p, epoch): (PartitionId, u64)| v1::AssignedPartition {
         // A deleted topic has no name. Its partitions are being revoked.
-        topic: broker.topic_name_of(p.topic).unwrap_or_default(),
+        topic: broker.metadata().topic_name_of(p.topic).unwrap_or_default(),
         topic_id: p.topic.0,
         partition: p.index,
         epoch,

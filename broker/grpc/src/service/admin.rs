@@ -16,7 +16,7 @@ impl Admin for AdminService {
     async fn create_topic(&self, request: Request<v1::CreateTopicRequest>) -> Reply<v1::CreateTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let created =
-                broker.create_topic(&ctx, &r.name, r.partitions, &r.config, r.if_not_exists).await?;
+                broker.admin().create_topic(&ctx, &r.name, r.partitions, &r.config, r.if_not_exists).await?;
             Ok(v1::CreateTopicResponse { topic: Some(topic::to_proto(created)) })
         })
         .await
@@ -24,7 +24,8 @@ impl Admin for AdminService {
 
     async fn alter_topic(&self, request: Request<v1::AlterTopicRequest>) -> Reply<v1::AlterTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let altered = broker.alter_topic(&ctx, &r.name, optional(r.partitions), &r.config).await?;
+            let altered =
+                broker.admin().alter_topic(&ctx, &r.name, optional(r.partitions), &r.config).await?;
             Ok(v1::AlterTopicResponse { topic: Some(topic::to_proto(altered)) })
         })
         .await
@@ -32,7 +33,7 @@ impl Admin for AdminService {
 
     async fn delete_topic(&self, request: Request<v1::DeleteTopicRequest>) -> Reply<v1::DeleteTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.delete_topic(&ctx, &r.name).await?;
+            broker.admin().delete_topic(&ctx, &r.name).await?;
             Ok(v1::DeleteTopicResponse {})
         })
         .await
@@ -43,9 +44,9 @@ impl Admin for AdminService {
         request: Request<v1::ClusterStatusRequest>,
     ) -> Reply<v1::ClusterStatusResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            let status = member::cluster_status(broker.cluster_status(&ctx).await?);
+            let status = member::cluster_status(broker.admin().cluster_status(&ctx).await?);
             Ok(v1::ClusterStatusResponse {
-                offload: broker.offload_status(&ctx)?.map(offload::status),
+                offload: broker.offload().offload_status(&ctx)?.map(offload::status),
                 ..status
             })
         })
@@ -61,7 +62,7 @@ impl Admin for AdminService {
                 after: optional(LedgerId(r.after)),
                 limit: r.limit,
             };
-            let found = broker.list_ledgers(&ctx, &query).await?;
+            let found = broker.admin().list_ledgers(&ctx, &query).await?;
             Ok(v1::ListLedgersResponse { ledgers: found.iter().map(ledger::to_proto).collect() })
         })
         .await
@@ -72,7 +73,7 @@ impl Admin for AdminService {
         request: Request<v1::DescribePartitionRequest>,
     ) -> Reply<v1::DescribePartitionResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.describe_partition(&ctx, &r.topic, r.partition).await.map(topic::description)
+            broker.admin().describe_partition(&ctx, &r.topic, r.partition).await.map(topic::description)
         })
         .await
     }
@@ -83,7 +84,7 @@ impl Admin for AdminService {
     ) -> Reply<v1::DeleteRecordsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let before = (r.before != -1).then_some(Offset(r.before));
-            let log = broker.delete_records(&ctx, &r.topic, r.partition, before).await?;
+            let log = broker.admin().delete_records(&ctx, &r.topic, r.partition, before).await?;
             Ok(v1::DeleteRecordsResponse { log_start: log.log_start.0, high_watermark: log.high_watermark.0 })
         })
         .await
@@ -91,7 +92,7 @@ impl Admin for AdminService {
 
     async fn drain_bookie(&self, request: Request<v1::DrainBookieRequest>) -> Reply<v1::DrainBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let usage = broker.drain_bookie(&ctx, &r.bookie, r.undo).await?;
+            let usage = broker.admin().drain_bookie(&ctx, &r.bookie, r.undo).await?;
             Ok(v1::DrainBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
         })
         .await
@@ -102,7 +103,7 @@ impl Admin for AdminService {
         request: Request<v1::MarkBookieLostRequest>,
     ) -> Reply<v1::MarkBookieLostResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let usage = broker.mark_bookie_lost(&ctx, &r.bookie).await?;
+            let usage = broker.admin().mark_bookie_lost(&ctx, &r.bookie).await?;
             Ok(v1::MarkBookieLostResponse { bookie: Some(ledger::bookie_usage(usage)) })
         })
         .await
@@ -113,7 +114,7 @@ impl Admin for AdminService {
         request: Request<v1::RetireBookieRequest>,
     ) -> Reply<v1::RetireBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let usage = broker.retire_bookie(&ctx, &r.bookie).await?;
+            let usage = broker.admin().retire_bookie(&ctx, &r.bookie).await?;
             let retired = usage.bookie.state == BookieState::Retired;
             Ok(v1::RetireBookieResponse { retired, bookie: Some(ledger::bookie_usage(usage)) })
         })
@@ -125,7 +126,7 @@ impl Admin for AdminService {
         request: Request<v1::DescribeBookieRequest>,
     ) -> Reply<v1::DescribeBookieResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let usage = broker.describe_bookie(&ctx, &r.bookie).await?;
+            let usage = broker.admin().describe_bookie(&ctx, &r.bookie).await?;
             Ok(v1::DescribeBookieResponse { bookie: Some(ledger::bookie_usage(usage)) })
         })
         .await
@@ -137,7 +138,7 @@ impl Admin for AdminService {
     ) -> Reply<v1::ForceCloseLedgerResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let (closed, lost) =
-                broker.force_close_ledger(&ctx, LedgerId(r.ledger), r.accept_loss, r.dry_run).await?;
+                broker.admin().force_close_ledger(&ctx, LedgerId(r.ledger), r.accept_loss, r.dry_run).await?;
             let lost =
                 lost.iter().map(|l| v1::LostRecords { from: l.from.0, to: l.to.map(|o| o.0) }).collect();
             Ok(v1::ForceCloseLedgerResponse { ledger: Some(ledger::to_proto(&closed)), lost })
@@ -150,21 +151,31 @@ impl Admin for AdminService {
         request: Request<v1::DescribeOffloadRequest>,
     ) -> Reply<v1::DescribeOffloadResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            Ok(v1::DescribeOffloadResponse { status: broker.offload_status(&ctx)?.map(offload::status) })
+            Ok(v1::DescribeOffloadResponse {
+                status: broker.offload().offload_status(&ctx)?.map(offload::status),
+            })
         })
         .await
     }
 
     async fn describe_tiers(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.partition_tiers(&ctx, &r.topic, r.partition, false).await.map(offload::tiers_to_proto)
+            broker
+                .offload()
+                .partition_tiers(&ctx, &r.topic, r.partition, false)
+                .await
+                .map(offload::tiers_to_proto)
         })
         .await
     }
 
     async fn offload_partition(&self, request: Request<v1::TiersRequest>) -> Reply<v1::PartitionTiers> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.partition_tiers(&ctx, &r.topic, r.partition, true).await.map(offload::tiers_to_proto)
+            broker
+                .offload()
+                .partition_tiers(&ctx, &r.topic, r.partition, true)
+                .await
+                .map(offload::tiers_to_proto)
         })
         .await
     }
@@ -174,7 +185,9 @@ impl Admin for AdminService {
         request: Request<v1::WriteCatalogRequest>,
     ) -> Reply<v1::WriteCatalogResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            Ok(v1::WriteCatalogResponse { catalog_ms: broker.write_catalog(&ctx).await?.created_ms })
+            Ok(v1::WriteCatalogResponse {
+                catalog_ms: broker.offload().write_catalog(&ctx).await?.created_ms,
+            })
         })
         .await
     }
@@ -184,7 +197,7 @@ impl Admin for AdminService {
         request: Request<v1::ExportOffsetsRequest>,
     ) -> Reply<v1::ExportOffsetsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let groups = broker.export_offsets(&ctx, r.partition).await?;
+            let groups = broker.groups().export_offsets(&ctx, r.partition).await?;
             Ok(v1::ExportOffsetsResponse {
                 groups: groups.into_iter().map(offload::group_to_proto).collect(),
             })

@@ -27,8 +27,11 @@ impl Consumer for ConsumerService {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Reply<v1::FetchResponse> {
         let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
         let request = fetch::request(request.into_inner()).map_err(error::status)?;
-        let found =
-            broker.fetch_paced(&ctx, request, Patience::Until(ctx.deadline)).await.map_err(error::status)?;
+        let found = broker
+            .reads()
+            .fetch_paced(&ctx, request, Patience::Until(ctx.deadline))
+            .await
+            .map_err(error::status)?;
         let message =
             v1::FetchResponse { partitions: found.partitions.into_iter().map(fetch::fetched).collect() };
         let charges = Charges::default();
@@ -62,7 +65,7 @@ impl Consumer for ConsumerService {
         };
         let requests =
             request.into_inner().map(move |r| r.map_err(|s| error::broken_stream(&s)).and_then(decode));
-        let responses = broker.fetch_stream(&ctx, requests.boxed());
+        let responses = broker.reads().fetch_stream(&ctx, requests.boxed());
         let mut response =
             Response::new(responses.map(move |r| r.map(&encode).map_err(error::status)).boxed());
         response.extensions_mut().insert(charges);
@@ -72,9 +75,10 @@ impl Consumer for ConsumerService {
     async fn list_offsets(&self, request: Request<v1::ListOffsetsRequest>) -> Reply<v1::ListOffsetsResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
             let list = ("partitions", limits::MAX_LIST_OFFSETS);
-            let found =
-                for_each_decoded(list, &r.partitions, fetch::offset_query, |q| broker.list_offsets(&ctx, q))
-                    .await?;
+            let found = for_each_decoded(list, &r.partitions, fetch::offset_query, |q| {
+                broker.reads().list_offsets(&ctx, q)
+            })
+            .await?;
             let offsets =
                 r.partitions.into_iter().zip(found).map(|(query, found)| fetch::listed_offset(query, found));
             Ok(v1::ListOffsetsResponse { offsets: offsets.collect() })

@@ -29,7 +29,7 @@ impl Control for ControlService {
     ) -> Reply<v1::AcquireOperatorEpochResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             Ok(v1::AcquireOperatorEpochResponse {
-                epoch: broker.acquire_operator_epoch(&ctx, r.holder).await?.epoch,
+                epoch: broker.control().acquire_operator_epoch(&ctx, r.holder).await?.epoch,
             })
         })
         .await
@@ -40,7 +40,7 @@ impl Control for ControlService {
         request: Request<v1::GetOperatorEpochRequest>,
     ) -> Reply<v1::GetOperatorEpochResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            let current = broker.operator_epoch(&ctx).await?;
+            let current = broker.control().operator_epoch(&ctx).await?;
             Ok(v1::GetOperatorEpochResponse { epoch: current.epoch, holder: current.holder })
         })
         .await
@@ -48,7 +48,7 @@ impl Control for ControlService {
 
     async fn apply_topics(&self, request: Request<v1::ApplyTopicsRequest>) -> Reply<v1::ApplyTopicsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let apply = |specs| broker.apply_topics(&ctx, specs, r.dry_run, r.wait_ms);
+            let apply = |specs| broker.control().apply_topics(&ctx, specs, r.dry_run, r.wait_ms);
             let results = for_each_decoded(TOPICS, &r.topics, control::topic_spec, apply).await?;
             Ok(v1::ApplyTopicsResponse { results: results.into_iter().map(control::topic_result).collect() })
         })
@@ -60,7 +60,7 @@ impl Control for ControlService {
         request: Request<v1::DeleteTopicsRequest>,
     ) -> Reply<v1::DeleteTopicsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let delete = |specs| broker.delete_topics(&ctx, specs, r.dry_run);
+            let delete = |specs| broker.control().delete_topics(&ctx, specs, r.dry_run);
             let results = for_each_decoded(TOPICS, &r.topics, control::deletion_spec, delete).await?;
             Ok(v1::DeleteTopicsResponse {
                 results: results.into_iter().map(control::deletion_result).collect(),
@@ -71,7 +71,7 @@ impl Control for ControlService {
 
     async fn purge_topic(&self, request: Request<v1::PurgeTopicRequest>) -> Reply<v1::PurgeTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.purge_topic(&ctx, &r.name).await?;
+            broker.control().purge_topic(&ctx, &r.name).await?;
             Ok(v1::PurgeTopicResponse {})
         })
         .await
@@ -87,7 +87,7 @@ impl Control for ControlService {
                 .into_iter()
                 .map(|c| Ok(ClaimRelease { name: topic_name(&c.name)?, uid: c.claim_uid }));
             let claims = claims.collect::<Result<_, RequestError>>()?;
-            Ok(v1::ReleaseClaimsResponse { released: broker.release_claims(&ctx, claims).await? })
+            Ok(v1::ReleaseClaimsResponse { released: broker.control().release_claims(&ctx, claims).await? })
         })
         .await
     }
@@ -100,7 +100,7 @@ impl Control for ControlService {
                 limit: r.limit,
                 claimed_only: r.claimed_only,
             };
-            let page = broker.list_topics(&ctx, &query).await?;
+            let page = broker.control().list_topics(&ctx, &query).await?;
             Ok(v1::ListTopicsResponse {
                 topics: page.topics.into_iter().map(control::topic_state).collect(),
                 next_after: page.next_after.map_or(0, |id| id.0),
@@ -117,7 +117,7 @@ impl Control for ControlService {
         request: Request<v1::QuorumStatusRequest>,
     ) -> Reply<v1::QuorumStatusResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            Ok(control::quorum_status(&broker.quorum_status(&ctx).await?))
+            Ok(control::quorum_status(&broker.admin().quorum_status(&ctx).await?))
         })
         .await
     }
@@ -133,7 +133,7 @@ impl Control for ControlService {
                 Some(Change::Readdress(to)) => MemberChange::Readdress { node: to.node, address: to.address },
                 None => return Err(RequestError::missing("change", "one of add, remove, readdress")),
             };
-            broker.change_quorum(&ctx, &change).await?;
+            broker.admin().change_quorum(&ctx, &change).await?;
             Ok(v1::ChangeQuorumResponse {})
         })
         .await
@@ -144,7 +144,7 @@ impl Control for ControlService {
         request: Request<v1::AnnounceRestartRequest>,
     ) -> Reply<v1::AnnounceRestartResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.announce_restart(&ctx, member_uuid(&r.member)?, !r.cancel).await?;
+            broker.control().announce_restart(&ctx, member_uuid(&r.member)?, !r.cancel).await?;
             Ok(v1::AnnounceRestartResponse {})
         })
         .await
@@ -158,7 +158,7 @@ impl Control for ControlService {
                 Ok(v1::MemberAction::Remove) => MemberAction::Remove,
                 _ => return Err(RequestError::invalid("action", r.action, "RESTART, REMOVE")),
             };
-            let (obstacles, revision) = broker.check_member(&ctx, member, action).await?;
+            let (obstacles, revision) = broker.control().check_member(&ctx, member, action).await?;
             let reason = |o: Obstacle| v1::MemberReason {
                 code: o.code.to_owned(),
                 message: o.message,
@@ -175,7 +175,7 @@ impl Control for ControlService {
         request: Request<v1::GetFeatureLevelRequest>,
     ) -> Reply<v1::GetFeatureLevelResponse> {
         call_admin(&self.0, request, |broker, ctx, _| async move {
-            let current = broker.feature_level(&ctx).await?;
+            let current = broker.admin().feature_level(&ctx).await?;
             Ok(v1::GetFeatureLevelResponse { level: current.level, highest: current.highest })
         })
         .await
@@ -187,7 +187,7 @@ impl Control for ControlService {
     ) -> Reply<v1::RaiseFeatureLevelResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             Ok(v1::RaiseFeatureLevelResponse {
-                level: broker.raise_feature_level(&ctx, r.level).await?.level,
+                level: broker.admin().raise_feature_level(&ctx, r.level).await?.level,
             })
         })
         .await
@@ -197,7 +197,7 @@ impl Control for ControlService {
 
     async fn watch_topics(&self, request: Request<v1::WatchTopicsRequest>) -> Reply<Self::WatchTopicsStream> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let events = broker.watch_topics(&ctx, Revision(r.from_revision)).await?;
+            let events = broker.control().watch_topics(&ctx, Revision(r.from_revision)).await?;
             Ok(events.map(control::topic_event).map(Ok).boxed())
         })
         .await

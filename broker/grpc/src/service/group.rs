@@ -25,7 +25,7 @@ impl Groups for GroupService {
         request: Request<v1::FindCoordinatorRequest>,
     ) -> Reply<v1::FindCoordinatorResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            let c = broker.find_coordinator(&ctx, &group_name(&r.group)?).await?;
+            let c = broker.groups().find_coordinator(&ctx, &group_name(&r.group)?).await?;
             Ok(v1::FindCoordinatorResponse {
                 address: c.address,
                 name: c.name,
@@ -49,6 +49,7 @@ impl Groups for GroupService {
             let encode =
                 move |a| v1::SubscribeResponse { assignment: Some(membership::assignment(&encoder, a)) };
             Ok(broker
+                .groups()
                 .subscribe(&ctx, requests.boxed())
                 .map(move |a| a.map(&encode).map_err(error::status))
                 .boxed())
@@ -58,7 +59,7 @@ impl Groups for GroupService {
 
     async fn join_group(&self, request: Request<v1::JoinGroupRequest>) -> Reply<v1::GroupAssignment> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(membership::assignment(broker, broker.join_group(&ctx, membership::join(r)?).await?))
+            Ok(membership::assignment(broker, broker.groups().join_group(&ctx, membership::join(r)?).await?))
         })
         .await
     }
@@ -67,7 +68,7 @@ impl Groups for GroupService {
         call(&self.0, request, |broker, ctx, r| async move {
             Ok(membership::assignment(
                 broker,
-                broker.heartbeat(&ctx, membership::heartbeat(broker, r)?).await?,
+                broker.groups().heartbeat(&ctx, membership::heartbeat(broker, r)?).await?,
             ))
         })
         .await
@@ -75,7 +76,7 @@ impl Groups for GroupService {
 
     async fn leave_group(&self, request: Request<v1::LeaveGroupRequest>) -> Reply<v1::LeaveGroupResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            broker.leave_group(&ctx, membership::leave(r)?).await?;
+            broker.groups().leave_group(&ctx, membership::leave(r)?).await?;
             Ok(v1::LeaveGroupResponse {})
         })
         .await
@@ -92,7 +93,7 @@ impl Groups for GroupService {
                 number: r.number,
                 offsets: r.offsets.iter().map(offsets::to_commit).collect(),
             };
-            let done = broker.commit_offsets(&ctx, commit).await?;
+            let done = broker.groups().commit_offsets(&ctx, commit).await?;
             let results = r.offsets.into_iter().zip(done).map(|(o, done)| v1::CommittedResult {
                 topic: o.topic,
                 partition: o.partition,
@@ -112,16 +113,16 @@ impl Groups for GroupService {
             let (name, member) = (group_name(&r.group)?, offsets::member(&r.member, r.epoch)?);
             let partitions = r.partitions.into_iter().map(offsets::partition).collect();
             let found = if r.require_stable {
-                broker.fetch_stable_offsets(&ctx, &name, member, partitions).await?
+                broker.groups().fetch_stable_offsets(&ctx, &name, member, partitions).await?
             } else if member.is_some() {
                 // A member starts reading at these offsets, even if its client knows nothing of transactions.
-                let found = broker.fetch_stable_offsets(&ctx, &name, member, partitions).await;
+                let found = broker.groups().fetch_stable_offsets(&ctx, &name, member, partitions).await;
                 let found = found.map_err(offsets::unstable_as_not_ready)?.into_iter();
                 found
                     .map(|f| FetchedOffset { result: f.result.map_err(offsets::unstable_as_not_ready), ..f })
                     .collect()
             } else {
-                broker.fetch_offsets(&ctx, &name, member, partitions).await?
+                broker.groups().fetch_offsets(&ctx, &name, member, partitions).await?
             };
             Ok(v1::FetchOffsetsResponse { offsets: found.into_iter().map(offsets::fetched).collect() })
         })
@@ -130,7 +131,7 @@ impl Groups for GroupService {
 
     async fn list_groups(&self, request: Request<v1::ListGroupsRequest>) -> Reply<v1::ListGroupsResponse> {
         call(&self.0, request, |broker, ctx, _| async move {
-            let list = broker.list_groups(&ctx).await?;
+            let list = broker.groups().list_groups(&ctx).await?;
             Ok(v1::ListGroupsResponse {
                 groups: list.groups.into_iter().map(group::summary).collect(),
                 missing: list.missing,
@@ -144,7 +145,10 @@ impl Groups for GroupService {
         request: Request<v1::DescribeGroupRequest>,
     ) -> Reply<v1::DescribeGroupResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(group::description(broker, broker.describe_group(&ctx, &group_name(&r.group)?).await?))
+            Ok(group::description(
+                broker,
+                broker.groups().describe_group(&ctx, &group_name(&r.group)?).await?,
+            ))
         })
         .await
     }
@@ -154,14 +158,14 @@ impl Groups for GroupService {
         request: Request<v1::ResetOffsetsRequest>,
     ) -> Reply<v1::ResetOffsetsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.reset_offsets(&ctx, offsets::reset_request(r)?).await.map(offsets::reset_result)
+            broker.groups().reset_offsets(&ctx, offsets::reset_request(r)?).await.map(offsets::reset_result)
         })
         .await
     }
 
     async fn delete_group(&self, request: Request<v1::DeleteGroupRequest>) -> Reply<v1::DeleteGroupResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.delete_group(&ctx, &group_name(&r.group)?).await?;
+            broker.queues().delete_group(&ctx, &group_name(&r.group)?).await?;
             Ok(v1::DeleteGroupResponse {})
         })
         .await
@@ -173,7 +177,7 @@ impl Groups for GroupService {
     ) -> Reply<v1::ConfigureGroupResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let (name, config) = (group_name(&r.group)?, r.config.map(group_config::from_proto).transpose()?);
-            let version = broker.configure_group(&ctx, name, r.version.map(Version), config).await?;
+            let version = broker.queues().configure_group(&ctx, name, r.version.map(Version), config).await?;
             Ok(v1::ConfigureGroupResponse { version: version.0 })
         })
         .await
@@ -184,7 +188,7 @@ impl Groups for GroupService {
         request: Request<v1::GetGroupConfigRequest>,
     ) -> Reply<v1::GetGroupConfigResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(match broker.group_config(&ctx, &group_name(&r.group)?).await? {
+            Ok(match broker.groups().group_config(&ctx, &group_name(&r.group)?).await? {
                 Some(g) => v1::GetGroupConfigResponse {
                     config: Some(group_config::to_proto(g.config)),
                     version: g.version.0,
@@ -210,7 +214,7 @@ impl Groups for GroupService {
                 config: group_config::from_proto(r.config.unwrap_or_default())?,
                 topics: r.topics.iter().map(|t| topic_name(t)).collect::<Result<_, _>>()?,
             };
-            let (version, changed) = broker.declare_group(&ctx, spec).await?;
+            let (version, changed) = broker.queues().declare_group(&ctx, spec).await?;
             Ok(v1::DeclareGroupResponse { changed, version: version.0 })
         })
         .await
@@ -222,7 +226,7 @@ impl Groups for GroupService {
     ) -> Reply<v1::ReleaseGroupResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let release = Release { group: group_name(&r.group)?, uid: r.claim_uid, delete: r.delete };
-            let (done, held_by) = match broker.release_group(&ctx, release).await? {
+            let (done, held_by) = match broker.groups().release_group(&ctx, release).await? {
                 Released::Done => (v1::ReleaseDone::Done, None),
                 Released::Absent => (v1::ReleaseDone::Absent, None),
                 Released::NotHolder(claim) => (v1::ReleaseDone::NotHolder, claim),

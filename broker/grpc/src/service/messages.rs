@@ -62,17 +62,20 @@ impl Messages for MessagesService {
                 return Err(status(RequestError::invalid("atomic", true, "false when transaction is set")));
             }
             let open = transaction::from_proto(r.transaction).map_err(status)?;
-            let (results, open) =
-                broker.publish_in_transaction(&ctx, &r.topic, records, open).await.map_err(status)?;
+            let (results, open) = broker
+                .messages()
+                .publish_in_transaction(&ctx, &r.topic, records, open)
+                .await
+                .map_err(status)?;
             let transaction = Some(transaction::to_proto(open));
             return Ok(Response::new(v1::PublishResponse { transaction, ..messages::published(&results) }));
         }
         let results = if r.atomic {
-            broker.publish_atomically(&ctx, &r.topic, records).await.map_err(status)?
+            broker.messages().publish_atomically(&ctx, &r.topic, records).await.map_err(status)?
         } else if !r.idempotency_key.is_empty() {
-            broker.publish_once(&ctx, &r.topic, &r.idempotency_key, records).await.map_err(status)?
+            broker.queues().publish_once(&ctx, &r.topic, &r.idempotency_key, records).await.map_err(status)?
         } else {
-            broker.publish(&ctx, &r.topic, records).await.map_err(status)?
+            broker.messages().publish(&ctx, &r.topic, records).await.map_err(status)?
         };
         Ok(Response::new(messages::published(&results)))
     }
@@ -82,7 +85,8 @@ impl Messages for MessagesService {
     async fn consume(&self, request: Request<v1::ConsumeRequest>) -> Reply<Self::ConsumeStream> {
         let ctx = context::of(&request);
         let request = messages::consume_request(request.into_inner()).map_err(status)?;
-        let responses = self.0.get().map_err(status)?.consume(&ctx, request).await.map_err(status)?;
+        let responses =
+            self.0.get().map_err(status)?.messages().consume(&ctx, request).await.map_err(status)?;
         Ok(Response::new(
             responses.map(|r| r.map(messages::consumed).map_err(messages::end_of_stream)).boxed(),
         ))
@@ -90,7 +94,7 @@ impl Messages for MessagesService {
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {
         let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request));
-        let refused = broker.commit_token(&ctx, &request.get_ref().token).await.map_err(status)?;
+        let refused = broker.messages().commit_token(&ctx, &request.get_ref().token).await.map_err(status)?;
         Ok(Response::new(v1::CommitResponse {
             refused: refused.into_iter().map(messages::refused).collect(),
         }))

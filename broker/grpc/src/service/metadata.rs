@@ -14,7 +14,7 @@ pub(crate) struct MetadataService(pub(crate) BrokerSlot);
 impl Metadata for MetadataService {
     async fn describe(&self, request: Request<v1::DescribeRequest>) -> Reply<v1::DescribeResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            let found = broker.describe(&ctx, r.topics)?;
+            let found = broker.admin().describe(&ctx, r.topics)?;
             Ok(v1::DescribeResponse {
                 cluster: found.cluster.to_string(),
                 topics: found.topics.into_iter().map(topic::to_proto).collect(),

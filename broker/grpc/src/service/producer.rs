@@ -31,7 +31,7 @@ pub(crate) struct ProducerService(pub(crate) BrokerSlot);
 impl Producer for ProducerService {
     async fn produce(&self, request: Request<v1::ProduceRequest>) -> Reply<v1::ProduceResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            let done = broker.produce(&ctx, produce_request(r)?).await?;
+            let done = broker.writes().produce(&ctx, produce_request(r)?).await?;
             Ok(v1::ProduceResponse {
                 partition: done.partition,
                 base_offset: done.outcome.base_offset.0,
@@ -54,7 +54,7 @@ impl Producer for ProducerService {
         let frames =
             Inbound::of(request, MAX_MESSAGE).map(|f| f.map(frame).map_err(|s| error::broken_stream(&s)));
         let max_credit = throttle::stream_credit(&ctx.principal);
-        let events = broker.produce_stream(ctx, frames.boxed());
+        let events = broker.writes().produce_stream(ctx, frames.boxed());
         Ok(Response::new(events.map(move |e| e.map(|e| ack(e, max_credit)).map_err(error::status)).boxed()))
     }
 
@@ -66,8 +66,10 @@ impl Producer for ProducerService {
             if r.producer_id.is_none() && r.epoch != 0 {
                 return Err(RequestError::invalid("epoch", r.epoch, "0 without a producer id"));
             }
-            let next =
-                broker.init_producer(&ctx, r.producer_id.map(|id| ProducerId { id, epoch: r.epoch })).await?;
+            let next = broker
+                .writes()
+                .init_producer(&ctx, r.producer_id.map(|id| ProducerId { id, epoch: r.epoch }))
+                .await?;
             Ok(v1::InitProducerResponse { producer_id: next.id, epoch: next.epoch })
         })
         .await
@@ -88,7 +90,7 @@ impl Producer for ProducerService {
                 last_sequence: r.last_sequence,
                 close: r.close,
             };
-            let (found, epoch) = broker.producer_outcome(&ctx, &query).await?;
+            let (found, epoch) = broker.writes().producer_outcome(&ctx, &query).await?;
             let (outcome, place) = match found {
                 BatchOutcome::Written { place } => (Outcome::Written, place),
                 BatchOutcome::NotWritten => (Outcome::NotWritten, None),

@@ -76,7 +76,8 @@ async fn settle(
 ) -> Reply<v1::SettleResponse> {
     RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
     let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
-    let results = broker.settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false }).await;
+    let results =
+        broker.queues().settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false }).await;
     reply(results.and_then(|results| queue::settled(&results)))
 }
 
@@ -93,7 +94,7 @@ async fn respond(
     charges: &Charges,
 ) -> Result<v1::ReceiveResponse, RequestError> {
     let bytes = received.messages.iter().map(|m| m.body.len()).sum();
-    charges.add(broker.reserve_response(ctx, bytes).await?);
+    charges.add(broker.memory().reserve_response(ctx, bytes).await?);
     Ok(queue::received(received))
 }
 
@@ -120,7 +121,8 @@ impl Subscription {
             }
             let request =
                 ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
-            let received = self.broker.receive_paced(&self.ctx, request, Patience::Unlimited).await?;
+            let received =
+                self.broker.queues().receive_paced(&self.ctx, request, Patience::Unlimited).await?;
             if !received.messages.is_empty() {
                 self.credit = self.credit.saturating_sub(count(received.messages.len()));
                 return respond(&self.broker, &self.ctx, received, &self.charges).await.map(Some);
@@ -151,14 +153,14 @@ impl Queues for QueuesService {
         let (broker, ctx, r) = self.begin(request)?;
         let messages = r.messages.into_iter().enumerate().map(|(i, m)| queue::outgoing(i, m));
         let messages = messages.collect::<Result<_, _>>().map_err(status)?;
-        reply(broker.send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
+        reply(broker.queues().send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
     }
 
     async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
         let (broker, ctx, r) = self.begin(request)?;
         let patience = Patience::Until(ctx.deadline);
         let received =
-            broker.receive_paced(&ctx, queue::receive_request(r), patience).await.map_err(status)?;
+            broker.queues().receive_paced(&ctx, queue::receive_request(r), patience).await.map_err(status)?;
         let charges = Charges::default();
         let mut response = reply(respond(broker, &ctx, received, &charges).await)?;
         response.extensions_mut().insert(charges);
@@ -174,7 +176,7 @@ impl Queues for QueuesService {
         let (broker, ctx, mut requests) = self.begin(request)?;
         let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
         ctx.require(Permission::Read, ResourceKind::Group, &first.queue).map_err(status)?;
-        broker.queue_info(&ctx, &first.queue).await.map_err(status)?;
+        broker.queues().queue_info(&ctx, &first.queue).await.map_err(status)?;
         let request = ReceiveRequest {
             queue: first.queue,
             wait: STREAM_WAIT,
@@ -217,18 +219,18 @@ impl Queues for QueuesService {
     async fn create_queue(&self, request: Request<v1::CreateQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
         let spec = queue::spec(r).map_err(status)?;
-        reply(broker.create_queue(&ctx, spec).await.map(|q| queue::queue(q, None)))
+        reply(broker.queues().create_queue(&ctx, spec).await.map(|q| queue::queue(q, None)))
     }
 
     async fn alter_queue(&self, request: Request<v1::AlterQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
         let changes: Vec<_> = r.settings.into_iter().map(|(key, value)| (key, optional(value))).collect();
-        reply(broker.configure_queue(&ctx, &r.name, &changes).await.map(|q| queue::queue(q, None)))
+        reply(broker.queues().configure_queue(&ctx, &r.name, &changes).await.map(|q| queue::queue(q, None)))
     }
 
     async fn list_queues(&self, request: Request<v1::ListQueuesRequest>) -> Reply<v1::ListQueuesResponse> {
         let (broker, ctx, _) = self.begin(request)?;
-        let queues = broker.list_queues(&ctx).await.map_err(status)?;
+        let queues = broker.queues().list_queues(&ctx).await.map_err(status)?;
         reply(Ok(v1::ListQueuesResponse {
             queues: queues.into_iter().map(|q| queue::queue(q, None)).collect(),
         }))
@@ -236,12 +238,20 @@ impl Queues for QueuesService {
 
     async fn describe_queue(&self, request: Request<v1::DescribeQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.describe_queue(&ctx, &r.name).await.map(|(q, stats)| queue::queue(q, Some(stats))))
+        reply(
+            broker
+                .queues()
+                .describe_queue(&ctx, &r.name)
+                .await
+                .map(|(q, stats)| queue::queue(q, Some(stats))),
+        )
     }
 
     async fn purge_queue(&self, request: Request<v1::PurgeQueueRequest>) -> Reply<v1::PurgeQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.purge_queue(&ctx, &r.name).await.map(|purged| v1::PurgeQueueResponse { purged }))
+        reply(
+            broker.queues().purge_queue(&ctx, &r.name).await.map(|purged| v1::PurgeQueueResponse { purged }),
+        )
     }
 
     async fn redrive_queue(
@@ -249,14 +259,18 @@ impl Queues for QueuesService {
         request: Request<v1::RedriveQueueRequest>,
     ) -> Reply<v1::RedriveQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let moved =
-            broker.redrive_queue(&ctx, &r.name, optional(r.destination.as_str()), optional(r.max_messages));
+        let moved = broker.queues().redrive_queue(
+            &ctx,
+            &r.name,
+            optional(r.destination.as_str()),
+            optional(r.max_messages),
+        );
         reply(moved.await.map(|moved| v1::RedriveQueueResponse { moved }))
     }
 
     async fn delete_queue(&self, request: Request<v1::DeleteQueueRequest>) -> Reply<v1::DeleteQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
+        reply(broker.queues().delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
     }
 }
 

@@ -51,7 +51,7 @@ impl Transactions for TransactionService {
                 timeout_ms: optional(r.timeout_ms),
                 current: None,
             };
-            Ok(transaction::next(id, broker.init_transactions(&ctx, init).await?))
+            Ok(transaction::next(id, broker.transactions().init_transactions(&ctx, init).await?))
         })
         .await
     }
@@ -68,7 +68,7 @@ impl Transactions for TransactionService {
                 offsets: r.offsets.iter().map(offsets::to_commit).collect(),
                 flow: Flow::Implicit,
             };
-            broker.commit_transaction_offsets(&ctx, offsets).await?;
+            broker.transactions().commit_transaction_offsets(&ctx, offsets).await?;
             Ok(v1::AddOffsetsResponse {})
         })
         .await
@@ -88,9 +88,9 @@ impl Transactions for TransactionService {
                 flow: Flow::Implicit,
             };
             let next = if r.token.is_empty() {
-                broker.end_transaction(&ctx, end).await?
+                broker.transactions().end_transaction(&ctx, end).await?
             } else {
-                broker.end_transaction_with_token(&ctx, end, &r.token).await?
+                broker.messages().end_transaction_with_token(&ctx, end, &r.token).await?
             };
             Ok(transaction::next(t.id, next))
         })
@@ -110,7 +110,7 @@ impl Transactions for TransactionService {
                 wait_for_markers: true,
                 flow: Flow::Implicit,
             };
-            Ok(transaction::next(t.id, broker.end_transaction(&ctx, end).await?))
+            Ok(transaction::next(t.id, broker.transactions().end_transaction(&ctx, end).await?))
         })
         .await
     }
@@ -118,7 +118,7 @@ impl Transactions for TransactionService {
     async fn get_outcome(&self, request: Request<v1::GetOutcomeRequest>) -> Reply<v1::GetOutcomeResponse> {
         self.call(request, |broker, ctx, r| async move {
             let t = transaction::from_proto(r.transaction)?;
-            broker.transaction_outcome(&ctx, &t.id, t.producer).await.map(transaction::outcome)
+            broker.transactions().transaction_outcome(&ctx, &t.id, t.producer).await.map(transaction::outcome)
         })
         .await
     }
@@ -128,7 +128,7 @@ impl Transactions for TransactionService {
         request: Request<v1::ListTransactionsRequest>,
     ) -> Reply<v1::ListTransactionsResponse> {
         self.call(request, |broker, ctx, _| async move {
-            let list = broker.list_transactions(&ctx).await?;
+            let list = broker.transactions().list_transactions(&ctx).await?;
             let transactions = list.transactions.into_iter().map(transaction::description).collect();
             Ok(v1::ListTransactionsResponse { transactions, missing: list.missing })
         })
@@ -141,7 +141,7 @@ impl Transactions for TransactionService {
     ) -> Reply<v1::TransactionDescription> {
         self.call(request, |broker, ctx, r| async move {
             let id = transaction::id("transactional_id", &r.transactional_id)?;
-            broker.describe_transaction(&ctx, &id).await.map(transaction::description)
+            broker.transactions().describe_transaction(&ctx, &id).await.map(transaction::description)
         })
         .await
     }
@@ -152,7 +152,9 @@ impl Transactions for TransactionService {
     ) -> Reply<v1::TerminateTransactionResponse> {
         self.call(request, |broker, ctx, r| async move {
             let id = transaction::id("transactional_id", &r.transactional_id)?;
-            Ok(v1::TerminateTransactionResponse { aborted: broker.abort_transaction(&ctx, &id).await? })
+            Ok(v1::TerminateTransactionResponse {
+                aborted: broker.transactions().abort_transaction(&ctx, &id).await?,
+            })
         })
         .await
     }
@@ -171,7 +173,7 @@ impl TransactionPeers for TransactionService {
                 return Err(RequestError::new(ErrorCode::Unsupported, why));
             }
             Ok(v1::TransactionPeerMessage {
-                payload: broker.serve_transaction_request(&ctx, r.payload).await?,
+                payload: broker.transactions().serve_transaction_request(&ctx, r.payload).await?,
             })
         })
         .await

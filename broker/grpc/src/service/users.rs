@@ -49,7 +49,7 @@ impl Users for UsersService {
                 }
             };
             let spec = spec(r.user.ok_or_else(|| RequestError::missing("user", "a user"))?)?;
-            let applied = broker.apply_user(&ctx, &spec, action, precondition).await?;
+            let applied = broker.users().apply_user(&ctx, &spec, action, precondition).await?;
             let (token, sqs_secret_key) =
                 applied.secrets.map(|(token, key)| (token.0, key.0)).unwrap_or_default();
             let (created, changed) = (applied.created, applied.changed);
@@ -66,7 +66,7 @@ impl Users for UsersService {
 
     async fn delete_user(&self, request: Request<v1::DeleteUserRequest>) -> Reply<v1::DeleteUserResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.delete_user(&ctx, &UserName::new(&r.name)?, optional(r.owner).as_deref()).await?;
+            broker.users().delete_user(&ctx, &UserName::new(&r.name)?, optional(r.owner).as_deref()).await?;
             Ok(v1::DeleteUserResponse {})
         })
         .await
@@ -74,7 +74,7 @@ impl Users for UsersService {
 
     async fn describe_user(&self, request: Request<v1::DescribeUserRequest>) -> Reply<v1::User> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.describe_user(&ctx, &UserName::new(&r.name)?).await.map(user)
+            broker.users().describe_user(&ctx, &UserName::new(&r.name)?).await.map(user)
         })
         .await
     }
@@ -82,7 +82,7 @@ impl Users for UsersService {
     async fn list_users(&self, request: Request<v1::ListUsersRequest>) -> Reply<v1::ListUsersResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
             let after = optional(r.after).map(UserName::try_from).transpose()?;
-            let (users, more) = broker.list_users(&ctx, after).await?;
+            let (users, more) = broker.users().list_users(&ctx, after).await?;
             Ok(v1::ListUsersResponse { users: users.into_iter().map(user).collect(), more })
         })
         .await

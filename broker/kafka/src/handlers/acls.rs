@@ -39,7 +39,7 @@ async fn users(call: &Call) -> Result<Vec<UserSpec>, Refusal> {
     let mut users = Vec::<UserSpec>::new();
     loop {
         let after = users.last().map(|user| user.name.clone());
-        let (page, more) = call.broker.list_users(&call.ctx, after).await.map_err(|e| refusal(&e))?;
+        let (page, more) = call.broker.users().list_users(&call.ctx, after).await.map_err(|e| refusal(&e))?;
         users.extend(page.into_iter().map(|user| user.spec));
         if !more {
             return Ok(users);
@@ -98,7 +98,8 @@ pub(crate) async fn create(call: Call, request: CreateAclsRequest) -> CreateAcls
     }
     let mut failed = BTreeMap::new();
     for (user, grants) in added {
-        if let Err(e) = call.broker.edit_grants(&call.ctx, &user, |all| all.extend_from_slice(&grants)).await
+        if let Err(e) =
+            call.broker.users().edit_grants(&call.ctx, &user, |all| all.extend_from_slice(&grants)).await
         {
             failed.insert(user, refusal(&e));
         }
@@ -132,7 +133,8 @@ async fn try_delete(call: &Call, filters: &[DescribeAclsRequest]) -> Result<Vec<
             continue;
         }
         let remove = |all: &mut Vec<Grant>| all.retain(|grant| first_match(grant).is_none());
-        let before = call.broker.edit_grants(&call.ctx, &user.name, remove).await.map_err(|e| refusal(&e));
+        let before =
+            call.broker.users().edit_grants(&call.ctx, &user.name, remove).await.map_err(|e| refusal(&e));
         let (error, message) = codes::outcome(before.clone());
         for grant in before.as_ref().unwrap_or(&user.grants) {
             let Some(result) = first_match(grant).and_then(|at| results.get_mut(at)) else { continue };

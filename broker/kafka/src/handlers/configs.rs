@@ -43,7 +43,7 @@ const BROKER_DEFAULTS: [(&str, &str); 8] = [
 ];
 
 fn topic_entries(call: &Call, config: &TopicConfig) -> BTreeMap<String, Entry> {
-    topic_config::describe(config, &call.broker.effective_topic_config(config))
+    topic_config::describe(config, &call.broker.admin().effective_topic_config(config))
 }
 
 async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
@@ -56,7 +56,13 @@ async fn entries(call: &Call, kind: i8, name: &str) -> Result<BTreeMap<String, E
         // The cluster-wide dynamic defaults, of which there are none.
         BROKER if name.is_empty() => Ok(BTreeMap::new()),
         BROKER
-            if call.broker.listener_addresses(&call.ctx).await.iter().any(|b| b.id.to_string() == name) =>
+            if call
+                .broker
+                .listeners()
+                .listener_addresses(&call.ctx)
+                .await
+                .iter()
+                .any(|b| b.id.to_string() == name) =>
         {
             let defaults = topic_entries(call, &TopicConfig::default());
             let shared = BROKER_DEFAULTS
@@ -157,9 +163,9 @@ async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -
         .map(|c| Ok((c.name.clone(), new_value(c, &policy)?)))
         .collect::<Result<_, Refusal>>()?;
     let changes = topic_config::translate(&changes, &current)?;
-    call.broker.validate_topic_changes(current, &changes)?;
+    call.broker.admin().validate_topic_changes(current, &changes)?;
     if !validate_only && !changes.is_empty() {
-        call.broker.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
+        call.broker.admin().alter_topic(&call.ctx, &resource.name, None, &changes).await?;
     }
     Ok(())
 }

@@ -53,7 +53,7 @@ fn by_topic<'a>(call: &Call, partitions: impl Iterator<Item = &'a PartitionId>) 
         let partitions = same.iter().map(|p| p.index.cast_signed()).collect();
         Some(NamedPartitions {
             id: names::topic_uuid(&call.broker, id),
-            name: call.broker.topic_name_of(id)?,
+            name: call.broker.metadata().topic_name_of(id)?,
             partitions,
         })
     };
@@ -93,6 +93,7 @@ async fn try_heartbeat(
             let leave =
                 Leave { group, member: member.into(), epoch: 0, comes_back: request.epoch == STATIC_LEAVE };
             call.broker
+                .groups()
                 .leave_at_any_epoch(&call.ctx, leave)
                 .await
                 .map_err(|e| unreachable(&e))?
@@ -131,6 +132,7 @@ async fn try_heartbeat(
     };
     let assignment = call
         .broker
+        .groups()
         .poll_group(&call.ctx, poll)
         .await
         .map_err(|e| unreachable(&e))?
@@ -150,13 +152,14 @@ async fn choose_assignor(call: &Call, group: &GroupName, wanted: Option<&str>) -
     match wanted {
         None | Some("uniform") => Ok(()),
         Some("range") => {
-            match call.broker.group_config(&call.ctx, group).await.map_err(|e| unreachable(&e))? {
+            match call.broker.groups().group_config(&call.ctx, group).await.map_err(|e| unreachable(&e))? {
                 Some(record) if record.config.assignor == Assignor::Range => Ok(()),
                 Some(_) => unsupported("the group is configured with another assignor than range"),
                 None => {
                     let config = GroupConfig { assignor: Assignor::Range, ..GroupConfig::default() };
                     match call
                         .broker
+                        .queues()
                         .configure_group(&call.ctx, group.clone(), Some(Version(0)), Some(config))
                         .await
                     {
@@ -192,7 +195,8 @@ pub(crate) async fn describe(
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedConsumerGroup, Refusal> {
-    let found = call.broker.group_members(&call.ctx, &group(id)?).await.map_err(|e| unreachable(&e))?;
+    let found =
+        call.broker.groups().group_members(&call.ctx, &group(id)?).await.map_err(|e| unreachable(&e))?;
     let Some((group, members)) =
         found.filter(|(group, _)| group.classic.is_none() && group.phase != Phase::Empty)
     else {

@@ -64,7 +64,7 @@ pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchRespon
         isolation: isolation(request.isolation_level),
         ..Default::default()
     };
-    let (found, failure) = match call.broker.fetch(&call.ctx, read).await {
+    let (found, failure) = match call.broker.reads().fetch(&call.ctx, read).await {
         Ok(found) => (found, Code::UNKNOWN_SERVER_ERROR),
         Err(e) => (api::FetchResponse::default(), codes::read(&e)),
     };

@@ -45,8 +45,10 @@ pub(crate) async fn list(call: Call, request: ListGroupsRequest) -> ListGroupsRe
     let allows = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(value))
     };
-    let (all, shared) =
-        (call.broker.coordinated_groups(&call.ctx), call.broker.coordinated_share_groups(&call.ctx));
+    let (all, shared) = (
+        call.broker.groups().coordinated_groups(&call.ctx),
+        call.broker.queues().coordinated_share_groups(&call.ctx),
+    );
     let Ok((all, shared)) = tokio::try_join!(all, shared) else {
         return ListGroupsResponse { error: Code::COORDINATOR_LOAD_IN_PROGRESS, ..Default::default() };
     };
@@ -84,8 +86,12 @@ pub(crate) async fn describe(call: Call, request: DescribeGroupsRequest) -> Desc
 }
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedGroup, Code> {
-    let found =
-        call.broker.group_members(&call.ctx, &names::group(id)?).await.map_err(|e| codes::coordinator(&e))?;
+    let found = call
+        .broker
+        .groups()
+        .group_members(&call.ctx, &names::group(id)?)
+        .await
+        .map_err(|e| codes::coordinator(&e))?;
     let Some((group, members)) = found else {
         return Ok(DescribedGroup { state: "Dead".to_owned(), ..Default::default() });
     };
@@ -129,7 +135,7 @@ fn assignment_of(call: &Call, member: &Member) -> Bytes {
     let named = member
         .assigned
         .keys()
-        .filter_map(|p| Some((call.broker.topic_name_of(p.topic)?, p.index.cast_signed())));
+        .filter_map(|p| Some((call.broker.metadata().topic_name_of(p.topic)?, p.index.cast_signed())));
     let topics =
         names::by_topic(named).into_iter().map(|(name, partitions)| TopicPartitions { name, partitions });
     encode_embedded(&ConsumerAssignment { topics: topics.collect(), ..Default::default() })
@@ -140,6 +146,7 @@ pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGr
     for group in request.groups {
         let deleted = async {
             call.broker
+                .queues()
                 .delete_group_or_share_group(&call.ctx, &names::group(&group)?)
                 .await
                 .map_err(|e| codes::coordinator(&e))

@@ -53,7 +53,7 @@ async fn try_join(
             .map(|p| Protocol { name: p.name, metadata: p.metadata.to_vec() })
             .collect(),
     };
-    let (joined, replaced) = codes::flatten(call.broker.join_classic_group(&call.ctx, join).await)?;
+    let (joined, replaced) = codes::flatten(call.broker.groups().join_classic_group(&call.ctx, join).await)?;
     let describe = |(id, instance, metadata): (tidemill_group::MemberId, _, Vec<u8>)| JoinedMember {
         member: id.to_string(),
         instance,
@@ -91,7 +91,7 @@ fn assigned_partitions(call: &Call, assignment: Bytes) -> BTreeSet<PartitionId> 
     let topics = decode_embedded::<ConsumerAssignment>(assignment).map(|a| a.topics).unwrap_or_default();
     let partitions = topics.iter().flat_map(|t| t.partitions.iter().map(move |index| (&t.name, *index)));
     partitions
-        .filter_map(|(topic, index)| call.broker.partition_id(topic, names::index(index)).ok())
+        .filter_map(|(topic, index)| call.broker.admin().partition_id(topic, names::index(index)).ok())
         .collect()
 }
 
@@ -108,7 +108,7 @@ pub(crate) async fn sync(call: Call, request: SyncGroupRequest) -> SyncGroupResp
             protocol: request.protocol,
             assignments: request.assignments.into_iter().map(assigned).collect(),
         };
-        codes::flatten(call.broker.sync_classic_group(&call.ctx, sync).await)
+        codes::flatten(call.broker.groups().sync_classic_group(&call.ctx, sync).await)
     };
     match synced.await {
         Ok(synced) => SyncGroupResponse {
@@ -125,7 +125,10 @@ pub(crate) async fn heartbeat(call: Call, request: HeartbeatRequest) -> Heartbea
     let result = async {
         let who = identity(&request.group, &request.member, request.instance)?;
         codes::flatten(
-            call.broker.classic_heartbeat(&call.ctx, who, names::generation(request.generation)).await,
+            call.broker
+                .groups()
+                .classic_heartbeat(&call.ctx, who, names::generation(request.generation))
+                .await,
         )
     };
     HeartbeatResponse { throttle_ms: 0, error: result.await.err().unwrap_or_default() }
@@ -145,7 +148,7 @@ pub(crate) async fn leave(call: Call, request: LeaveGroupRequest) -> LeaveGroupR
             Ok(who) => who,
             Err(error) => return failed(error),
         };
-        match call.broker.leave_classic_group(&call.ctx, who).await {
+        match call.broker.groups().leave_classic_group(&call.ctx, who).await {
             Err(e) => return failed(codes::coordinator(&e)),
             Ok(Err(e)) if !is_batch => return failed(codes::group(&e)),
             Ok(left) => members.push(LeftMember {

@@ -28,7 +28,7 @@ use crate::{
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 async fn brokers(call: &Call) -> Vec<ListenerAddress> {
-    call.broker.listener_addresses(&call.ctx).await
+    call.broker.listeners().listener_addresses(&call.ctx).await
 }
 
 fn rack(broker: &ListenerAddress) -> Option<String> {
@@ -45,7 +45,7 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
     let requested = request.topics.filter(|topics| call.header.version > 0 || !topics.is_empty());
     let mut topics = Vec::new();
     let found = match requested {
-        None => call.broker.describe(&call.ctx, Vec::new()).map(|all| all.topics).unwrap_or_default(),
+        None => call.broker.admin().describe(&call.ctx, Vec::new()).map(|all| all.topics).unwrap_or_default(),
         Some(requested) => {
             let mut wanted = BTreeSet::new();
             for MetadataTopicRef { id, name } in requested {
@@ -92,7 +92,7 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
     };
     MetadataResponse {
         brokers: brokers.iter().map(broker).collect(),
-        cluster_id: Some(call.broker.cluster_id().to_string()),
+        cluster_id: Some(call.broker.node().cluster_id().to_string()),
         controller: controller(&brokers),
         topics,
         cluster_operations: acl::authorized(
@@ -122,20 +122,22 @@ async fn find_topics(
                     failed.insert(name, refusal.0);
                     continue;
                 }
-                unseen.extend(call.broker.topic_id_of(&name).is_none().then_some(topic));
+                unseen.extend(call.broker.metadata().topic_id_of(&name).is_none().then_some(topic));
                 valid.push(name);
             }
         }
     }
     // This broker's view may lag, so only the quorum can say that a topic does not exist.
-    if call.broker.current_topics(&ctx, &unseen).await.is_ok() {
-        for name in
-            unseen.iter().map(TopicName::as_str).filter(|name| call.broker.topic_id_of(name).is_none())
+    if call.broker.admin().current_topics(&ctx, &unseen).await.is_ok() {
+        for name in unseen
+            .iter()
+            .map(TopicName::as_str)
+            .filter(|name| call.broker.metadata().topic_id_of(name).is_none())
         {
             if !create || !ctx.permits(Permission::Manage, ResourceKind::Topic, name) {
                 failed.insert(name.to_owned(), Code::UNKNOWN_TOPIC_OR_PARTITION);
             } else if let Err(error) =
-                call.broker.create_topic(&ctx, name, DEFAULT_PARTITIONS, &HashMap::new(), false).await
+                call.broker.admin().create_topic(&ctx, name, DEFAULT_PARTITIONS, &HashMap::new(), false).await
                 && error.code() != ErrorCode::TopicExists
             {
                 tracing::info!(topic = name, %error, "cannot create a topic for a Kafka client");
@@ -145,7 +147,7 @@ async fn find_topics(
     valid.retain(|name| !failed.contains_key(name));
     let mut found = Vec::new();
     for chunk in valid.chunks(limits::MAX_DESCRIBE_TOPICS) {
-        let described = call.broker.describe(&ctx, chunk.to_vec());
+        let described = call.broker.admin().describe(&ctx, chunk.to_vec());
         let (topics, unknown) =
             described.map_or_else(|_| (Vec::new(), chunk.to_vec()), |d| (d.topics, d.unknown));
         failed.extend(unknown.into_iter().map(|name| (name, Code::LEADER_NOT_AVAILABLE)));
@@ -180,8 +182,10 @@ fn describe_topic(call: &Call, topic: &TopicInfo, ids: &HashMap<&str, i32>) -> M
 }
 
 pub(crate) async fn describe_cluster(call: Call, request: DescribeClusterRequest) -> DescribeClusterResponse {
-    let mut response =
-        DescribeClusterResponse { cluster_id: call.broker.cluster_id().to_string(), ..Default::default() };
+    let mut response = DescribeClusterResponse {
+        cluster_id: call.broker.node().cluster_id().to_string(),
+        ..Default::default()
+    };
     if request.endpoint_type != response.endpoint_type {
         response.error = Code::UNSUPPORTED_ENDPOINT_TYPE;
         return response;
@@ -225,12 +229,12 @@ async fn coordinator(call: &Call, key_type: i8, key: &str) -> Result<ListenerAdd
         0 => {
             let group = names::group(key)
                 .map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".into()))?;
-            call.broker.find_coordinator(&call.ctx, &group).await
+            call.broker.groups().find_coordinator(&call.ctx, &group).await
         }
         1 => {
             let id = TransactionalId::new(key).map_err(|e| Refusal(Code::INVALID_REQUEST, e.to_string()))?;
             call.check(Permission::Describe, ResourceKind::Transaction, key)?;
-            call.broker.find_transaction_coordinator(&call.ctx, &id).await
+            call.broker.transactions().find_transaction_coordinator(&call.ctx, &id).await
         }
         _ => return Err(Refusal(Code::INVALID_REQUEST, format!("key type {key_type} is not supported"))),
     };

@@ -26,7 +26,10 @@ impl Partitions {
     fn resolve<'a>(call: &Call, all: impl Iterator<Item = (&'a String, i32)>) -> Self {
         let id = |topic: &str, index| {
             call.check_topic(Permission::Read, topic)?;
-            call.broker.partition_id(topic, names::index(index)).map_err(|_| Code::UNKNOWN_TOPIC_OR_PARTITION)
+            call.broker
+                .admin()
+                .partition_id(topic, names::index(index))
+                .map_err(|_| Code::UNKNOWN_TOPIC_OR_PARTITION)
         };
         Self(all.map(|(topic, index)| (topic.clone(), index, id(topic, index))).collect())
     }
@@ -68,8 +71,9 @@ pub(crate) async fn commit(call: Call, request: OffsetCommitRequest) -> OffsetCo
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
-        let results =
-            codes::flatten(call.broker.commit_classic_offsets(&call.ctx, who, generation, offsets).await)?;
+        let results = codes::flatten(
+            call.broker.groups().commit_classic_offsets(&call.ctx, who, generation, offsets).await,
+        )?;
         Ok(results.iter().map(|result| result.as_ref().map_or_else(codes::group, |_| Code::NONE)).collect())
     };
     let result = result.await;
@@ -81,7 +85,8 @@ pub(crate) async fn delete(call: Call, request: OffsetDeleteRequest) -> OffsetDe
     let partitions = Partitions::resolve(&call, all);
     let ids: Vec<_> = partitions.ids().flatten().collect();
     let result = async {
-        let deleted = call.broker.delete_offsets(&call.ctx, names::group(&request.group)?, ids).await;
+        let deleted =
+            call.broker.groups().delete_offsets(&call.ctx, names::group(&request.group)?, ids).await;
         deleted.map_err(|e| codes::coordinator(&e))?.map_err(|e| match e {
             GroupError::UnknownGroup => Code::GROUP_ID_NOT_FOUND,
             GroupError::NotEmpty { .. } => Code::NON_EMPTY_GROUP,
@@ -160,9 +165,9 @@ async fn read(
     let mut found = Vec::new();
     for chunk in chunks {
         let result = if stable {
-            call.broker.fetch_stable_offsets(&call.ctx, &group, None, chunk).await
+            call.broker.groups().fetch_stable_offsets(&call.ctx, &group, None, chunk).await
         } else {
-            call.broker.fetch_offsets(&call.ctx, &group, None, chunk).await
+            call.broker.groups().fetch_offsets(&call.ctx, &group, None, chunk).await
         };
         found.extend(result.map_err(|e| match e.code() {
             // Clients expect that code only for a partition, and retry this one for a group.

@@ -32,7 +32,7 @@ async fn look_up(
 ) -> impl FnMut() -> Result<FoundOffset, Code> + use<> {
     let mut results = Vec::with_capacity(queries.len());
     for chunk in queries.chunks(limits::MAX_LIST_OFFSETS) {
-        match call.broker.list_offsets(&call.ctx, chunk.to_vec()).await {
+        match call.broker.reads().list_offsets(&call.ctx, chunk.to_vec()).await {
             Ok(found) => results.extend(found.into_iter().map(|result| result.map_err(|e| codes::read(&e)))),
             Err(e) => results.extend(std::iter::repeat_n(Err(codes::read(&e)), chunk.len())),
         }
@@ -61,7 +61,7 @@ pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> Lis
         }
     }
     let mut next_found = look_up(&call, queries).await;
-    let mut largest = call.broker.find_largest_timestamps(&call.ctx, searches).await.into_iter();
+    let mut largest = call.broker.reads().find_largest_timestamps(&call.ctx, searches).await.into_iter();
     let mut next = |timestamp| match timestamp {
         LARGEST_TIMESTAMP => {
             largest.next().map_or(Err(Code::UNKNOWN_SERVER_ERROR), |found| found.map_err(|e| codes::read(&e)))
@@ -130,8 +130,11 @@ pub(crate) async fn delete_records(call: Call, request: DeleteRecordsRequest) ->
             let result = if names::is_internal(&topic.name) {
                 Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
             } else {
-                let deleted =
-                    call.broker.delete_records(&call.ctx, &topic.name, names::index(index), before).await;
+                let deleted = call
+                    .broker
+                    .admin()
+                    .delete_records(&call.ctx, &topic.name, names::index(index), before)
+                    .await;
                 deleted.map_err(|e| match e.code() {
                     ErrorCode::Unsupported => Code::POLICY_VIOLATION,
                     ErrorCode::InvalidArgument => Code::OFFSET_OUT_OF_RANGE,

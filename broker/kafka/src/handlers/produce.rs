@@ -91,7 +91,7 @@ async fn submit_one(
         // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
         expired_producer: api::ExpiredProducer::Resume,
     };
-    call.broker.submit_produce(&call.ctx, write, flow(call)).await.map_err(|e| refusal(&e))
+    call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await.map_err(|e| refusal(&e))
 }
 
 /// Waits for the outcome of each write.
@@ -102,14 +102,14 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
         for (index, write) in writes {
             let stamped_ms = write.as_ref().ok().and_then(|write| write.stamped_ms);
             let result = match write {
-                Ok(write) => call.broker.finish_produce(write).await.map_err(|e| refusal(&e)),
+                Ok(write) => call.broker.writes().finish_produce(write).await.map_err(|e| refusal(&e)),
                 Err(refused) => Err(refused),
             };
             let base_offset = result.as_ref().map_or(-1, |produced| produced.outcome.base_offset.0);
             let append_time_ms = stamped_ms.filter(|_| result.is_ok()).unwrap_or(-1);
             let (error, message) = codes::outcome(result);
             // With a log start, clients can tell that retention, and not a loss, made the partition forget their producer.
-            let log_start = call.broker.log_start(&name, names::index(index));
+            let log_start = call.broker.admin().log_start(&name, names::index(index));
             let log_start =
                 log_start.filter(|_| error == Code::NONE || call.sees(&name)).map_or(-1, |offset| offset.0);
             partitions.push(ProducedPartition {

@@ -69,7 +69,7 @@ fn check_partition(call: &Call, topic: Uuid, index: i32) -> Result<(), Refusal> 
     let unknown = || Refusal(Code::UNKNOWN_TOPIC_ID, "no topic has this id".to_owned());
     let (name, _) = names::topic_of(call, topic).ok_or_else(unknown)?;
     call.check_topic(Permission::Read, &name)?;
-    call.broker.partition_id(&name, names::index(index)).map(drop).map_err(|e| failure(&e))
+    call.broker.admin().partition_id(&name, names::index(index)).map(drop).map_err(|e| failure(&e))
 }
 
 fn action(kind: i8) -> Result<ShareAction, Refusal> {
@@ -125,7 +125,8 @@ async fn settle(call: &Call, session: &Session, topics: &[ShareTopic]) -> Result
     if ids.is_empty() {
         return results;
     }
-    let settled = call.broker.settle_acquired(&call.ctx, &session.group, session.holder, items).await;
+    let settled =
+        call.broker.queues().settle_acquired(&call.ctx, &session.group, session.holder, items).await;
     for (n, id) in ids.into_iter().enumerate() {
         let outcome = match settled.as_ref().map(|all| all.get(n)) {
             Ok(Some(Ok(()))) => continue,
@@ -141,7 +142,7 @@ async fn settle(call: &Call, session: &Session, topics: &[ShareTopic]) -> Result
 }
 
 fn lease_ms(call: &Call, session: &Session) -> i32 {
-    call.broker.share_lease_ms(&session.group).and_then(|ms| ms.try_into().ok()).unwrap_or(0)
+    call.broker.queues().share_lease_ms(&session.group).and_then(|ms| ms.try_into().ok()).unwrap_or(0)
 }
 
 pub(crate) async fn fetch(call: Call, request: ShareFetchRequest) -> ShareFetchResponse {
@@ -197,7 +198,7 @@ async fn acquire(call: &Call, session: &mut Session, request: &ShareFetchRequest
         max_bytes: request.max_bytes.unsigned_abs(),
         wait,
     };
-    match call.broker.acquire_records(&call.ctx, &session.group, wanted).await {
+    match call.broker.queues().acquire_records(&call.ctx, &session.group, wanted).await {
         Ok(batches) => batches.iter().for_each(|batch| add(results.at(call, batch.partition), batch)),
         Err(e) => {
             partitions.into_iter().for_each(|id| fail(results.at(call, id), failure(&e)));

@@ -63,7 +63,11 @@ async fn try_heartbeat(
         ..Default::default()
     };
     if request.epoch == LEAVE {
-        call.broker.leave_share_group(&call.ctx, &group, &request.member).await.map_err(|e| refusal(&e))?;
+        call.broker
+            .queues()
+            .leave_share_group(&call.ctx, &group, &request.member)
+            .await
+            .map_err(|e| refusal(&e))?;
         return Ok(response);
     }
     call.check_group(Permission::Read, &request.group)?;
@@ -78,8 +82,12 @@ async fn try_heartbeat(
         host: call.ctx.remote.map(|remote| format!("/{}", remote.ip())).unwrap_or_default(),
         topics: request.topics.map(|topics| topics.iter().filter_map(is_readable).collect()),
     };
-    let assignment =
-        call.broker.share_heartbeat(&call.ctx, &group, member, known).await.map_err(|e| refusal(&e))?;
+    let assignment = call
+        .broker
+        .queues()
+        .share_heartbeat(&call.ctx, &group, member, known)
+        .await
+        .map_err(|e| refusal(&e))?;
     let topics = assignment.topics.iter().map(|topic| all_partitions(call, topic));
     let topics = topics.map(|t| PartitionsById { id: t.id, partitions: t.partitions }).collect();
     response.assignment = Nullable(Some(AssignmentById { topics }));
@@ -104,7 +112,7 @@ pub(crate) async fn describe(call: Call, request: ShareGroupDescribeRequest) -> 
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedShareGroup, Refusal> {
     let name = group(id)?;
-    let found = call.broker.describe_share_group(&call.ctx, &name).await.map_err(|e| refusal(&e))?;
+    let found = call.broker.queues().describe_share_group(&call.ctx, &name).await.map_err(|e| refusal(&e))?;
     let group = found
         .ok_or_else(|| Refusal(Code::GROUP_ID_NOT_FOUND, format!("share group {name} does not exist")))?;
     let epoch = group.epoch.try_into().unwrap_or(i32::MAX);

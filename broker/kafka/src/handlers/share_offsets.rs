@@ -15,7 +15,8 @@ use crate::{
 
 /// The id of a topic, or 0 if there is none that the caller may see.
 fn topic_uuid(call: &Call, name: &str) -> Uuid {
-    let id = call.broker.topic_id_of(name).filter(|_| !names::is_internal(name) && call.sees(name));
+    let id =
+        call.broker.metadata().topic_id_of(name).filter(|_| !names::is_internal(name) && call.sees(name));
     id.map(|id| names::topic_uuid(&call.broker, id)).unwrap_or_default()
 }
 
@@ -43,9 +44,10 @@ async fn describe_one(
     id: &str,
     wanted: Option<Vec<TopicPartitions>>,
 ) -> Result<Vec<ShareOffsetsOfTopic>, Refusal> {
-    let offsets = call.broker.share_offsets(&call.ctx, &group(id)?).await.map_err(|e| refusal(&e))?;
+    let offsets =
+        call.broker.queues().share_offsets(&call.ctx, &group(id)?).await.map_err(|e| refusal(&e))?;
     let named = |o: ShareOffset| {
-        Some(((call.broker.topic_name_of(o.partition.topic)?, o.partition.index.cast_signed()), o))
+        Some(((call.broker.metadata().topic_name_of(o.partition.topic)?, o.partition.index.cast_signed()), o))
     };
     let offsets: BTreeMap<(String, i32), ShareOffset> = offsets.into_iter().filter_map(named).collect();
     let wanted = wanted.map_or_else(
@@ -79,7 +81,7 @@ pub(crate) async fn alter(
     for ShareStartsOfTopic { name, partitions } in request.topics {
         let allowed = call.check_topic(Permission::Read, &name);
         let partition = |ShareStart { index, start_offset }| {
-            let id = || call.broker.partition_id(&name, names::index(index)).map_err(|e| refusal(&e));
+            let id = || call.broker.admin().partition_id(&name, names::index(index)).map_err(|e| refusal(&e));
             let listed = match allowed.clone().and_then(|()| id()) {
                 Ok(_) if start_offset < 0 => Err(Refusal(
                     Code::INVALID_REQUEST,
@@ -99,6 +101,7 @@ pub(crate) async fn alter(
     }
     let reset = async {
         call.broker
+            .queues()
             .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
             .await
             .map_err(|e| refusal(&e))
@@ -129,6 +132,7 @@ pub(crate) async fn delete(
         topics.iter().filter(|t| t.error == Code::NONE).map(|t| t.name.clone()).collect();
     let deleted = async {
         call.broker
+            .queues()
             .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
             .await
             .map_err(|e| refusal(&e))

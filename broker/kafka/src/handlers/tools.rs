@@ -47,7 +47,7 @@ pub(crate) async fn describe_log_dirs(
             .collect()
     });
     let mut dir = LogDir { path: "/tidemill".to_owned(), ..Default::default() };
-    match call.broker.partition_sizes(&call.ctx).await {
+    match call.broker.admin().partition_sizes(&call.ctx).await {
         Ok(sizes) => {
             let sizes = sizes.into_iter().filter_map(|(topic, index, bytes)| {
                 let key = (topic, index.cast_signed());
@@ -75,7 +75,7 @@ pub(crate) async fn list_transactions(
     call: Call,
     request: ListTransactionsRequest,
 ) -> ListTransactionsResponse {
-    let all = match call.broker.coordinated_transactions(&call.ctx).await {
+    let all = match call.broker.transactions().coordinated_transactions(&call.ctx).await {
         Ok(all) => all,
         Err(e) => return ListTransactionsResponse { error: codes::coordinator(&e), ..Default::default() },
     };
@@ -109,12 +109,12 @@ pub(crate) async fn describe_transactions(
     let mut transactions = Vec::new();
     for id in BTreeSet::from_iter(request.transactional_ids) {
         let found = async {
-            call.broker.describe_transaction(&call.ctx, &transactional_id(&id)?).await.map_err(|e| {
-                match e.code() {
+            call.broker.transactions().describe_transaction(&call.ctx, &transactional_id(&id)?).await.map_err(
+                |e| match e.code() {
                     ErrorCode::UnknownTransaction => Code::TRANSACTIONAL_ID_NOT_FOUND,
                     _ => codes::transaction(&e),
-                }
-            })
+                },
+            )
         };
         let described =
             found.await.map_or_else(|error| DescribedTransaction { error, ..Default::default() }, translate);
@@ -155,19 +155,21 @@ pub(crate) async fn describe_producers(
     };
     let mut partitions = Vec::new();
     for (topic, index) in wanted {
-        let described = match call.broker.describe_producers(&call.ctx, &topic, names::index(index)).await {
-            Ok(all) => ProducersOfPartition {
-                index,
-                producers: all.into_iter().map(producer).collect(),
-                ..Default::default()
-            },
-            Err(e) => ProducersOfPartition {
-                index,
-                error: codes::read(&e),
-                message: Some(e.to_string()),
-                producers: Vec::new(),
-            },
-        };
+        let described =
+            match call.broker.transactions().describe_producers(&call.ctx, &topic, names::index(index)).await
+            {
+                Ok(all) => ProducersOfPartition {
+                    index,
+                    producers: all.into_iter().map(producer).collect(),
+                    ..Default::default()
+                },
+                Err(e) => ProducersOfPartition {
+                    index,
+                    error: codes::read(&e),
+                    message: Some(e.to_string()),
+                    producers: Vec::new(),
+                },
+            };
         partitions.push((topic, described));
     }
     let topics = names::by_topic(partitions)

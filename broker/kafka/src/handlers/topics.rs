@@ -18,7 +18,7 @@ pub(super) const DEFAULT_PARTITIONS: u32 = 1;
 /// A topic as the quorum has it now, with the owner of its claim.
 pub(super) async fn existing(call: &Call, name: &str) -> Result<(TopicRecord, Option<String>), Refusal> {
     call.check_topic(Permission::Describe, name)?;
-    let found = call.broker.current_topics(&call.ctx, &[topic_name(name)?]).await?.pop();
+    let found = call.broker.admin().current_topics(&call.ctx, &[topic_name(name)?]).await?.pop();
     match found {
         Some((topic, control))
             if !topic.name.is_internal() && control.as_ref().is_none_or(|c| c.tombstone.is_none()) =>
@@ -77,16 +77,17 @@ async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result
             return Err(Refusal(Code::INVALID_REPLICATION_FACTOR, why));
         }
     }
-    let (name, stored) = call.broker.validate_topic(&topic.name, partitions, &config)?;
+    let (name, stored) = call.broker.admin().validate_topic(&topic.name, partitions, &config)?;
     let mut created =
         CreatedTopic { partitions: partitions.cast_signed(), replication_factor: 1, ..Default::default() };
     if !validate_only {
-        let info = call.broker.create_topic(&call.ctx, &topic.name, partitions, &config, false).await?;
+        let info =
+            call.broker.admin().create_topic(&call.ctx, &topic.name, partitions, &config, false).await?;
         created.id = names::topic_uuid(&call.broker, info.topic.id);
-    } else if !call.broker.current_topics(&call.ctx, &[name]).await?.is_empty() {
+    } else if !call.broker.admin().current_topics(&call.ctx, &[name]).await?.is_empty() {
         return Err(Refusal(Code::TOPIC_ALREADY_EXISTS, format!("topic {} already exists", topic.name)));
     }
-    let entries = topic_config::describe(&stored, &call.broker.effective_topic_config(&stored));
+    let entries = topic_config::describe(&stored, &call.broker.admin().effective_topic_config(&stored));
     let entry = |(name, e): (String, topic_config::Entry)| CreatedConfig {
         name,
         source: e.source(),
@@ -114,7 +115,7 @@ pub(crate) async fn delete(call: Call, request: DeleteTopicsRequest) -> DeleteTo
             if by_id && names::topic_uuid(&call.broker, topic.id) != id {
                 return Err(unknown_id());
             }
-            call.broker.delete_topic(&call.ctx, topic.name.as_str()).await.map_err(Refusal::from)
+            call.broker.admin().delete_topic(&call.ctx, topic.name.as_str()).await.map_err(Refusal::from)
         };
         let (error, message) = codes::outcome(deleted.await);
         topics.push(DeletedTopic { name, id, error, message });
@@ -136,7 +137,7 @@ pub(crate) async fn add_partitions(call: Call, request: CreatePartitionsRequest)
                 return Err(Refusal(Code::INVALID_PARTITIONS, why));
             };
             if !request.validate_only {
-                call.broker.alter_topic(&call.ctx, &name, Some(count), &HashMap::new()).await?;
+                call.broker.admin().alter_topic(&call.ctx, &name, Some(count), &HashMap::new()).await?;
             }
             Ok(())
         };

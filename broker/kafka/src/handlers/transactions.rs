@@ -46,10 +46,11 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
     let producer = async {
         let Some(id) = &request.transactional_id else {
             // An idempotent producer always gets a new id, as in Kafka.
-            let new = call.broker.init_producer(&call.ctx, None).await.map_err(|e| match e.code() {
-                ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
-                _ => Code::COORDINATOR_LOAD_IN_PROGRESS,
-            })?;
+            let new =
+                call.broker.writes().init_producer(&call.ctx, None).await.map_err(|e| match e.code() {
+                    ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
+                    _ => Code::COORDINATOR_LOAD_IN_PROGRESS,
+                })?;
             return Ok(Producer { id: new.id, epoch: 0 });
         };
         let init = InitTransactions {
@@ -60,7 +61,7 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
             current: (request.producer_id >= 0)
                 .then_some(Producer { id: request.producer_id, epoch: request.producer_epoch }),
         };
-        call.broker.init_transactions(&call.ctx, init).await.map_err(|e| code(&call, 4, &e))
+        call.broker.transactions().init_transactions(&call.ctx, init).await.map_err(|e| code(&call, 4, &e))
     };
     match producer.await {
         Ok(Producer { id, epoch }) => {
@@ -73,7 +74,7 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
 /// The response to a request that succeeds for all its partitions or for none.
 fn respond(call: &Call, partitions: Vec<(String, i32)>, result: Result<(), Code>) -> Vec<TopicErrors> {
     let errors = partitions.into_iter().map(|(topic, index)| {
-        let exists = || call.broker.partition_id(&topic, names::index(index)).is_ok();
+        let exists = || call.broker.admin().partition_id(&topic, names::index(index)).is_ok();
         let error = match result {
             Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
                 if call.header.api == ApiKey::AddPartitionsToTxn && exists() =>
@@ -108,6 +109,7 @@ pub(crate) async fn add_partitions(
         let id = own_id(&call, &request.transactional_id)?;
         request.topics.iter().try_for_each(|t| call.check_topic(Permission::Write, &t.name))?;
         call.broker
+            .transactions()
             .add_partitions_to_transaction(&call.ctx, &id, producer, &partitions)
             .await
             .map_err(|e| code(&call, 2, &e))
@@ -121,6 +123,7 @@ pub(crate) async fn add_group(call: Call, request: AddOffsetsToTxnRequest) -> Ad
         let (id, group) = (own_id(&call, &request.transactional_id)?, names::group(&request.group)?);
         call.check_group(Permission::Read, &request.group)?;
         call.broker
+            .transactions()
             .add_group_to_transaction(&call.ctx, &id, producer, &group)
             .await
             .map_err(|e| code(&call, 2, &e))
@@ -155,6 +158,7 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
             flow: flow(&call),
         };
         call.broker
+            .transactions()
             .commit_transaction_offsets(&call.ctx, offsets)
             .await
             .map_err(|e| code(&call, i16::MAX, &e))
@@ -171,7 +175,7 @@ pub(crate) async fn end(call: Call, request: EndTxnRequest) -> EndTxnResponse {
             wait_for_markers: false,
             flow: flow(&call),
         };
-        call.broker.end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))
+        call.broker.transactions().end_transaction(&call.ctx, end).await.map_err(|e| code(&call, 2, &e))
     };
     match result.await {
         Ok(Producer { id, epoch }) => {

@@ -93,7 +93,7 @@ impl Call {
         if !is_addressable(name) {
             return Err(SqsError::no_queue());
         }
-        Ok(self.broker.queue_info(&self.ctx, name).await?)
+        Ok(self.broker.queues().queue_info(&self.ctx, name).await?)
     }
 
     /// The queue that `arn` names, or `None` if there is no such queue.
@@ -106,7 +106,7 @@ impl Call {
 
     /// Changes a queue's settings. The output is that of an action without a result.
     async fn configure(&self, queue: &QueueInfo, changes: &[Change]) -> Result<Value> {
-        self.broker.configure_queue(&self.ctx, &queue.name, changes).await?;
+        self.broker.queues().configure_queue(&self.ctx, &queue.name, changes).await?;
         Ok(Value::Null)
     }
 }

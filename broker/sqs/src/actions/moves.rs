@@ -24,7 +24,7 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
     let source = queue(call, "SourceArn", &source_arn).await?;
     // The task would be denied too, but only after this request has succeeded.
     call.ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
-    if !call.broker.list_queues(&call.ctx).await?.iter().any(|queue| is_source(queue, &source)) {
+    if !call.broker.queues().list_queues(&call.ctx).await?.iter().any(|queue| is_source(queue, &source)) {
         let reason = "Source queue must be configured as a Dead Letter Queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
     }
@@ -45,8 +45,13 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
         }
         redrive_to = Some(RedriveDestination { queue: target.name, label: arn });
     }
-    let started =
-        call.broker.start_redrive_task(&call.ctx, &source.name, redrive_to, rate, call.tokens.clone());
+    let started = call.broker.queues().start_redrive_task(
+        &call.ctx,
+        &source.name,
+        redrive_to,
+        rate,
+        call.tokens.clone(),
+    );
     let Some(task) = started.await? else {
         let reason = "There is already a task running. Only one active task is allowed for each source queue";
         return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
@@ -60,7 +65,8 @@ pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
     let decoded = BASE64_URL_SAFE_NO_PAD.decode(&given).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let (name, id) = decoded.as_deref().and_then(|text| text.split_once(' ')).ok_or_else(not_found)?;
     let source = call.queue_at(&call.endpoint.arn(name)).await?.ok_or_else(not_found)?;
-    let task = call.broker.cancel_redrive_task(&call.ctx, &source, id).await?.ok_or_else(not_found)?;
+    let task =
+        call.broker.queues().cancel_redrive_task(&call.ctx, &source, id).await?.ok_or_else(not_found)?;
     Ok(json!({ "ApproximateNumberOfMessagesMoved": task.moved }))
 }
 
@@ -81,7 +87,7 @@ pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
             ("StartedTimestamp", task.started_ms.into()),
         ])
     };
-    let tasks = call.broker.redrive_tasks(&call.ctx, &source);
+    let tasks = call.broker.queues().redrive_tasks(&call.ctx, &source);
     let results: Vec<Value> = tasks.into_iter().take(max as usize).map(entry).collect();
     Ok(json!({ "Results": results }))
 }

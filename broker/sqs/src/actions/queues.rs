@@ -57,7 +57,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
     let settings = with(with(defaults, &changes), &tags);
     let spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
-    match call.broker.create_queue(&call.ctx, spec).await {
+    match call.broker.queues().create_queue(&call.ctx, spec).await {
         Ok(_) => {}
         Err(error) if error.code() == ErrorCode::QueueExists => {
             check_same(call, &call.queue_named(&name).await?, fifo, &changes)?;
@@ -154,7 +154,7 @@ pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<V
     let mut counts = None;
     if COUNTS.into_iter().any(wanted) {
         let stats;
-        (queue, stats) = call.broker.describe_queue(&call.ctx, &queue.name).await?;
+        (queue, stats) = call.broker.queues().describe_queue(&call.ctx, &queue.name).await?;
         counts = Some([stats.available + stats.unread, stats.in_flight, stats.delayed]);
     }
     let created = (queue.created_ms / 1_000).to_string();
@@ -190,12 +190,12 @@ pub(super) async fn get_url(call: &Call, params: &mut Params) -> Result<Value> {
 
 pub(super) async fn purge(call: &Call, params: &mut Params) -> Result<Value> {
     let queue = call.queue(params).await?;
-    call.broker.purge_queue(&call.ctx, &queue.name).await?;
+    call.broker.queues().purge_queue(&call.ctx, &queue.name).await?;
     Ok(Value::Null)
 }
 
 pub(super) async fn delete(call: &Call, params: &mut Params) -> Result<Value> {
     let queue = call.queue(params).await?;
-    call.broker.delete_queue(&call.ctx, &queue.name).await?;
+    call.broker.queues().delete_queue(&call.ctx, &queue.name).await?;
     Ok(Value::Null)
 }

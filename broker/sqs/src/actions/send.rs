@@ -60,7 +60,7 @@ async fn send(call: &Call, queue: &QueueInfo, messages: Vec<Result<Message>>) ->
     let sent = if outgoing.is_empty() {
         Vec::new()
     } else {
-        call.broker.send_messages(&call.ctx, &queue.name, outgoing).await?
+        call.broker.queues().send_messages(&call.ctx, &queue.name, outgoing).await?
     };
     let sent = sent.into_iter().map(|result| result.map_err(SqsError::from)).collect();
     let outcomes = batch::join(digests, sent).map(|outcome| {

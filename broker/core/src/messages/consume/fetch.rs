@@ -8,14 +8,13 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::chunk::{Chunk, is_compressed};
 use crate::{
-    access::{Patience, ReadTurn},
+    access::{Patience, ReadTurn, RequestContext},
     api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
-    broker::Broker,
     budget::Charge,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::forward::{self, Target},
+    messages::Messages,
+    routing::Target,
 };
 
 const MAX_BYTES: u32 = 1 << 20;
@@ -40,19 +39,19 @@ pub(super) struct Fetched {
 /// # Errors
 /// A partition cannot be read, and a retry would not help.
 pub(super) async fn fetch(
-    broker: &Arc<Broker>,
+    messages: &Arc<Messages>,
     ctx: &RequestContext,
     target: &Target,
     wanted: &[Wanted],
     isolation: Isolation,
 ) -> Result<Fetched, RequestError> {
     let mut turn = ReadTurn::wait(ctx, Patience::Unlimited).await?;
-    let budget = &broker.messages.consume_budget;
+    let budget = &messages.consume_budget;
     let mut charge = Charge::default();
     let mut allowance = DECOMPRESS_BYTES;
     // A long poll holds no memory. If there is no room for what it returns, the data is dropped and fetched again.
     loop {
-        let (parts, failed) = turn.long_poll(read(broker, ctx, target, wanted, isolation)).await?;
+        let (parts, failed) = turn.long_poll(read(messages, ctx, target, wanted, isolation)).await?;
         if ctx.principal.is_overdrawn() {
             return Ok(Fetched { failed, ..Fetched::default() });
         }
@@ -98,7 +97,7 @@ fn open(parts: Vec<(Chunk, Vec<StoredBatch>)>, allowance: usize) -> (Vec<Chunk>,
 type Parts = Vec<(Chunk, Vec<StoredBatch>)>;
 
 async fn read(
-    broker: &Arc<Broker>,
+    messages: &Arc<Messages>,
     ctx: &RequestContext,
     target: &Target,
     wanted: &[Wanted],
@@ -120,7 +119,7 @@ async fn read(
         ..FetchRequest::default()
     };
     let ctx = ctx.with_deadline(Deadline::within(TIMEOUT));
-    let found = match forward::fetch(broker, &ctx, target, request).await {
+    let found = match messages.reads.fetch_from(&ctx, target, request).await {
         Ok(found) => found,
         Err(e) if e.code().retryable() => return Ok((Vec::new(), wanted.iter().map(|w| w.0).collect())),
         Err(e) => return Err(e),
@@ -136,7 +135,7 @@ async fn read(
                 let gap = Gap { kind: GapKind::Trimmed, from: *from, to: log_start };
                 parts.push((chunk(log_start, Some(gap)), Vec::new()));
             }
-            Some(e) if is_permanent(broker, &ctx, *id, &e).await => return Err(e),
+            Some(e) if is_permanent(messages, &ctx, *id, &e).await => return Err(e),
             Some(_) => failed.push(*id),
         }
     }
@@ -144,7 +143,12 @@ async fn read(
 }
 
 /// A deleted topic is not an error: the stream waits for a topic of that name to return.
-async fn is_permanent(broker: &Arc<Broker>, ctx: &RequestContext, id: PartitionId, e: &RequestError) -> bool {
+async fn is_permanent(
+    messages: &Arc<Messages>,
+    ctx: &RequestContext,
+    id: PartitionId,
+    e: &RequestError,
+) -> bool {
     match e.code() {
         ErrorCode::UnknownTopic
         | ErrorCode::TopicTombstoned
@@ -152,7 +156,8 @@ async fn is_permanent(broker: &Arc<Broker>, ctx: &RequestContext, id: PartitionI
         | ErrorCode::Trimmed => false,
         // The owner may already serve a new topic of the same name.
         ErrorCode::OffsetOutOfRange => {
-            forward::refresh_metadata(broker, ctx).await.is_ok() && broker.live_topic_name(id.topic).is_some()
+            messages.metadata.refresh_metadata(ctx).await.is_ok()
+                && messages.metadata.live_topic_name(id.topic).is_some()
         }
         code => !code.retryable(),
     }

@@ -12,8 +12,12 @@ use tokio::{
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::{
-    api::MemberRequest, broker::Broker, context::RequestContext, deadline::Deadline, error::RequestError,
-    messages::forward,
+    access::RequestContext,
+    api::MemberRequest,
+    deadline::Deadline,
+    error::RequestError,
+    messages::{Messages, forward},
+    routing::BACKOFF,
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(1);
@@ -41,7 +45,7 @@ pub(super) struct Held {
 }
 
 pub(super) struct Member {
-    pub(super) broker: Arc<Broker>,
+    pub(super) messages: Arc<Messages>,
     pub(super) ctx: RequestContext,
     pub(super) join: Join,
     pub(super) membership: watch::Sender<Membership>,
@@ -51,7 +55,7 @@ pub(super) struct Member {
 impl Member {
     /// Runs until the member cannot stay in the group, and returns the reason.
     pub(super) async fn run(&mut self) -> RequestError {
-        let mut retry = forward::BACKOFF.start();
+        let mut retry = BACKOFF.start();
         let mut last_response = Instant::now();
         loop {
             let before = last_response;
@@ -83,7 +87,8 @@ impl Member {
     async fn connect(&mut self, last_response: &mut Instant) -> RequestError {
         let (requests, outgoing) = mpsc::channel(1);
         let outgoing = futures::stream::iter([self.request()]).chain(ReceiverStream::new(outgoing));
-        let mut assignments = forward::subscribe(&self.broker, &self.ctx, &self.join.group, outgoing.boxed());
+        let mut assignments =
+            forward::subscribe(&self.messages, &self.ctx, &self.join.group, outgoing.boxed());
         let mut sent = Instant::now();
         let mut awaiting = true;
         let mut interval = HEARTBEAT;
@@ -141,7 +146,7 @@ impl Member {
         };
         // The stream may have ended because the caller's access has.
         let ctx = self.ctx.elevated().with_deadline(Deadline::within(LEAVE_TIMEOUT));
-        if let Err(error) = forward::leave(&self.broker, &ctx, leave).await {
+        if let Err(error) = forward::leave(&self.messages, &ctx, leave).await {
             tracing::debug!(group = %self.join.group, member = %self.join.member, %error, "cannot leave the group");
         }
     }

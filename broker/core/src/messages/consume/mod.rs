@@ -18,13 +18,13 @@ use self::{
     options::Options,
     reader::{Demand, Reader},
 };
-use super::forward;
+use super::Messages;
 use crate::{
+    access::RequestContext,
     api::{ConsumeRequest, Consumed},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
+    routing::with_retry_deadline,
 };
 
 /// Partitions of one stream: as many as one fetch and one commit accept.
@@ -32,7 +32,7 @@ pub(super) const MAX_PARTITIONS: usize = 10_000;
 /// How long the request waits for the stream to find its start offsets.
 const START_WAIT: Duration = Duration::from_secs(2);
 
-impl Broker {
+impl Messages {
     /// Streams the records of topics, wherever their partitions are, alone or as a member of a group. The stream ends only
     /// with an error. Dropping it leaves the group. A response stays charged to the memory budget until the next is requested.
     ///
@@ -44,7 +44,7 @@ impl Broker {
         request: ConsumeRequest,
     ) -> BoxFuture<'a, Result<BoxStream<'static, Result<Consumed, RequestError>>, RequestError>> {
         Box::pin(async move {
-            let options = Options::new(self, &forward::with_retry_deadline(ctx), request).await?;
+            let options = Options::new(self, &with_retry_deadline(ctx), request).await?;
             let (demands, incoming) = mpsc::channel(1);
             let (started, has_started) = oneshot::channel();
             let task = tokio::spawn(run(self.clone(), ctx.clone(), options, incoming, started));
@@ -68,7 +68,7 @@ impl Broker {
 
 /// Serves one stream and returns why it ended.
 async fn run(
-    broker: Arc<Broker>,
+    messages: Arc<Messages>,
     ctx: RequestContext,
     options: Options,
     demands: mpsc::Receiver<Demand>,
@@ -78,17 +78,17 @@ async fn run(
     let (membership, assignments) = watch::channel(Membership::default());
     let (holding, held) = watch::channel(Held::default());
     let mut member = options.join.clone().map(|join| Member {
-        broker: broker.clone(),
+        messages: messages.clone(),
         ctx: ctx.clone(),
         join,
         membership,
         held,
     });
     let principal = ctx.principal.clone();
-    let reader = Reader::new(broker.clone(), ctx, options, holding, started);
+    let reader = Reader::new(messages.clone(), ctx, options, holding, started);
     let error = tokio::select! {
         biased;
-        () = broker.stopping.cancelled() => RequestError::stopping(),
+        () = messages.node.stopping().cancelled() => RequestError::stopping(),
         () = deadline.wait() => RequestError::deadline(),
         error = principal.ended() => error,
         Some(error) = async { Some(member.as_mut()?.run().await) } => error,

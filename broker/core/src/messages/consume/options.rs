@@ -11,13 +11,11 @@ use tidemill_types::{ErrorCode, Offset, PartitionId, StartAt, TopicId, TopicName
 
 use super::MAX_PARTITIONS;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{ConsumeRequest, Isolation},
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
     limits,
-    messages::forward,
+    messages::Messages,
     names::{group_name, user_topic_name},
 };
 
@@ -48,7 +46,7 @@ pub(super) struct Options {
 
 impl Options {
     pub(super) async fn new(
-        broker: &Arc<Broker>,
+        messages: &Arc<Messages>,
         ctx: &RequestContext,
         r: ConsumeRequest,
     ) -> Result<Self, RequestError> {
@@ -67,7 +65,7 @@ impl Options {
             let field = format!("topics[{i}]");
             authorize(ctx, Permission::Read, Resource::Topic(name))?;
             topics.insert(user_topic_name(&field, name).map_err(|e| renamed(e, &field))?);
-            let topic = forward::existing_topic(broker, ctx, &field, name).await?;
+            let topic = messages.metadata.existing_topic(ctx, &field, name).await?;
             initial.insert(topic.id, topic.count.get());
             found.insert(name.as_str(), topic);
         }

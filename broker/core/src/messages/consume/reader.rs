@@ -23,16 +23,13 @@ use super::{
     start,
 };
 use crate::{
+    access::RequestContext,
     api::Consumed,
-    broker::Broker,
     budget::Charge,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::{
-        forward::{self, Target},
-        token::Token,
-    },
+    messages::{Messages, forward, token::Token},
+    routing::Target,
 };
 
 /// Records in one response. With the largest token, it stays under 3 MiB, and so under gRPC's default limit of 4 MiB.
@@ -59,7 +56,7 @@ enum Event {
 }
 
 pub(super) struct Reader {
-    broker: Arc<Broker>,
+    messages: Arc<Messages>,
     ctx: RequestContext,
     options: Arc<Options>,
     positions: Positions,
@@ -92,14 +89,14 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(
-        broker: Arc<Broker>,
+        messages: Arc<Messages>,
         ctx: RequestContext,
         options: Options,
         holding: watch::Sender<Held>,
         started: oneshot::Sender<()>,
     ) -> Self {
         Self {
-            broker,
+            messages,
             ctx,
             known: options.initial.keys().copied().collect(),
             options: Arc::new(options),
@@ -184,12 +181,13 @@ impl Reader {
         if self.options.join.is_none() {
             self.follow_topics()?;
         }
-        self.positions.expire_deleted(Instant::now(), |id| self.broker.live_topic_name(id.topic).is_none());
+        self.positions
+            .expire_deleted(Instant::now(), |id| self.messages.metadata.live_topic_name(id.topic).is_none());
         if self.positions.release(Instant::now()) {
             self.report_held();
         }
         self.find_starts();
-        let pressure = self.broker.messages.consume_budget.is_exhausted();
+        let pressure = self.messages.consume_budget.is_exhausted();
         if pressure && self.sent_at.elapsed() > TICK {
             // They are fetched again when the client is ready for them.
             self.chunks.clear();
@@ -237,14 +235,16 @@ impl Reader {
 
     /// Without a group, the stream reads every partition of the topics that have its names now.
     fn follow_topics(&mut self) -> Result<(), RequestError> {
-        let existing = self.options.topics.iter().filter_map(|name| self.broker.topic(name.as_str()).ok());
+        let existing =
+            self.options.topics.iter().filter_map(|name| self.messages.metadata.topic(name.as_str()).ok());
         let topics: BTreeMap<_, _> = existing.map(|t| (t.id, t.count.get())).collect();
         if topics != self.topics {
             check_partitions(topics.values().map(|count| *count as usize).sum())?;
             let partitions =
                 |(&topic, &count)| (0..count).map(move |index| (PartitionId { topic, index }, 0));
             // A deleted topic can be restored with its id, so its positions are kept until its name is reused or it is purged.
-            let restorable = self.topics.iter().filter(|(id, _)| self.broker.live_topic_name(**id).is_some());
+            let restorable =
+                self.topics.iter().filter(|(id, _)| self.messages.metadata.live_topic_name(**id).is_some());
             let all: BTreeMap<_, _> = restorable.chain(&topics).collect();
             let grants: Vec<Grant> =
                 all.iter().map(|(id, count)| (*id, *count)).flat_map(partitions).collect();
@@ -277,10 +277,10 @@ impl Reader {
             return;
         }
         self.starting = true;
-        let (broker, ctx, options) = (self.broker.clone(), self.ctx.clone(), self.options.clone());
+        let (messages, ctx, options) = (self.messages.clone(), self.ctx.clone(), self.options.clone());
         let generation = self.membership.generation;
         self.requests.push(Box::pin(async move {
-            let starts = start::find(&broker, &ctx, &options, assignment.as_ref(), grants).await;
+            let starts = start::find(&messages, &ctx, &options, assignment.as_ref(), grants).await;
             let starts = starts.inspect_err(|error| tracing::debug!(%error, "cannot find start offsets yet"));
             Event::Started(generation, starts.unwrap_or_default())
         }));
@@ -297,8 +297,8 @@ impl Reader {
         for (id, offset) in self.positions.readable().filter(|(id, _)| !self.failed.contains(id)) {
             let name = names
                 .entry(id.topic)
-                .or_insert_with(|| self.broker.live_topic_name(id.topic).map(Into::into));
-            if let (Some(name), Some(target)) = (name, Target::owner(&self.broker, id))
+                .or_insert_with(|| self.messages.metadata.live_topic_name(id.topic).map(Into::into));
+            if let (Some(name), Some(target)) = (name, self.messages.router.owner_of(id))
                 && !self.fetching.contains(&target)
             {
                 by_owner.entry(target).or_default().push((id, name.clone(), offset));
@@ -310,10 +310,10 @@ impl Reader {
             let first = self.fetches % wanted.len();
             wanted.rotate_left(first);
             self.fetching.insert(target.clone());
-            let (broker, ctx) = (self.broker.clone(), self.ctx.clone());
+            let (messages, ctx) = (self.messages.clone(), self.ctx.clone());
             let isolation = self.options.isolation;
             self.requests.push(Box::pin(async move {
-                let fetched = fetch(&broker, &ctx, &target, &wanted, isolation).await;
+                let fetched = fetch(&messages, &ctx, &target, &wanted, isolation).await;
                 Event::Fetched(target, fetched)
             }));
         }
@@ -355,7 +355,7 @@ impl Reader {
                 (a.group.clone(), a.member.to_string(), self.positions.uncommitted());
             let incomplete = self.positions.has_abandoned_deliveries();
             let token = Token { group, member, epoch: a.epoch, number: self.responses, offsets, incomplete };
-            response.token = token.issue(self.broker.cluster, &self.ctx.principal)?;
+            response.token = token.issue(self.messages.node.cluster_id(), &self.ctx.principal)?;
         }
         self.sent_at = Instant::now();
         // If the client is gone, the loop finds the demand channel closed next.
@@ -381,10 +381,10 @@ impl Reader {
         let Some(group) = self.options.join.as_ref().map(|join| join.group.clone()) else { return };
         self.polling = true;
         let ids: Vec<PartitionId> = self.positions.uncommitted().into_iter().map(|(id, _)| id).collect();
-        let (broker, generation) = (self.broker.clone(), self.membership.generation);
+        let (messages, generation) = (self.messages.clone(), self.membership.generation);
         let ctx = self.ctx.with_deadline(Deadline::within(COMMIT_POLL_TIMEOUT));
         let poll = async move {
-            let found = forward::committed(&broker, &ctx, &group, &ids).await;
+            let found = forward::committed(&messages, &ctx, &group, &ids).await;
             let found = found
                 .inspect_err(|error| tracing::debug!(%group, %error, "cannot read committed offsets yet"));
             // A partition fails only if its topic was deleted, and then the coordinator revokes it.

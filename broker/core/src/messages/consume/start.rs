@@ -8,18 +8,17 @@ use tidemill_types::{Offset, PartitionId, StartAt};
 
 use super::{options::Options, positions::Grant};
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    messages::{forward, token::Token},
+    messages::{Messages, forward, token::Token},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the starts that can be determined now. The caller asks again for the others.
 pub(super) async fn find(
-    broker: &Arc<Broker>,
+    messages: &Arc<Messages>,
     ctx: &RequestContext,
     options: &Options,
     assignment: Option<&Assignment>,
@@ -28,7 +27,7 @@ pub(super) async fn find(
     let ctx = ctx.with_deadline(Deadline::within(TIMEOUT));
     let ids: Vec<PartitionId> = grants.iter().map(|(id, _)| *id).collect();
     let known = match assignment {
-        Some(a) => forward::committed(broker, &ctx, &a.group, &ids).await?,
+        Some(a) => forward::committed(messages, &ctx, &a.group, &ids).await?,
         None => ids.iter().map(|id| Ok(options.offsets.get(id).copied())).collect(),
     };
     let start_at = assignment.and_then(|a| a.start_at).unwrap_or(options.start_at);
@@ -47,7 +46,7 @@ pub(super) async fn find(
     let queries: Vec<_> = open.iter().map(|(grant, at)| (grant.0, spec(*at))).collect();
     let mut to_commit = Vec::new();
     for ((grant, _), offset) in
-        open.into_iter().zip(broker.partition_offsets_with(&ctx, &queries, options.isolation).await)
+        open.into_iter().zip(messages.reads.partition_offsets_with(&ctx, &queries, options.isolation).await)
     {
         match offset {
             Ok(offset) if start_at == StartAt::Earliest || assignment.is_none() => {
@@ -69,7 +68,7 @@ pub(super) async fn find(
             offsets,
             incomplete: false,
         };
-        let errors = forward::commit(broker, &ctx, &token).await?;
+        let errors = forward::commit(messages, &ctx, &token).await?;
         found.extend(
             to_commit.into_iter().zip(errors).filter(|(_, error)| error.is_none()).map(|(start, _)| start),
         );

@@ -12,15 +12,14 @@ use super::{
     transactional::{abort, write_all},
 };
 use crate::{
-    access::PUBLISH_TRANSACTIONS,
+    access::{PUBLISH_TRANSACTIONS, RequestContext},
     api::{
         Decision, EndTransaction, Flow, InitTransactions, OpenTransaction, Producer, Published, Record,
         TransactionalId,
     },
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    messages::forward,
+    messages::Messages,
+    routing::BACKOFF,
 };
 
 /// Atomic requests that a broker runs at the same time. Each needs its own transactional id.
@@ -50,8 +49,8 @@ impl Default for AtomicProducers {
     }
 }
 
-impl Broker {
-    /// Like [`Broker::publish`], but `read_committed` consumers see all of the records or none.
+impl Messages {
+    /// Like [`Self::publish`], but `read_committed` consumers see all of the records or none.
     ///
     /// # Errors
     /// After `OUTCOME_UNKNOWN`, either all records are committed or none. After any other error, none.
@@ -67,15 +66,15 @@ impl Broker {
             routed.ctx = routed.ctx.elevated();
             let busy =
                 || RequestError::overloaded("too many atomic requests are in progress; nothing was written");
-            let producers = &self.messages.atomic;
+            let producers = &self.atomic;
             let permit = routed.ctx.deadline.bound(producers.permits.clone().acquire_owned()).await;
             let permit = permit.ok().and_then(Result::ok).ok_or_else(busy)?;
             let mut slot = producers.free.lock().pop().ok_or_else(busy)?;
-            let broker = self.clone();
+            let messages = self.clone();
             // A task, so that the transaction ends even if the caller goes away.
             let task = tokio::spawn(async move {
-                let result = transact(&broker, routed, &mut slot).await;
-                broker.messages.atomic.free.lock().push(slot);
+                let result = transact(&messages, routed, &mut slot).await;
+                messages.atomic.free.lock().push(slot);
                 drop(permit);
                 result
             });
@@ -86,13 +85,14 @@ impl Broker {
 }
 
 async fn transact(
-    broker: &Arc<Broker>,
+    messages: &Arc<Messages>,
     routed: Routed,
     slot: &mut Slot,
 ) -> Result<Vec<Published>, RequestError> {
     let ctx = routed.ctx.clone();
-    let id = TransactionalId::new(&format!("{PUBLISH_TRANSACTIONS}{}-{}", broker.member, slot.number))
-        .map_err(|e| RequestError::internal("name a transaction", &e.to_string()))?;
+    let id =
+        TransactionalId::new(&format!("{PUBLISH_TRANSACTIONS}{}-{}", messages.node.member(), slot.number))
+            .map_err(|e| RequestError::internal("name a transaction", &e.to_string()))?;
     let producer = match slot.next.take().filter(|(_, since)| since.elapsed() < IDLE) {
         Some((producer, _)) => producer,
         None => {
@@ -102,16 +102,16 @@ async fn transact(
                 timeout_ms: Some(TIMEOUT_MS),
                 current: None,
             };
-            retried(broker, &ctx, || broker.init_transactions(&ctx, init.clone()))
+            retried(messages, &ctx, || messages.transactions.init_transactions(&ctx, init.clone()))
                 .await
                 .map_err(not_written)?
         }
     };
     let mut transaction = OpenTransaction { id: id.clone(), producer, sequences: BTreeMap::new() };
-    let results = match write_all(broker, routed, &mut transaction).await {
+    let results = match write_all(messages, routed, &mut transaction).await {
         Ok(results) => results,
         Err(cause) => {
-            if let Err(error) = abort(broker, &ctx, &transaction).await {
+            if let Err(error) = abort(messages, &ctx, &transaction).await {
                 tracing::debug!(%id, %error, "cannot abort an atomic publish; its timeout will");
             }
             return Err(not_written(cause));
@@ -124,7 +124,7 @@ async fn transact(
         wait_for_markers: true,
         flow: Flow::Implicit,
     };
-    match retried(broker, &ctx, || broker.end_transaction(&ctx, end.clone())).await {
+    match retried(messages, &ctx, || messages.transactions.end_transaction(&ctx, end.clone())).await {
         Ok(next) => {
             slot.next = Some((next, Instant::now()));
             Ok(results)
@@ -139,17 +139,17 @@ async fn transact(
 
 /// Repeats a request to the coordinator until shortly before the deadline.
 async fn retried<F: Future<Output = Result<Producer, RequestError>>>(
-    broker: &Broker,
+    messages: &Messages,
     ctx: &RequestContext,
     request: impl Fn() -> F,
 ) -> Result<Producer, RequestError> {
-    let mut retry = forward::BACKOFF.start();
+    let mut retry = BACKOFF.start();
     loop {
         let delay = retry.next_delay();
         match request().await {
             Err(e)
                 if e.code().retryable()
-                    && !broker.stopping.is_cancelled()
+                    && !messages.node.stopping().is_cancelled()
                     && ctx.deadline.remaining().is_none_or(|left| left > delay) =>
             {
                 tokio::time::sleep(delay).await;

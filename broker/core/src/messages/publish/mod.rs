@@ -14,21 +14,21 @@ use futures::future::BoxFuture;
 use tidemill_record::{BatchBuilder, HEADER_BYTES, Limits, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
-pub(super) use self::atomic::AtomicProducers;
 use super::{
-    forward,
+    Messages,
     submission::{Submission, header_refs},
 };
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Published, Record},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
+    metadata::Topic,
     names::user_topic_name,
-    route::Topic,
+    routing::with_retry_deadline,
 };
+
+pub(super) use self::atomic::AtomicProducers;
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 192;
@@ -44,7 +44,7 @@ impl Drop for Submitted {
     }
 }
 
-impl Broker {
+impl Messages {
     /// Writes each record to the partition of its key, wherever that is, and retries until shortly before the deadline.
     /// Returns one result per record. After a record fails, all later records for the same partition fail too.
     ///
@@ -66,7 +66,7 @@ impl Broker {
                 biased;
                 () = async { for s in submitted.0.values() { s.finished().await; } } => {}
                 () = ctx.deadline.wait() => {}
-                () = async { self.stopping.cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
+                () = async { self.node.stopping().cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
             }
 
             let results = results(routes, &submitted.0)?;
@@ -86,19 +86,20 @@ impl Broker {
         authorize(ctx, Permission::Write, Resource::Topic(topic))?;
         user_topic_name("topic", topic)?;
         RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
-        let ctx = forward::with_retry_deadline(ctx);
-        let topic = forward::existing_topic(self, &ctx, "topic", topic).await?;
-        let memory = validate(&topic, &mut records, self.clock.realtime_ms())?;
-        let charge = self.messages.publish_budget.charge(memory);
-        let charge = ctx.deadline.at_most(self.config.produce_wait()).bound(charge).await.map_err(|_| {
-            RequestError::overloaded(
-                "too many published records are waiting to be written; nothing was written",
-            )
-        })?;
+        let ctx = with_retry_deadline(ctx);
+        let topic = self.metadata.existing_topic(&ctx, "topic", topic).await?;
+        let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+        let charge = self.publish_budget.charge(memory);
+        let charge =
+            ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
+                RequestError::overloaded(
+                    "too many published records are waiting to be written; nothing was written",
+                )
+            })?;
 
         let keyless = match default_key {
             Some(key) => partition_for_key(key, topic.count),
-            None => self.messages.queues.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
+            None => self.turn.fetch_add(1, Ordering::Relaxed) % topic.count,
         };
         let mut routes = Vec::with_capacity(records.len());
         let mut parts: BTreeMap<u32, Vec<Record>> = BTreeMap::new();

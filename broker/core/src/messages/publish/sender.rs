@@ -8,15 +8,15 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 use tokio::sync::mpsc;
 
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::RequestContext,
     deadline::Deadline,
     error::RequestError,
     messages::{
-        forward,
+        Messages,
         submission::{Batch, Submission},
     },
-    route::Topic,
+    metadata::Topic,
+    routing::BACKOFF,
 };
 
 /// An idle sender ends after this time. Its successor needs a new producer id, which the partition remembers for a day.
@@ -27,19 +27,19 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// Queues records for a partition, and starts its sender if necessary. The request must be authorized.
-pub(super) fn submit(broker: &Arc<Broker>, id: PartitionId, submission: Arc<Submission>) {
-    let mut senders = broker.messages.queues.senders.lock();
+pub(super) fn submit(messages: &Arc<Messages>, id: PartitionId, submission: Arc<Submission>) {
+    let mut senders = messages.senders.lock();
     if senders.get(&id).is_some_and(|queue| queue.send(submission.clone()).is_ok()) {
         return;
     }
     let (queue, inbox) = mpsc::unbounded_channel();
     senders.insert(id, queue);
     let queue = VecDeque::from([submission]);
-    tokio::spawn(Sender { broker: broker.clone(), id, inbox, queue, producer: None }.run());
+    tokio::spawn(Sender { messages: messages.clone(), id, inbox, queue, producer: None }.run());
 }
 
 struct Sender {
-    broker: Arc<Broker>,
+    messages: Arc<Messages>,
     id: PartitionId,
     inbox: mpsc::UnboundedReceiver<Arc<Submission>>,
     queue: VecDeque<Arc<Submission>>,
@@ -83,11 +83,11 @@ impl Sender {
                 self.queue.push_back(submission);
                 return true;
             }
-            () = self.broker.stopping.cancelled() => {}
+            () = self.messages.node.stopping().cancelled() => {}
             () = tokio::time::sleep(IDLE) => {}
         }
         // `submit` sends under this lock, so nothing can arrive between the check and the removal.
-        let mut senders = self.broker.messages.queues.senders.lock();
+        let mut senders = self.messages.senders.lock();
         if self.inbox.is_empty() {
             senders.remove(&self.id);
             return false;
@@ -97,15 +97,19 @@ impl Sender {
 
     /// The partition's topic, unless it was deleted. A new topic of the same name does not count.
     fn topic(&self) -> Result<Topic, RequestError> {
-        let topic =
-            self.broker.live_topic_name(self.id.topic).map(|name| self.broker.topic(&name)).transpose()?;
+        let topic = self
+            .messages
+            .metadata
+            .live_topic_name(self.id.topic)
+            .map(|name| self.messages.metadata.topic(&name))
+            .transpose()?;
         let deleted = || RequestError::new(ErrorCode::UnknownTopic, "the topic was deleted");
         topic.filter(|t| t.id == self.id.topic).ok_or_else(deleted)
     }
 
     /// Sends the same batch until it is written, is refused for good, or nobody waits for it.
     async fn write(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
-        let mut retry = forward::BACKOFF.start();
+        let mut retry = BACKOFF.start();
         let mut in_doubt = false;
         loop {
             let error = match self.attempt(batch).await {
@@ -122,7 +126,7 @@ impl Sender {
             if !(restart || error.code().retryable())
                 || full
                 || batch.is_abandoned()
-                || self.broker.stopping.is_cancelled()
+                || self.messages.node.stopping().is_cancelled()
             {
                 let unknown = || format!("the record may have been written: {error} ({})", error.code());
                 return Err(if in_doubt { RequestError::outcome_unknown(unknown()) } else { error });
@@ -146,13 +150,14 @@ impl Sender {
         let producer = match self.producer {
             Some(producer) => producer,
             None => {
-                let id = self.broker.init_producer(&ctx, None).await.map_err(|e| not_written(&e))?.id;
+                let id =
+                    self.messages.writes.init_producer(&ctx, None).await.map_err(|e| not_written(&e))?.id;
                 *self.producer.insert(ProducerFields { id, epoch: 0, base_sequence: 0 })
             }
         };
         let bytes =
             batch.encode(producer).map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
-        let base = match forward::produce(&self.broker, &ctx, &topic.name, self.id, bytes).await {
+        let base = match self.messages.writes.produce_at_owner(&ctx, &topic.name, self.id, bytes).await {
             Ok(base) => (base.0 >= 0).then_some(base),
             Err(e) if e.code() == ErrorCode::DuplicateSequence => None,
             Err(e) => return Err(e),

@@ -13,17 +13,16 @@ use tidemill_types::{ErrorCode, Offset, PartitionId};
 
 use super::{Routed, results};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{Decision, EndTransaction, Flow, OpenTransaction, Published, Record},
-    broker::Broker,
-    context::RequestContext,
     deadline::Deadline,
     error::RequestError,
     messages::{
-        forward,
+        Messages,
         submission::{Batch, Submission},
     },
-    route::Topic,
+    metadata::Topic,
+    routing::BACKOFF,
 };
 
 /// Partitions that one request writes to at the same time.
@@ -33,8 +32,8 @@ const ATTEMPT: Duration = Duration::from_secs(10);
 /// How long a failed request tries to abort its transaction.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Broker {
-    /// Like [`Broker::publish`], but adds the records to a transaction and succeeds or fails as a whole. Returns the transaction
+impl Messages {
+    /// Like [`Self::publish`], but adds the records to a transaction and succeeds or fails as a whole. Returns the transaction
     /// for the next request.
     ///
     /// # Errors
@@ -81,7 +80,7 @@ fn default_key(transaction: &OpenTransaction) -> Vec<u8> {
 
 /// Has its own deadline, because that of the request has often just passed.
 pub(super) async fn abort(
-    broker: &Arc<Broker>,
+    messages: &Arc<Messages>,
     ctx: &RequestContext,
     transaction: &OpenTransaction,
 ) -> Result<(), RequestError> {
@@ -93,12 +92,16 @@ pub(super) async fn abort(
         wait_for_markers: false,
         flow: Flow::Implicit,
     };
-    broker.end_transaction(&ctx.with_deadline(Deadline::within(ABORT_TIMEOUT)), end).await.map(drop)
+    messages
+        .transactions
+        .end_transaction(&ctx.with_deadline(Deadline::within(ABORT_TIMEOUT)), end)
+        .await
+        .map(drop)
 }
 
 /// Writes every record and advances the transaction's sequence numbers, or stops at the first failure.
 pub(super) async fn write_all(
-    broker: &Broker,
+    messages: &Messages,
     Routed { ctx, topic, routes, parts }: Routed,
     transaction: &mut OpenTransaction,
 ) -> Result<Vec<Published>, RequestError> {
@@ -108,7 +111,7 @@ pub(super) async fn write_all(
         let base_sequence = transaction.sequences.get(&id).copied().unwrap_or(0);
         let producer =
             ProducerFields { id: transaction.producer.id, epoch: transaction.producer.epoch, base_sequence };
-        writes.push(write_partition(broker, &ctx, &topic, id, submission.clone(), producer).boxed());
+        writes.push(write_partition(messages, &ctx, &topic, id, submission.clone(), producer).boxed());
     }
     let next: BTreeMap<_, _> =
         stream::iter(writes).buffer_unordered(CONCURRENT_PARTITIONS).boxed().try_collect().await?;
@@ -118,7 +121,7 @@ pub(super) async fn write_all(
 
 /// Returns the partition's next sequence number.
 async fn write_partition(
-    broker: &Broker,
+    messages: &Messages,
     ctx: &RequestContext,
     topic: &Topic,
     id: PartitionId,
@@ -132,7 +135,7 @@ async fn write_partition(
         let bytes = batch
             .encode_with(&options)
             .map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
-        let base = write_batch(broker, ctx, &topic.name, id, bytes).await?;
+        let base = write_batch(messages, ctx, &topic.name, id, bytes).await?;
         producer.base_sequence =
             producer.next_sequence(i32::try_from(batch.records() - 1).unwrap_or(i32::MAX));
         batch.succeed(base);
@@ -142,19 +145,19 @@ async fn write_partition(
 
 /// Sends the same batch until it is written or refused, or the deadline is near.
 async fn write_batch(
-    broker: &Broker,
+    messages: &Messages,
     ctx: &RequestContext,
     topic: &str,
     id: PartitionId,
     batch: Bytes,
 ) -> Result<Option<Offset>, RequestError> {
-    let mut retry = forward::BACKOFF.start();
+    let mut retry = BACKOFF.start();
     let mut in_doubt = false;
     loop {
         let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
         // A duplicate is ours only if an earlier attempt may have arrived. Otherwise the partition would silently drop new
         // records because the client reused old sequence numbers.
-        let error = match forward::append(broker, &attempt, topic, id, batch.clone()).await {
+        let error = match messages.writes.append_at_owner(&attempt, topic, id, batch.clone()).await {
             Ok(written) if written.duplicate && !in_doubt => return Err(reused()),
             Ok(written) => return Ok((written.base_offset.0 >= 0).then_some(written.base_offset)),
             Err(e) if e.code() == ErrorCode::DuplicateSequence && in_doubt => return Ok(None),
@@ -166,7 +169,7 @@ async fn write_batch(
         in_doubt |= matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
         let delay = retry.next_delay();
         if !error.code().retryable()
-            || broker.stopping.is_cancelled()
+            || messages.node.stopping().is_cancelled()
             || ctx.deadline.remaining().is_some_and(|left| left <= delay)
         {
             return Err(error);

@@ -10,13 +10,10 @@ use tidemill_types::{
 };
 
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::ShareConfig,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    messages::forward,
-    queues::{definition, grants::authorize_config},
+    queues::{Queues, definition, grants::authorize_config},
 };
 
 const PREFIX: &str = "share.";
@@ -82,7 +79,7 @@ fn consumer_group(group: &GroupName) -> RequestError {
     )
 }
 
-impl Broker {
+impl Queues {
     /// The configuration of a share group, or the one that it would get.
     ///
     /// # Errors
@@ -93,7 +90,9 @@ impl Broker {
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<ShareConfig, RequestError>> {
         Box::pin(async move {
-            Ok(ShareConfig::of(&self.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default()))
+            Ok(ShareConfig::of(
+                &self.groups.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default(),
+            ))
         })
     }
 
@@ -137,7 +136,8 @@ impl Broker {
         let add = |config: &mut ShareConfig| {
             let old = config.clone();
             // Deleted topics must not use up the limit.
-            let mut topics: Vec<&str> = old.topics().filter(|name| self.any_topic(name).is_ok()).collect();
+            let mut topics: Vec<&str> =
+                old.topics().filter(|name| self.metadata.any_topic(name).is_ok()).collect();
             topics.extend(
                 wanted.iter().map(|name| name.as_str()).filter(|name| !old.topics().any(|t| t == *name)),
             );
@@ -173,8 +173,8 @@ impl Broker {
         change: &(dyn Fn(&mut ShareConfig) + Sync),
     ) -> Result<(), RequestError> {
         for _ in 0..ATTEMPTS {
-            forward::refresh_metadata(self, ctx).await?;
-            let record = self.mirror.table().group(group).cloned();
+            self.metadata.refresh_metadata(ctx).await?;
+            let record = self.metadata.mirror().table().group(group).cloned();
             let (version, old) =
                 record.map_or((Version(0), GroupConfig::default()), |g| (g.version, g.config.clone()));
             let before = ShareConfig::of(&old);
@@ -195,10 +195,10 @@ impl Broker {
                 definition::validate(group, &config)?;
             }
             let command = Command::ConfigureGroup { name: group.clone(), version: Some(version), config };
-            match self.propose(ctx, &format!("configure group {group}"), command).await {
+            match self.metadata.propose(ctx, &format!("configure group {group}"), command).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),
-                Ok(_) => return forward::refresh_metadata(self, ctx).await,
+                Ok(_) => return self.metadata.refresh_metadata(ctx).await,
             }
         }
         Err(RequestError::not_ready(&format!(
@@ -227,7 +227,7 @@ impl Broker {
         match options.dead_letter_topic {
             Some(dead)
                 if before.settings.get(keys::DEAD_LETTER_TOPIC) != Some(dead.as_str())
-                    && self.topic(dead.as_str()).is_err() =>
+                    && self.metadata.topic(dead.as_str()).is_err() =>
             {
                 Err(RequestError::invalid(keys::DEAD_LETTER_TOPIC, dead, "an existing topic"))
             }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 
 use tidemill_queue::stable_hash;
 
-use crate::{api::ShareHolder, broker::Broker};
+use crate::{api::ShareHolder, queues::Queues};
 
 const REQUEST_BITS: u32 = 20;
 const SESSION_BITS: u32 = 12;
@@ -37,7 +37,7 @@ impl ShareHolder {
     }
 }
 
-impl Broker {
+impl Queues {
     /// The holder for a new session of a member.
     #[must_use]
     pub fn new_share_holder(&self, member: &str) -> ShareHolder {

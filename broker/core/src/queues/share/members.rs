@@ -13,13 +13,10 @@ use tokio::time::Instant;
 
 use super::{Roster, ShareOperation};
 use crate::{
-    access::{Permission, Resource, authorize, may_describe, require_caller},
+    access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
-    messages::forward,
-    queues::{receive::check_id, wire::QueueOperation},
+    queues::{Queues, receive::check_id, wire::QueueOperation},
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -27,9 +24,9 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit of a queue.
 const MAX_TOPICS: usize = 256;
 
-impl Broker {
+impl Queues {
     fn roster(&self) -> MutexGuard<'_, Roster> {
-        let mut roster = self.queues.share_members.lock();
+        let mut roster = self.share_members.lock();
         roster.sweep(Instant::now());
         roster
     }
@@ -43,8 +40,8 @@ impl Broker {
     ) -> Result<(), RequestError> {
         authorize(ctx, permission, Resource::Group(group.as_str()))?;
         let deadline = ctx.deadline.at_most(COORDINATOR_TIMEOUT);
-        let (topic, id) = self.offsets_partition(group, deadline).await?;
-        self.ready_log(&topic, id, Epoch(0), deadline).await.map(drop)
+        let (topic, id) = self.groups.offsets_partition(group, deadline).await?;
+        self.ownership.ready_log(&topic, id, Epoch(0), deadline).await.map(drop)
     }
 
     pub(super) fn check_no_share_members(&self, group: &GroupName) -> Result<(), RequestError> {
@@ -83,13 +80,13 @@ impl Broker {
                 authorize(ctx, Permission::Read, Resource::Topic(topic.as_str()))?;
             }
             if known.is_none() {
-                forward::refresh_metadata(self, ctx).await?;
+                self.metadata.refresh_metadata(ctx).await?;
                 if self.definition(group).is_err() {
                     self.check_share_name(ctx, group).await?;
                 }
             }
             let existing: BTreeSet<&TopicName> =
-                wanted.iter().filter(|t| self.client_topic(t.as_str()).is_ok()).collect();
+                wanted.iter().filter(|t| self.metadata.client_topic(t.as_str()).is_ok()).collect();
             let added = self.add_share_topics(ctx, group, &existing).await?;
             // With a start at the latest offset, a member that has its assignment must see every later record.
             if added || (known.is_none() && !existing.is_empty()) {
@@ -131,7 +128,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Option<ShareGroup>, RequestError>> {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Describe, group).await?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             let (joined, topics) = (self.roster().group(group), self.share_topics(group));
             Ok((joined.is_some() || topics.is_some()).then(|| {
                 let (epoch, members) = joined.unwrap_or_default();
@@ -155,7 +152,7 @@ impl Broker {
             names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
             let mut groups = BTreeMap::new();
             for name in names {
-                if self.find_coordinator(ctx, &name).await?.name == self.config.name {
+                if self.groups.find_coordinator(ctx, &name).await?.name == self.node.config().name {
                     let members = self.roster().count(&name);
                     groups.insert(name, members);
                 }
@@ -179,7 +176,7 @@ impl Broker {
             let is_queue = self.definition(group).is_ok();
             self.delete_group(ctx, group).await?;
             if is_queue {
-                forward::refresh_metadata(self, ctx).await?;
+                self.metadata.refresh_metadata(ctx).await?;
                 self.forget_share_state(ctx, group).await;
             }
             Ok(())

@@ -21,17 +21,18 @@ use serde::{Deserialize, Serialize};
 use tidemill_queue::SettleError;
 use tidemill_types::{GroupName, PartitionId};
 
-pub(super) use self::roster::Roster;
 use super::{
+    Queues,
     activity::Activity,
     wire::{self, QueueOperation, Response},
 };
 use crate::{
+    access::RequestContext,
     api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareOffset, ShareSettlements},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
+
+pub(super) use self::roster::Roster;
 
 /// Sent between brokers, so only append variants.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -54,7 +55,7 @@ pub(super) enum ShareResponse {
     Offsets(Vec<ShareOffset>),
 }
 
-impl Broker {
+impl Queues {
     async fn call_share(
         self: &Arc<Self>,
         ctx: &RequestContext,

@@ -8,14 +8,12 @@ use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
 use super::{ShareOperation, ShareResponse};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::ShareOffset,
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
-    messages::forward,
     queues::{
+        Queues,
         activity::Activity,
         bodies::{signed, unsigned},
         feed::FAR_BEHIND,
@@ -27,7 +25,7 @@ use crate::{
 /// How long a new member waits for a partition that does not respond. The others are served meanwhile.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl Broker {
+impl Queues {
     /// The progress of a share group in each partition that it has opened. A group that does not exist has none.
     ///
     /// # Errors
@@ -39,13 +37,13 @@ impl Broker {
     ) -> BoxFuture<'a, Result<Vec<ShareOffset>, RequestError>> {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Describe, group).await?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             if self.definition(group).is_err() {
                 return Ok(Vec::new());
             }
             match self.call_share(ctx, group, ShareOperation::Offsets).await? {
                 ShareResponse::Offsets(mut offsets) => {
-                    offsets.retain(|o| self.shows_topic(ctx, o.partition.topic));
+                    offsets.retain(|o| self.metadata.shows_topic(ctx, o.partition.topic));
                     Ok(offsets)
                 }
                 _ => Err(wire::unexpected()),
@@ -67,10 +65,11 @@ impl Broker {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Manage, group).await?;
             RequestError::check_count("partitions", starts.len(), 0, MAX_GROUP_PARTITIONS)?;
-            self.authorize_partitions(ctx, starts.iter().map(|(id, _)| *id))?;
+            self.metadata.authorize_partitions(ctx, starts.iter().map(|(id, _)| *id))?;
             self.check_no_share_members(group)?;
-            let name =
-                |(id, _): &(PartitionId, Offset)| TopicName::new(&self.live_topic_name(id.topic)?).ok();
+            let name = |(id, _): &(PartitionId, Offset)| {
+                TopicName::new(&self.metadata.live_topic_name(id.topic)?).ok()
+            };
             let topics: BTreeSet<TopicName> = starts.iter().filter_map(name).collect();
             if topics.is_empty() {
                 return Ok(());
@@ -95,7 +94,7 @@ impl Broker {
             self.admit_share(ctx, Permission::Manage, group).await?;
             topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
             self.check_no_share_members(group)?;
-            forward::refresh_metadata(self, ctx).await?;
+            self.metadata.refresh_metadata(ctx).await?;
             if self.definition(group).is_err() {
                 return Err(RequestError::new(
                     ErrorCode::UnknownGroup,
@@ -153,7 +152,7 @@ impl Broker {
         let queue = self.definition(&activity.name)?;
         starts.retain(|(id, _)| queue.topic(id.topic).is_some());
         let queries: Vec<_> = starts.iter().map(|(id, _)| (*id, OffsetSpec::Latest)).collect();
-        for ((_, start), end) in starts.iter_mut().zip(self.partition_offsets(ctx, &queries).await) {
+        for ((_, start), end) in starts.iter_mut().zip(self.reads.partition_offsets(ctx, &queries).await) {
             *start = unsigned(end?).min(*start);
         }
         let (name, fifo, revision) = (activity.name.clone(), queue.is_fifo(), queue.revision);

@@ -14,13 +14,12 @@ use tokio::time::Instant;
 
 use super::{ShareOperation, ShareResponse};
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits::{MAX_FETCH_PARTITIONS, MAX_QUEUE_MESSAGES},
     queues::{
+        Queues,
         activity::Activity,
         bodies::{self, signed},
         definition::Definition,
@@ -78,7 +77,7 @@ fn encode(leased: &[Leased]) -> Result<Vec<AcquiredBatch>, BatchError> {
     Ok(batches)
 }
 
-impl Broker {
+impl Queues {
     /// Leases records for the duration that the group configures, and waits for the first if the request allows that. The
     /// batches are in order of partition and offset.
     ///
@@ -93,7 +92,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
             RequestError::check_count("partitions", request.partitions.len(), 0, MAX_FETCH_PARTITIONS)?;
-            self.authorize_partitions(ctx, request.partitions.iter().copied())?;
+            self.metadata.authorize_partitions(ctx, request.partitions.iter().copied())?;
             self.find_queue(ctx, group.as_str()).await?;
             let until = Instant::now() + request.wait.min(MAX_WAIT);
             let attempt = || {
@@ -109,7 +108,7 @@ impl Broker {
                     Response::Share(ShareResponse::Acquired(batches)) => Ok(batches),
                     _ => Err(wire::unexpected()),
                 },
-                () = self.stopping.cancelled() => Err(RequestError::stopping()),
+                () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
             }
         })
     }
@@ -129,7 +128,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
             RequestError::check_count("partitions", items.len(), 1, MAX_FETCH_PARTITIONS)?;
-            self.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
+            self.metadata.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
             self.find_queue(ctx, group.as_str()).await?;
             match self.call_share(ctx, group, ShareOperation::Settle(holder, items)).await? {
                 ShareResponse::Settled(results) => Ok(results),

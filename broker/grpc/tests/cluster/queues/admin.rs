@@ -22,10 +22,16 @@ async fn bad_input_names_its_field_and_changes_nothing() {
         (spec("__q", &[]), C::InvalidTopicName, "name"),
         (QueueSpec { partitions: u32::MAX, ..spec("q", &[]) }, C::InvalidArgument, "partitions"),
     ] {
-        assert_eq!(refusal(core.create_queue(&ctx(), spec).await), (code, field.to_owned()));
+        assert_eq!(refusal(core.queues().create_queue(&ctx(), spec).await), (code, field.to_owned()));
     }
-    assert!(core.list_queues(&ctx()).await.unwrap().is_empty() && core.topic_id_of("q").is_none());
-    assert_eq!(refusal(core.send_messages(&ctx(), "q", vec![message("m")]).await).0, C::UnknownQueue);
+    assert!(
+        core.queues().list_queues(&ctx()).await.unwrap().is_empty()
+            && core.metadata().topic_id_of("q").is_none()
+    );
+    assert_eq!(
+        refusal(core.queues().send_messages(&ctx(), "q", vec![message("m")]).await).0,
+        C::UnknownQueue
+    );
 
     p.a.create("q", &[]).await;
     let reserved = vec![Header { key: "tidemill-priority".into(), value: None }];
@@ -45,16 +51,18 @@ async fn bad_input_names_its_field_and_changes_nothing() {
         (message(&"x".repeat(2 << 20)), C::MessageTooLarge, "messages[1]"),
     ] {
         assert_eq!(
-            refusal(core.send_messages(&ctx(), "q", vec![message("good"), bad]).await),
+            refusal(core.queues().send_messages(&ctx(), "q", vec![message("good"), bad]).await),
             (code, field.to_owned())
         );
     }
     let request = ReceiveRequest { queue: "q".into(), max_messages: 10_001, ..ReceiveRequest::default() };
-    assert_eq!(refusal(core.receive_messages(&ctx(), request).await).1, "max_messages");
+    assert_eq!(refusal(core.queues().receive_messages(&ctx(), request).await).1, "max_messages");
     let peer = tidemill_broker_core::RequestContext { forwarded: true, ..ctx() };
-    assert_eq!(refusal(core.serve_queue_request(&peer, &[1, 0xff]).await).0, C::InvalidArgument);
-    let stream =
-        core.configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(GroupConfig::default())).await;
+    assert_eq!(refusal(core.queues().serve_queue_request(&peer, &[1, 0xff]).await).0, C::InvalidArgument);
+    let stream = core
+        .queues()
+        .configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(GroupConfig::default()))
+        .await;
     assert_eq!(refusal(stream).1, "mode");
     assert_eq!(p.b.stats("q").await, QueueStats::default());
     p.stop().await;
@@ -65,10 +73,21 @@ async fn bad_input_names_its_field_and_changes_nothing() {
 async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     let p = Pair::start().await;
     p.a.create("q", &[LONG]).await;
-    assert_eq!(refusal(p.b.core.create_queue(&ctx(), spec("q", &[LONG])).await).0, ErrorCode::QueueExists);
-    p.b.core.create_queue(&ctx(), QueueSpec { if_not_exists: true, ..spec("q", &[LONG]) }).await.unwrap();
+    assert_eq!(
+        refusal(p.b.core.queues().create_queue(&ctx(), spec("q", &[LONG])).await).0,
+        ErrorCode::QueueExists
+    );
+    p.b.core
+        .queues()
+        .create_queue(&ctx(), QueueSpec { if_not_exists: true, ..spec("q", &[LONG]) })
+        .await
+        .unwrap();
     let changed =
-        p.b.core.configure_queue(&ctx(), "q", &[("sqs.tag.a".into(), Some("b".into()))]).await.unwrap();
+        p.b.core
+            .queues()
+            .configure_queue(&ctx(), "q", &[("sqs.tag.a".into(), Some("b".into()))])
+            .await
+            .unwrap();
     assert_eq!((changed.settings.get("sqs.tag.a"), changed.options.lease_ms), (Some("b"), 3_600_000));
     p.a.send("q", &["old"]).await;
     let old = p.b.next("q").await;
@@ -76,11 +95,13 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     let waiting =
         ReceiveRequest { queue: "q".into(), wait: Duration::from_secs(60), ..ReceiveRequest::default() };
     let (wait_ctx, delete_ctx) = (ctx(), ctx());
-    let (woken, deleted) =
-        tokio::join!(p.b.core.receive_messages(&wait_ctx, waiting), p.a.core.delete_queue(&delete_ctx, "q"));
+    let (woken, deleted) = tokio::join!(
+        p.b.core.queues().receive_messages(&wait_ctx, waiting),
+        p.a.core.queues().delete_queue(&delete_ctx, "q")
+    );
     deleted.unwrap();
     assert!(matches!(refusal(woken).0, ErrorCode::UnknownQueue | ErrorCode::UnknownTopic));
-    assert_eq!(p.a.core.topic_id_of("q"), None);
+    assert_eq!(p.a.core.metadata().topic_id_of("q"), None);
 
     p.b.create("q", &[LONG]).await;
     p.b.send("q", &["new"]).await;
@@ -93,10 +114,10 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     // A queue on an existing topic leaves it alone, and its successor starts where it is told to.
     let late = QueueSpec { start_at: Some(StartAt::Latest), ..spec("late", &[LONG, (keys::TOPICS, "q")]) };
     for body in ["first", "second"] {
-        p.a.core.create_queue(&ctx(), late.clone()).await.unwrap();
+        p.a.core.queues().create_queue(&ctx(), late.clone()).await.unwrap();
         p.a.send("q", &[body]).await;
         assert_eq!(bodies(&p.b.receive("late", 10).await), [body]);
-        p.b.core.delete_queue(&ctx(), "late").await.unwrap();
+        p.b.core.queues().delete_queue(&ctx(), "late").await.unwrap();
     }
     assert_eq!(p.a.stats("q").await.available, 2);
     p.stop().await;
@@ -107,8 +128,12 @@ async fn a_queue_that_starts_at_the_end_of_a_later_topic_gets_every_message_sent
     let p = Pair::start().await;
     let config =
         GroupConfig { mode: GroupMode::Queue, start_at: Some(StartAt::Latest), ..GroupConfig::default() };
-    p.a.core.configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(config)).await.unwrap();
-    p.a.core.create_topic(&ctx(), "q", 1, &std::collections::HashMap::new(), false).await.unwrap();
+    p.a.core
+        .queues()
+        .configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(config))
+        .await
+        .unwrap();
+    p.a.core.admin().create_topic(&ctx(), "q", 1, &std::collections::HashMap::new(), false).await.unwrap();
     p.b.send("q", &["first"]).await;
     assert_eq!(bodies(&p.a.receive("q", 10).await), ["first"]);
     p.stop().await;

@@ -12,10 +12,14 @@ fn with_id(group: &str, id: &str) -> OutgoingMessage {
 async fn duplicates_are_suppressed_across_brokers_and_failovers() {
     let p = Pair::start().await;
     let window = (keys::DEDUP_WINDOW, "3600000");
-    p.a.core.create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG, window]) }).await.unwrap();
+    p.a.core
+        .queues()
+        .create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG, window]) })
+        .await
+        .unwrap();
     p.a.create("content", &[window, (keys::DEDUP_CONTENT, "true"), (keys::DEDUP_SCOPE, "group")]).await;
     let config = [("dedup.window.ms".to_owned(), "3600000".to_owned())].into();
-    p.a.core.create_topic(&ctx(), "t", 3, &config, false).await.unwrap();
+    p.a.core.admin().create_topic(&ctx(), "t", 3, &config, false).await.unwrap();
 
     let racing =
         [&p.a, &p.b, &p.a, &p.b].map(|node| node.send_all("q", vec![with_id("g", "x"), with_id("h", "x")]));
@@ -32,15 +36,15 @@ async fn duplicates_are_suppressed_across_brokers_and_failovers() {
     assert_eq!(same.iter().map(|m| m.duplicate).collect::<Vec<_>>(), [false, false, true, false]);
 
     let records = vec![Record { value: Some("v".into()), ..Record::default() }; 8];
-    let published = p.a.core.publish_once(&ctx(), "t", "key", records.clone()).await.unwrap();
+    let published = p.a.core.queues().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap();
     assert!(published.iter().all(|r| r.offset.is_ok()));
 
     let p = p.crash(1).await;
     let again = p.a.send_all("q", vec![with_id("g", "x"), keyed("g", "no id"), with_id("g", "y")]).await;
     assert_eq!(again.iter().map(|m| m.offset.0).collect::<Vec<_>>(), [0, 1, 2]);
     assert!(again[0].duplicate && !again[1].duplicate);
-    assert_eq!(p.b.core.publish_once(&ctx(), "t", "key", records.clone()).await.unwrap(), published);
-    assert_ne!(p.b.core.publish_once(&ctx(), "t", "other", records).await.unwrap(), published);
+    assert_eq!(p.b.core.queues().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap(), published);
+    assert_ne!(p.b.core.queues().publish_once(&ctx(), "t", "other", records).await.unwrap(), published);
 
     p.a.create("short", &[(keys::DEDUP_WINDOW, "1000")]).await;
     p.a.send_all("short", vec![with_id("g", "x")]).await;

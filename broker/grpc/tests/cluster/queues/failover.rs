@@ -39,7 +39,11 @@ async fn bug_39_every_job_ends_done_or_dead_once_while_brokers_are_replaced() {
     const JOBS: usize = 120;
     let Pair { cluster, a, mut b } = Pair::start().await;
     let settings = [LONG, (keys::MAX_DELIVERIES, "3"), (keys::DEAD_LETTER_TOPIC, "dead")];
-    a.core.create_queue(&ctx(), QueueSpec { partitions: 4, ..spec("jobs", &settings) }).await.unwrap();
+    a.core
+        .queues()
+        .create_queue(&ctx(), QueueSpec { partitions: 4, ..spec("jobs", &settings) })
+        .await
+        .unwrap();
     let is_poison = |body: &str| body.ends_with('0');
     let mut deliveries = BTreeMap::<String, Vec<u32>>::new();
     for round in 0..3 {

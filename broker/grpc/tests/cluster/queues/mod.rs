@@ -57,11 +57,12 @@ impl Node {
     }
 
     async fn create(&self, name: &str, settings: &[(&str, &str)]) {
-        self.core.create_queue(&ctx(), spec(name, settings)).await.unwrap();
+        self.core.queues().create_queue(&ctx(), spec(name, settings)).await.unwrap();
     }
 
     async fn send_all(&self, queue: &str, messages: Vec<OutgoingMessage>) -> Vec<SentMessage> {
         self.core
+            .queues()
             .send_messages(&ctx(), queue, messages)
             .await
             .unwrap()
@@ -78,14 +79,14 @@ impl Node {
     async fn receive(&self, queue: &str, max_messages: u32) -> Vec<ReceivedMessage> {
         self.stats(queue).await;
         let request = ReceiveRequest { queue: queue.into(), max_messages, ..ReceiveRequest::default() };
-        self.core.receive_messages(&ctx(), request).await.unwrap().messages
+        self.core.queues().receive_messages(&ctx(), request).await.unwrap().messages
     }
 
     /// Waits for one message.
     async fn next(&self, queue: &str) -> ReceivedMessage {
         let request =
             ReceiveRequest { queue: queue.into(), wait: Duration::from_secs(60), ..Default::default() };
-        self.core.receive_messages(&ctx(), request).await.unwrap().messages.pop().expect("a message")
+        self.core.queues().receive_messages(&ctx(), request).await.unwrap().messages.pop().expect("a message")
     }
 
     async fn settle(&self, queue: &str, message: &ReceivedMessage, how: Settlement) -> Result<(), ErrorCode> {
@@ -94,17 +95,23 @@ impl Node {
             items: vec![(message.receipt.clone(), how)],
             visibility_rules: false,
         };
-        self.core.settle_messages(&ctx(), request).await.unwrap().remove(0).map_err(|e| e.code())
+        self.core.queues().settle_messages(&ctx(), request).await.unwrap().remove(0).map_err(|e| e.code())
     }
 
     async fn settle_all(&self, queue: &str, messages: &[ReceivedMessage], how: Settlement) {
         let items = messages.iter().map(|m| (m.receipt.clone(), how.clone())).collect();
         let request = SettleRequest { queue: queue.into(), items, visibility_rules: false };
-        self.core.settle_messages(&ctx(), request).await.unwrap().into_iter().for_each(Result::unwrap);
+        self.core
+            .queues()
+            .settle_messages(&ctx(), request)
+            .await
+            .unwrap()
+            .into_iter()
+            .for_each(Result::unwrap);
     }
 
     async fn stats(&self, queue: &str) -> QueueStats {
-        self.core.describe_queue(&ctx(), queue).await.unwrap().1
+        self.core.queues().describe_queue(&ctx(), queue).await.unwrap().1
     }
 
     async fn stats_when(&self, queue: &str, condition: impl Fn(&QueueStats) -> bool) -> QueueStats {

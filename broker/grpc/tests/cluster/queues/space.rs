@@ -11,7 +11,9 @@ async fn log_start(p: &Pair, topic: &str) -> Option<i64> {
     let query =
         OffsetQuery { topic: topic.into(), topic_id: None, partition: 0, epoch: Epoch(0), spec, isolation };
     for node in [&p.a, &p.b] {
-        if let Ok(found) = node.core.list_offsets(&ctx(), vec![query.clone()]).await.unwrap().remove(0) {
+        if let Ok(found) =
+            node.core.reads().list_offsets(&ctx(), vec![query.clone()]).await.unwrap().remove(0)
+        {
             return found.offset.map(|offset| offset.0);
         }
     }
@@ -44,7 +46,7 @@ async fn a_snapshot_replaces_the_events_before_it() {
 async fn acknowledged_records_are_deleted_also_after_a_stuck_message() {
     let p = Pair::start().await;
     let topic_config = [("roll.bytes".to_owned(), "1048576".to_owned())].into();
-    p.a.core.create_queue(&ctx(), QueueSpec { topic_config, ..spec("q", &[LONG]) }).await.unwrap();
+    p.a.core.queues().create_queue(&ctx(), QueueSpec { topic_config, ..spec("q", &[LONG]) }).await.unwrap();
     p.a.create("slow", &[LONG, (keys::TOPICS, "q"), (keys::FILTER_KEY, "slow")]).await;
     p.a.send("q", &["done"]).await;
     p.a.send_all("q", vec![keyed("slow", "stuck")]).await;
@@ -58,7 +60,7 @@ async fn acknowledged_records_are_deleted_also_after_a_stuck_message() {
     let stored = async || {
         let query =
             LedgerQuery { ledger: None, topic: Some("q".into()), partition: None, after: None, limit: 0 };
-        let ledgers = p.a.core.list_ledgers(&ctx(), &query).await.unwrap();
+        let ledgers = p.a.core.admin().list_ledgers(&ctx(), &query).await.unwrap();
         ledgers.iter().filter_map(|ledger| ledger.record.length).sum::<u64>()
     };
     eventually("less than a ledger to be left", async || (stored().await < 1 << 20).then_some(())).await;

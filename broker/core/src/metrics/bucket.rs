@@ -11,9 +11,7 @@ use prometheus_client::{
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
     registry::Registry,
 };
-use tidemill_offload::{BlockCache, Operation, StoreStats};
-
-use super::Bucket;
+use tidemill_offload::{BlockCache, Operation, Store, StoreStats};
 
 /// Reads the store's counters at each scrape. A broker without a bucket has none of these series.
 #[derive(Clone, Debug, Default)]
@@ -31,11 +29,11 @@ impl BucketMetrics {
         registry.register_collector(Box::new(self.clone()));
     }
 
-    pub(super) fn observe(&self, bucket: &Bucket) {
-        self.0.observed.get_or_init(|| (bucket.store.stats().clone(), bucket.cache.clone()));
+    pub(crate) fn observe(&self, store: &Store, cache: &BlockCache) {
+        self.0.observed.get_or_init(|| (store.stats().clone(), cache.clone()));
     }
 
-    pub(super) fn note(&self, healthy: bool, catalog_ms: i64) {
+    pub(crate) fn note(&self, healthy: bool, catalog_ms: i64) {
         self.0.healthy.store(healthy, Relaxed);
         self.0.catalog_ms.store(catalog_ms, Relaxed);
     }

@@ -2,7 +2,8 @@
 
 use tidemill_offload::{Location, StoreConfig};
 
-use crate::{BrokerConfig, ConfigError, limits};
+use super::{BrokerConfig, ConfigError};
+use crate::limits;
 
 /// The smallest cache that has room for a few blocks.
 const MIN_CACHE_BYTES: u64 = 4 << 20;
@@ -46,7 +47,7 @@ impl BrokerConfig {
     }
 }
 
-pub(crate) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {
+pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {
     let refuse = |key, why: String| Err(ConfigError { key, why });
     if let (Some(own), Some(source)) = (config.offload_location()?, config.restore_location()?)
         && own.overlaps(&source)

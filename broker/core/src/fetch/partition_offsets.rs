@@ -6,10 +6,10 @@ use futures::future::join_all;
 use tidemill_partition_log::{OffsetSpec, PartitionLog};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
 
+use super::Reads;
 use crate::{
+    access::RequestContext,
     api::{Isolation, OffsetQuery},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
 };
 
@@ -20,7 +20,12 @@ const PARTITIONS_PER_REQUEST: usize = 4_000;
 
 type Found = Result<Option<Offset>, RequestError>;
 
-impl Broker {
+impl Reads {
+    /// The highest end offset that a lookup has returned for a partition.
+    pub(crate) fn known_end(&self, id: PartitionId) -> Option<Offset> {
+        self.known_ends.get(id)
+    }
+
     /// Returns one offset for each query. A time after the last record gives the end offset. An owner that does not respond
     /// in time gives a retryable error.
     pub(crate) async fn partition_offsets(
@@ -50,7 +55,7 @@ impl Broker {
             let offset =
                 found?.ok_or_else(|| RequestError::not_ready("the partition has no end offset yet"))?;
             if *spec == OffsetSpec::Latest {
-                self.groups.remember_end(*id, offset);
+                self.known_ends.remember(*id, offset);
             }
             Ok(offset)
         };
@@ -58,7 +63,7 @@ impl Broker {
     }
 
     /// The log start and end offsets of each partition.
-    pub(super) async fn partition_ranges(
+    pub(crate) async fn partition_ranges(
         &self,
         ctx: &RequestContext,
         ids: &[PartitionId],
@@ -78,11 +83,11 @@ impl Broker {
         let mut out: Vec<Found> = vec![Ok(None); queries.len()];
         let mut remote: BTreeMap<String, Vec<(usize, OffsetQuery)>> = BTreeMap::new();
         for (i, &(id, spec)) in queries.iter().enumerate() {
-            if let Some(log) = self.owned.log(id) {
+            if let Some(log) = self.ownership.owned().log(id) {
                 out[i] = local(ctx, &log, spec, isolation).await;
                 continue;
             }
-            match (self.live_topic_name(id.topic), self.remote_owner(id)) {
+            match (self.metadata.live_topic_name(id.topic), self.metadata.remote_owner(id)) {
                 (Some(topic), Some(owner)) => {
                     let query = OffsetQuery {
                         topic,
@@ -116,7 +121,7 @@ impl Broker {
         items: &[(usize, OffsetQuery)],
     ) -> Vec<(usize, Found)> {
         let queries = items.iter().map(|(_, query)| query.clone()).collect();
-        let response = self.peers.list_offsets(ctx, owner, queries).await;
+        let response = self.router.peers().list_offsets(ctx, owner, queries).await;
         let failed = |why: &str| {
             Err(RequestError::new(
                 ErrorCode::NotReady,

@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::{access::Principal, deadline::Deadline};
+use crate::{access::principal::Principal, deadline::Deadline};
 
 /// The name of the listener on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,15 +8,13 @@ use tidemill_types::{
     },
 };
 
+use super::Metadata;
 use crate::{
-    access::{Permission, Resource, authorize},
-    broker::Broker,
-    context::RequestContext,
-    deadline::Deadline,
+    access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
 };
 
-impl Broker {
+impl Metadata {
     /// A linearizable read.
     pub(crate) async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
         let read =
@@ -116,26 +114,5 @@ impl Broker {
             }
             _ => Err(RequestError::unexpected_response(action)),
         }
-    }
-
-    /// Waits until `condition` holds for the mirror and the owned partitions. Returns false if the wait ends first.
-    pub(crate) async fn wait_until(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
-        let mut view = self.mirror.changed();
-        let mut owned = self.owned.subscribe();
-        let wait = async {
-            loop {
-                view.mark_unchanged();
-                owned.mark_unchanged();
-                if condition() {
-                    return true;
-                }
-                tokio::select! {
-                    r = view.changed() => if r.is_err() { return false },
-                    r = owned.changed() => if r.is_err() { return false },
-                    () = self.stopping.cancelled() => return false,
-                }
-            }
-        };
-        deadline.bound(wait).await.unwrap_or(false)
     }
 }

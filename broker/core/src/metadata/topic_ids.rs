@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 
 use tidemill_types::{PartitionId, TopicId, user::ResourceKind};
 
-use super::{Permission, Resource, authorize, deny, may_describe, permits, require_caller};
-use crate::{broker::Broker, context::RequestContext, error::RequestError};
+use super::Metadata;
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize, deny, may_describe, permits, require_caller},
+    error::RequestError,
+};
 
-impl Broker {
+impl Metadata {
     /// Checks `read` on the topic of each partition. A denial names only a topic that the caller may describe.
     pub(crate) fn authorize_partitions(
         &self,

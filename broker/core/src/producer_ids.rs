@@ -1,41 +1,44 @@
 //! Producer ids. The quorum allocates them in ranges, and the broker hands them out one by one.
 
-use std::num::NonZeroU32;
+use std::{num::NonZeroU32, sync::Arc};
 
-use tidemill_meta_client::MetaClient;
 use tidemill_types::meta::{Command, Reply};
 
-use crate::{api::ProducerId, error::RequestError};
+use crate::{api::ProducerId, error::RequestError, metadata::Metadata};
 
 /// Ids in one range. Those that a broker has not handed out when it stops are never used.
 const RANGE: u32 = 1_000;
 /// The last epoch of an id. After it the producer gets a new id, so 32 767 is never handed out.
 const LAST_EPOCH: i32 = 32_766;
 
-/// The rest of the current range.
-#[derive(Debug, Default)]
-pub(crate) struct ProducerIds(tokio::sync::Mutex<std::ops::Range<i64>>);
+/// Hands out producer ids.
+pub(crate) struct ProducerIds {
+    metadata: Arc<Metadata>,
+    /// The rest of the current range.
+    range: tokio::sync::Mutex<std::ops::Range<i64>>,
+}
 
 impl ProducerIds {
+    pub(crate) fn new(metadata: Arc<Metadata>) -> Self {
+        Self { range: tokio::sync::Mutex::default(), metadata }
+    }
+
     /// An id that was never used. If the quorum's response is lost, only a range is wasted.
-    pub(super) async fn next(&self, client: &MetaClient) -> Result<i64, RequestError> {
-        self.next_of(client, 0, NonZeroU32::MIN).await
+    pub(crate) async fn next(&self) -> Result<i64, RequestError> {
+        self.next_of(0, NonZeroU32::MIN).await
     }
 
     /// An unused id that leaves the remainder `index` when divided by `count`. The ids before it are skipped.
-    pub(crate) async fn next_of(
-        &self,
-        client: &MetaClient,
-        index: u32,
-        count: NonZeroU32,
-    ) -> Result<i64, RequestError> {
+    pub(crate) async fn next_of(&self, index: u32, count: NonZeroU32) -> Result<i64, RequestError> {
         let fits = |id: &i64| id % i64::from(count.get()) == i64::from(index);
-        let mut range = self.0.lock().await;
+        let mut range = self.range.lock().await;
         if let Some(id) = range.find(fits) {
             return Ok(id);
         }
         let action = "allocate producer ids";
-        let reply = client
+        let reply = self
+            .metadata
+            .client()
             .propose(Command::AllocateProducerIds { count: RANGE.max(count.get()) })
             .await
             .map_err(|e| RequestError::quorum(action, &e))?
@@ -49,7 +52,7 @@ impl ProducerIds {
 }
 
 /// The producer's next epoch; `None` if its epochs are used up.
-pub(super) fn next_epoch(ProducerId { id, epoch }: ProducerId) -> Result<Option<ProducerId>, RequestError> {
+pub(crate) fn next_epoch(ProducerId { id, epoch }: ProducerId) -> Result<Option<ProducerId>, RequestError> {
     if id < 0 {
         let allowed = "an id that the cluster issued, or none for a new producer";
         return Err(RequestError::invalid("producer_id", id, allowed));

@@ -3,18 +3,17 @@
 use futures::future::BoxFuture;
 use tidemill_meta_client::{FeatureLevel, MemberChange};
 
+use super::Admin;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::QuorumStatus,
-    broker::Broker,
-    context::RequestContext,
     error::{RequestError, quoted},
 };
 
 /// The longest `host:port`, in bytes.
 const MAX_ADDRESS: usize = 262;
 
-impl Broker {
+impl Admin {
     /// Asks every member of the quorum for its status.
     ///
     /// # Errors
@@ -27,7 +26,7 @@ impl Broker {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let members = ctx
                 .deadline
-                .bound(self.client.status_of_all())
+                .bound(self.metadata.client().status_of_all())
                 .await
                 .map_err(|_| RequestError::deadline())?;
             let mut members: Vec<_> =
@@ -57,8 +56,8 @@ impl Broker {
                     return Err(RequestError::invalid("address", quoted(address), "host:port"));
                 }
             }
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let changed = ctx.deadline.bound(self.client.change_members(change)).await;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let changed = ctx.deadline.bound(self.metadata.client().change_members(change)).await;
             changed
                 .map_err(|_| RequestError::deadline_unknown())?
                 .map_err(|e| RequestError::quorum("change the quorum", &e))?;
@@ -76,7 +75,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
-            let level = ctx.deadline.bound(self.client.raise_feature_level(0, true)).await;
+            let level = ctx.deadline.bound(self.metadata.client().raise_feature_level(0, true)).await;
             level
                 .map_err(|_| RequestError::deadline())?
                 .map_err(|e| RequestError::quorum("read the feature level", &e))
@@ -93,8 +92,8 @@ impl Broker {
         level: u32,
     ) -> BoxFuture<'a, Result<FeatureLevel, RequestError>> {
         Box::pin(async move {
-            self.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let level = ctx.deadline.bound(self.client.raise_feature_level(level, false)).await;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            let level = ctx.deadline.bound(self.metadata.client().raise_feature_level(level, false)).await;
             level
                 .map_err(|_| RequestError::deadline_unknown())?
                 .map_err(|e| RequestError::quorum("raise the feature level", &e))

@@ -1,11 +1,16 @@
 //! The configuration of a broker.
 
+mod auth_mode;
+mod bucket;
+mod console;
+
 use std::{net::SocketAddr, time::Duration};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_runtime::defaults;
 use tidemill_types::{Endpoint, ErrorCode, Replication};
 
+pub use self::{auth_mode::AuthMode, console::ConsoleMode};
 use crate::limits;
 
 /// A configuration value is not allowed.
@@ -54,7 +59,7 @@ pub struct BrokerConfig {
     /// Start without the Kafka listener if `kafka-listen` cannot be bound.
     pub kafka_optional: bool,
     /// Who has to authenticate.
-    pub auth: crate::AuthMode,
+    pub auth: AuthMode,
     /// A file with the token of the built-in user `admin`.
     pub auth_admin_token_file: Option<String>,
     /// The audience that ServiceAccount and OIDC tokens must have.
@@ -137,7 +142,7 @@ pub struct BrokerConfig {
     /// Number of partitions that are taken over at the same time.
     pub takeover_concurrency: usize,
     /// What the web console allows.
-    pub console: crate::ConsoleMode,
+    pub console: ConsoleMode,
     /// Number of partitions of each internal topic. It applies when the topic is created and cannot change later.
     pub internal_partitions: u32,
     /// How long a stopping broker may take to hand its partitions over, in milliseconds.
@@ -149,7 +154,7 @@ impl Default for BrokerConfig {
         let tier = tidemill_partition_log::tier::TierConfig::default();
         Self {
             listen: SocketAddr::from(([127, 0, 0, 1], defaults::PORT_GRPC)),
-            console: crate::ConsoleMode::default(),
+            console: ConsoleMode::default(),
             advertise: None,
             sqs_listen: None,
             sqs_optional: false,
@@ -160,7 +165,7 @@ impl Default for BrokerConfig {
             kafka_external_advertise: None,
             kafka_auto_create_topics: false,
             kafka_optional: false,
-            auth: crate::AuthMode::Off,
+            auth: AuthMode::Off,
             auth_admin_token_file: None,
             auth_audience: "tidemill".to_owned(),
             auth_kubernetes_url: None,
@@ -242,7 +247,7 @@ impl BrokerConfig {
             );
         }
         self.listener_addresses()?;
-        crate::bucket::config::check(self)?;
+        bucket::check(self)?;
         let largest = limits::MAX_PRODUCE_BYTES as u64;
         for (key, value, min, max) in [
             ("memory-bytes", self.memory_bytes, 8 * largest, u64::MAX / 2),

@@ -1,94 +1,28 @@
 //! Creates, changes, lists and deletes users. A change reads the record, computes the new one, and stores it if the version is
 //! still the same.
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 use tidemill_auth::credential;
+use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{
-    Claim, ErrorCode,
+    ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
-    user::{Grant, Identity, InvalidUser, Quotas, Secret, UserName, UserRecord},
+    user::{Grant, InvalidUser, Secret, UserName, UserRecord},
 };
 
-use super::{AuthMode, Permission, Resource, authorize};
 use crate::{
-    broker::Broker,
-    context::RequestContext,
+    access::{Access, Permission, RequestContext, Resource, ScramExchange, authorize},
+    api::{AppliedUser, CredentialAction, Precondition, UserInfo, UserSpec},
+    config::AuthMode,
     error::{RequestError, quoted},
+    metadata::Metadata,
+    node::Node,
 };
 
 /// Attempts of a change that concurrent changes of the same user overtake.
 const ATTEMPTS: usize = 16;
-
-/// The desired state of a user.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UserSpec {
-    /// Its name.
-    pub name: UserName,
-    /// The outside identities that authenticate as this user.
-    pub identities: Vec<Identity>,
-    /// What it may do.
-    pub grants: Vec<Grant>,
-    /// Its quotas.
-    pub quotas: Quotas,
-    /// The Kubernetes object that manages it.
-    pub claim: Option<Claim>,
-}
-
-/// A user without its secrets.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UserInfo {
-    /// Its state.
-    pub spec: UserSpec,
-    /// The public name of its generated credential.
-    pub credential_id: Option<String>,
-}
-
-/// What to do with a user's generated credential.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CredentialAction {
-    /// Keep it.
-    Keep,
-    /// Generate one and revoke the previous one.
-    Generate,
-    /// Revoke it.
-    Remove,
-}
-
-/// Whether a user must exist before a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Precondition<'a> {
-    /// It may or may not.
-    None,
-    /// It must not.
-    Absent,
-    /// It must.
-    Present,
-    /// It must, and be in this state.
-    Unchanged(&'a UserInfo),
-}
-
-/// The result of [`Broker::apply_user`].
-#[derive(Clone, Debug)]
-pub struct AppliedUser {
-    /// The user after the change.
-    pub user: UserInfo,
-    /// Whether it is new.
-    pub created: bool,
-    /// Whether anything was stored.
-    pub changed: bool,
-    /// The generated token and SQS secret key.
-    pub secrets: Option<(Secret<String>, Secret<String>)>,
-}
-
-impl From<UserRecord> for UserInfo {
-    fn from(user: UserRecord) -> Self {
-        let UserRecord { name, identities, grants, quotas, claim, credential, .. } = user;
-        Self {
-            spec: UserSpec { name, identities, grants, quotas, claim },
-            credential_id: credential.map(|c| c.id),
-        }
-    }
-}
 
 impl From<InvalidUser> for RequestError {
     fn from(error: InvalidUser) -> Self {
@@ -116,7 +50,18 @@ fn sorted<T: Ord>(mut items: Vec<T>) -> Vec<T> {
     items
 }
 
-impl Broker {
+/// Manages users, and starts their password authentication.
+pub struct Users {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    access: Arc<Access>,
+}
+
+impl Users {
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, access: Arc<Access>) -> Self {
+        Self { access, node, metadata }
+    }
+
     /// Creates a user or replaces its state.
     ///
     /// # Errors
@@ -233,7 +178,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<UserInfo, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::User(name.as_str()))?;
-            if let Some(built_in) = self.access.accounts.built_in.as_ref().filter(|user| user.name == *name) {
+            if let Some(built_in) = self.access.built_in_user().filter(|user| user.name == *name) {
                 return Ok(built_in.clone().into());
             }
             self.stored_user(ctx, name).await?.map(UserInfo::from).ok_or_else(|| unknown_user(name))
@@ -252,7 +197,10 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::User("*"))?;
             let action = "list the users";
-            match self.control_query(ctx, action, ControlQuery::Users { after, unless_version: None }).await?
+            match self
+                .metadata
+                .control_query(ctx, action, ControlQuery::Users { after, unless_version: None })
+                .await?
             {
                 (ControlAnswer::Users(page), _) => {
                     Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
@@ -264,7 +212,7 @@ impl Broker {
 
     fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {
         authorize(ctx, Permission::Manage, Resource::User(name.as_str()))?;
-        if self.access.accounts.built_in.as_ref().is_some_and(|user| user.name == *name) {
+        if self.access.built_in_user().is_some_and(|user| user.name == *name) {
             let why = format!("user \"{name}\" is built in: the broker's auth-admin-token-file defines it");
             return Err(RequestError::new(ErrorCode::UserClaimed, why));
         }
@@ -297,7 +245,7 @@ impl Broker {
         name: &UserName,
     ) -> Result<Option<UserRecord>, RequestError> {
         let action = "read the user";
-        match self.control_query(ctx, action, ControlQuery::User(name.clone())).await? {
+        match self.metadata.control_query(ctx, action, ControlQuery::User(name.clone())).await? {
             (ControlAnswer::User(user), _) => Ok(user.map(|user| *user)),
             _ => Err(RequestError::unexpected_response(action)),
         }
@@ -306,7 +254,7 @@ impl Broker {
     /// Returns false if the record has changed since it was read.
     async fn store_user(&self, ctx: &RequestContext, action: ControlAction) -> Result<bool, RequestError> {
         const ACTION: &str = "store the user";
-        let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action });
+        let sent = self.metadata.client().control(ControlCommand { epoch: ctx.operator_epoch, action });
         let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
         match reply.map_err(|e| RequestError::quorum(ACTION, &e))? {
             // A deletion that finds no user has reached its goal.
@@ -316,11 +264,23 @@ impl Broker {
             Err(rejection) => return Err(RequestError::rejected(ACTION, &rejection)),
         }
         if self.access.mode() != AuthMode::Off
-            && let Err(error) = self.access.accounts.refresh().await
+            && let Err(error) = self.access.refresh_users().await
         {
             tracing::debug!(%error, "cannot read the changed user yet; the next poll will");
         }
         Ok(true)
+    }
+
+    /// Reads a client's first message, and returns the challenge. Pass errors to [`Access::refuse`].
+    ///
+    /// # Errors
+    /// `UNAUTHENTICATED` for a malformed message or a connection in plain text, or a retryable error.
+    pub fn start_scram<'a>(
+        &'a self,
+        peer: &'a Peer,
+        message: &'a [u8],
+    ) -> BoxFuture<'a, Result<(ScramExchange, Vec<u8>), RequestError>> {
+        Box::pin(self.access.start_scram(self.node.cluster_id(), peer, message))
     }
 }
 

@@ -4,17 +4,29 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset};
 
+use super::Reads;
 use crate::{
-    access::{Permission, Resource, authorize},
+    access::{Permission, RequestContext, Resource, authorize},
     api::{FetchPartition, FetchRequest, FetchedPartition},
-    broker::Broker,
-    context::RequestContext,
     error::RequestError,
     limits,
-    messages::forward::Target,
+    routing::Target,
 };
 
-impl Broker {
+impl Reads {
+    /// Needs no guard against a change of owner: the stream fetches from the new one regardless.
+    pub(crate) async fn fetch_from(
+        &self,
+        ctx: &RequestContext,
+        target: &Target,
+        request: FetchRequest,
+    ) -> Result<Vec<FetchedPartition>, RequestError> {
+        match target {
+            Target::Local => self.fetch(ctx, request).await.map(|response| response.partitions),
+            Target::Remote(address) => self.router.peers().fetch(ctx, address, request).await,
+        }
+    }
+
     /// Looks up one offset in each of `partitions`. A time after the last record gives the end offset.
     ///
     /// # Errors
@@ -29,7 +41,7 @@ impl Broker {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Topic(topic))?;
             RequestError::check_count("partitions", partitions.len(), 0, limits::MAX_LIST_OFFSETS)?;
-            let topic = self.client_topic(topic)?;
+            let topic = self.metadata.client_topic(topic)?;
             let queries = partitions.iter().map(|index| Ok((topic.partition(*index)?, spec)));
             Ok(self.partition_offsets(ctx, &queries.collect::<Result<Vec<_>, RequestError>>()?).await)
         })
@@ -49,7 +61,7 @@ impl Broker {
     ) -> BoxFuture<'a, Result<FetchedPartition, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Topic(topic))?;
-            let id = self.client_topic(topic)?.partition(partition)?;
+            let id = self.metadata.client_topic(topic)?.partition(partition)?;
             let (topic, topic_id) = (topic.to_owned(), Some(id.topic));
             let partitions = vec![FetchPartition {
                 topic,
@@ -60,15 +72,14 @@ impl Broker {
                 ..FetchPartition::default()
             }];
             let request = FetchRequest { partitions, max_bytes, decode: true, ..FetchRequest::default() };
-            let found = match Target::owner(self, id) {
+            let found = match self.router.owner_of(id) {
                 None => {
                     return Err(RequestError::new(
                         ErrorCode::NoOwner,
                         "the partition has no owner right now",
                     ));
                 }
-                Some(Target::Local) => self.fetch(ctx, request).await?.partitions,
-                Some(Target::Remote(address)) => self.peers.fetch(ctx, &address, request).await?,
+                Some(target) => self.fetch_from(ctx, &target, request).await?,
             };
             let mut found = found
                 .into_iter()

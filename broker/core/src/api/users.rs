@@ -1,0 +1,77 @@
+//! The arguments and results of the operations on users.
+
+use tidemill_types::{
+    Claim,
+    user::{Grant, Identity, Quotas, Secret, UserName, UserRecord},
+};
+
+/// The desired state of a user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserSpec {
+    /// Its name.
+    pub name: UserName,
+    /// The outside identities that authenticate as this user.
+    pub identities: Vec<Identity>,
+    /// What it may do.
+    pub grants: Vec<Grant>,
+    /// Its quotas.
+    pub quotas: Quotas,
+    /// The Kubernetes object that manages it.
+    pub claim: Option<Claim>,
+}
+
+/// A user without its secrets.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserInfo {
+    /// Its state.
+    pub spec: UserSpec,
+    /// The public name of its generated credential.
+    pub credential_id: Option<String>,
+}
+
+/// What to do with a user's generated credential.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CredentialAction {
+    /// Keep it.
+    Keep,
+    /// Generate one and revoke the previous one.
+    Generate,
+    /// Revoke it.
+    Remove,
+}
+
+/// Whether a user must exist before a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precondition<'a> {
+    /// It may or may not.
+    None,
+    /// It must not.
+    Absent,
+    /// It must.
+    Present,
+    /// It must, and be in this state.
+    Unchanged(&'a UserInfo),
+}
+
+/// The result of [`Users::apply_user`](crate::Users::apply_user).
+#[derive(Clone, Debug)]
+pub struct AppliedUser {
+    /// The user after the change.
+    pub user: UserInfo,
+    /// Whether it is new.
+    pub created: bool,
+    /// Whether anything was stored.
+    pub changed: bool,
+    /// The generated token and SQS secret key.
+    pub secrets: Option<(Secret<String>, Secret<String>)>,
+}
+
+impl From<UserRecord> for UserInfo {
+    fn from(user: UserRecord) -> Self {
+        let UserRecord { name, identities, grants, quotas, claim, credential, .. } = user;
+        Self {
+            spec: UserSpec { name, identities, grants, quotas, claim },
+            credential_id: credential.map(|c| c.id),
+        }
+    }
+}

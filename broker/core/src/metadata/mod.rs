@@ -1,0 +1,71 @@
+//! The cluster's metadata: this broker's mirror of it, and requests to the quorum.
+
+mod brokers;
+mod internal;
+mod requests;
+mod topic_ids;
+mod topics;
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_meta_client::{MetaClient, MetaMirror};
+use tidemill_types::meta::ControlQuery;
+
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError, node::Node};
+
+pub(crate) use self::{
+    brokers::live_owner,
+    topics::{Topic, name_of},
+};
+
+/// How long a request waits for the quorum to confirm that a topic does not exist.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Looks up topics and brokers, and sends queries and commands to the metadata quorum.
+pub struct Metadata {
+    node: Arc<Node>,
+    client: MetaClient,
+    mirror: MetaMirror,
+}
+
+impl Metadata {
+    pub(crate) fn new(node: Arc<Node>, client: MetaClient) -> Self {
+        Self { mirror: client.view(), client, node }
+    }
+
+    pub(crate) fn client(&self) -> &MetaClient {
+        &self.client
+    }
+
+    /// It may lag behind the quorum.
+    pub(crate) fn mirror(&self) -> &MetaMirror {
+        &self.mirror
+    }
+
+    /// Waits until this broker knows every metadata change that was made before the call.
+    pub(crate) async fn refresh_metadata(&self, ctx: &RequestContext) -> Result<(), RequestError> {
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(REFRESH_TIMEOUT));
+        // Any linearizable read returns the current revision, and this is the cheapest.
+        let (_, revision) = self.control_query(&ctx, "read the metadata", ControlQuery::Operator).await?;
+        let behind = |_| RequestError::not_ready("its metadata is out of date");
+        ctx.deadline.bound(self.mirror.at_least(revision)).await.map_err(behind)
+    }
+
+    /// Waits until `condition` holds for the mirror. Returns false if the wait ends first.
+    pub(crate) async fn wait_until(&self, deadline: Deadline, condition: impl Fn() -> bool) -> bool {
+        let mut view = self.mirror.changed();
+        let wait = async {
+            loop {
+                view.mark_unchanged();
+                if condition() {
+                    return true;
+                }
+                tokio::select! {
+                    r = view.changed() => if r.is_err() { return false },
+                    () = self.node.stopping().cancelled() => return false,
+                }
+            }
+        };
+        deadline.bound(wait).await.unwrap_or(false)
+    }
+}

@@ -1,0 +1,154 @@
+//! Looks topics up in this broker's mirror of the metadata.
+
+use std::{num::NonZeroU32, sync::Arc};
+
+use tidemill_types::{ErrorCode, PartitionId, TopicId, TopicName, TopicRecord};
+
+use super::Metadata;
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    names::{topic_name, user_topic_name},
+};
+
+/// What a produce or fetch needs to know of a topic.
+#[derive(Clone, Debug)]
+pub(crate) struct Topic {
+    pub(crate) id: TopicId,
+    pub(crate) name: Arc<str>,
+    /// Number of partitions.
+    pub(crate) count: NonZeroU32,
+    /// Largest batch, bytes.
+    pub(crate) max_batch: usize,
+    /// It is compacted: every record needs a key.
+    pub(crate) compacted: bool,
+    /// The broker's time replaces the timestamps of its records.
+    pub(crate) stamps: bool,
+    /// Its records go by time, size or order.
+    pub(crate) deletes: bool,
+}
+
+impl Topic {
+    fn of(t: &TopicRecord, metadata: &Metadata) -> Self {
+        let max = t.config.max_message_bytes.unwrap_or(metadata.node.config().max_message_bytes);
+        Self {
+            id: t.id,
+            name: t.name.as_str().into(),
+            count: NonZeroU32::new(t.partitions).unwrap_or(NonZeroU32::MIN),
+            compacted: t.config.cleanup.policy.compacts(),
+            stamps: t.config.settings.get("message.timestamp.type") == Some("LogAppendTime"),
+            deletes: t.config.cleanup.policy.deletes(),
+            max_batch: usize::try_from(max).unwrap_or(usize::MAX).min(crate::limits::MAX_PRODUCE_BYTES),
+        }
+    }
+
+    /// Checks that this is the topic that the client means, so that no offset, epoch or sequence number is applied to another one.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC` if the topic was re-created, `NOT_READY` if this broker has not seen that yet.
+    pub(crate) fn with_id(self, expected: Option<TopicId>) -> Result<Self, RequestError> {
+        let name = &self.name;
+        match expected {
+            Some(id) if id < self.id => {
+                let why =
+                    format!("topic {name} was deleted and re-created: topic_id is {}, not {id}", self.id);
+                Err(RequestError::new(ErrorCode::UnknownTopic, why))
+            }
+            Some(id) if id > self.id => {
+                Err(RequestError::not_ready(&format!("it has not seen topic {name} with topic_id {id} yet")))
+            }
+            _ => Ok(self),
+        }
+    }
+
+    /// The ids of all its partitions.
+    pub(crate) fn partitions(&self) -> impl Iterator<Item = PartitionId> + use<> {
+        let topic = self.id;
+        (0..self.count.get()).map(move |index| PartitionId { topic, index })
+    }
+
+    /// The id of one of its partitions.
+    ///
+    /// # Errors
+    /// `UNKNOWN_PARTITION` with the allowed range.
+    pub(crate) fn partition(&self, index: u32) -> Result<PartitionId, RequestError> {
+        if index < self.count.get() {
+            Ok(PartitionId { topic: self.id, index })
+        } else {
+            Err(RequestError::unknown_partition(&self.name, index, self.count.get()))
+        }
+    }
+}
+
+impl Metadata {
+    /// The name of a topic, also of one that is being deleted.
+    #[must_use]
+    pub fn topic_name_of(&self, id: TopicId) -> Option<String> {
+        self.mirror.table().topic(id).map(|t| t.name.to_string())
+    }
+
+    /// The id of the topic that has this name now.
+    #[must_use]
+    pub fn topic_id_of(&self, name: &str) -> Option<TopicId> {
+        let name = TopicName::new(name).ok()?;
+        self.mirror.table().topic_by_name(&name).map(|t| t.id)
+    }
+
+    /// The name of a topic that still exists.
+    pub(crate) fn live_topic_name(&self, id: TopicId) -> Option<String> {
+        self.mirror.table().topic(id).filter(|t| !t.deleting).map(|t| t.name.to_string())
+    }
+
+    /// A topic by name, from the view, to be written or read.
+    ///
+    /// # Errors
+    /// `INVALID_TOPIC_NAME`, `UNKNOWN_TOPIC`, `TOPIC_TOMBSTONED`.
+    pub(crate) fn topic(&self, name: &str) -> Result<Topic, RequestError> {
+        let topic = self.any_topic(name)?;
+        if self.mirror.table().is_tombstone(topic.id) {
+            return Err(RequestError::tombstoned(name));
+        }
+        Ok(topic)
+    }
+
+    /// A topic by name, from the view, tombstones included: to be looked at.
+    ///
+    /// # Errors
+    /// `INVALID_TOPIC_NAME`, `UNKNOWN_TOPIC`.
+    pub(crate) fn any_topic(&self, name: &str) -> Result<Topic, RequestError> {
+        let valid = topic_name(name)?;
+        let table = self.mirror.table();
+        table
+            .topic_by_name(&valid)
+            .map(|t| Topic::of(t, self))
+            .ok_or_else(|| RequestError::unknown_topic(name))
+    }
+
+    /// A topic that clients may write to: not one of the system's.
+    ///
+    /// # Errors
+    /// As [`Self::topic`]; `INVALID_TOPIC_NAME` for an internal topic.
+    pub(crate) fn client_topic(&self, name: &str) -> Result<Topic, RequestError> {
+        user_topic_name("topic", name)?;
+        self.topic(name)
+    }
+
+    /// A topic by name, even if it was created through another broker a moment ago. `field` names it in an error.
+    pub(crate) async fn existing_topic(
+        &self,
+        ctx: &RequestContext,
+        field: &str,
+        name: &str,
+    ) -> Result<Topic, RequestError> {
+        if let Ok(topic) = self.topic(name) {
+            return Ok(topic);
+        }
+        self.refresh_metadata(ctx).await?;
+        self.topic(name).map_err(|e| e.with_field(field, "an existing topic"))
+    }
+}
+
+/// `topic/index`, for messages.
+pub(crate) fn name_of(topic: &Topic, id: PartitionId) -> String {
+    format!("{}/{}", topic.name, id.index)
+}

@@ -1,0 +1,81 @@
+//! What every part of a broker knows about the broker itself.
+
+use std::sync::Arc;
+
+use tidemill_runtime::Clock;
+use tidemill_types::{ClusterId, ErrorCode, MemberId};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    config::BrokerConfig,
+    error::{RequestError, quoted},
+    identity::member_id,
+    metrics::BrokerMetrics,
+};
+
+/// The broker's identity, configuration, clock and metrics. It refers to no other part.
+pub struct Node {
+    config: BrokerConfig,
+    cluster: ClusterId,
+    member: MemberId,
+    clock: Arc<dyn Clock>,
+    metrics: BrokerMetrics,
+    stopping: CancellationToken,
+}
+
+impl Node {
+    pub(crate) fn new(
+        config: BrokerConfig,
+        cluster: ClusterId,
+        clock: Arc<dyn Clock>,
+        metrics: BrokerMetrics,
+        stopping: CancellationToken,
+    ) -> Self {
+        Self { member: member_id(cluster, &config.name), config, cluster, clock, metrics, stopping }
+    }
+
+    /// The id of the cluster.
+    #[must_use]
+    pub fn cluster_id(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// Checks the cluster id that a client names. A stale address may have led it to a broker of another cluster.
+    ///
+    /// # Errors
+    /// `WRONG_CLUSTER`.
+    pub fn check_cluster(&self, expected: &str) -> Result<(), RequestError> {
+        let mut own = uuid::Uuid::encode_buffer();
+        if self.cluster.0.hyphenated().encode_lower(&mut own).eq_ignore_ascii_case(expected) {
+            return Ok(());
+        }
+        let why = format!(
+            "the request is for cluster {}, but this broker belongs to {}",
+            quoted(expected),
+            self.cluster
+        );
+        Err(RequestError::new(ErrorCode::WrongCluster, why))
+    }
+
+    pub(crate) fn config(&self) -> &BrokerConfig {
+        &self.config
+    }
+
+    /// This broker's id in the quorum.
+    pub(crate) fn member(&self) -> MemberId {
+        self.member
+    }
+
+    pub(crate) fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
+    }
+
+    pub(crate) fn metrics(&self) -> &BrokerMetrics {
+        &self.metrics
+    }
+
+    /// Cancelled once all partitions are handed over. Long polls and streams then end.
+    pub(crate) fn stopping(&self) -> &CancellationToken {
+        &self.stopping
+    }
+}

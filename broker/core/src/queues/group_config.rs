@@ -1,0 +1,89 @@
+//! Configures, declares and deletes groups of every mode. A group's configuration may define a queue, so each of these
+//! operations also applies the rules of queues.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_group::Declare;
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Version};
+
+use super::Queues;
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::GroupSpec,
+    error::RequestError,
+};
+
+impl Queues {
+    /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
+    /// removal. With `version`, it succeeds only if that is the current one.
+    ///
+    /// # Errors
+    /// `CONFLICT`, an invalid setting or a change of mode, or `UNKNOWN_GROUP` if there is nothing to remove.
+    pub fn configure_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        config: Option<GroupConfig>,
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+            if let Some(config) = &config {
+                self.check_group_config(ctx, &name, config).await?;
+            }
+            self.groups.store_group_config(ctx, name, version, config).await
+        })
+    }
+
+    /// Claims a group and applies its desired state. Returns the version of its configuration and whether anything changed.
+    ///
+    /// # Errors
+    /// Another claim holds the group, or another broker coordinates it.
+    pub fn declare_group<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        spec: GroupSpec,
+    ) -> BoxFuture<'a, Result<(Version, bool), RequestError>> {
+        Box::pin(async move {
+            let GroupSpec { group, claim, from_uid, topics, config } = spec;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            for topic in &topics {
+                authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
+            }
+            self.check_group_config(ctx, &group, &config).await?;
+            let declare =
+                Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
+            let declared = self.groups.claim_group(ctx, declare).await?;
+            let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
+            let (version, configured) = self.groups.merge_group_config(ctx, &group, config).await?;
+            self.fix_declared_start(ctx, &group, queue_start).await?;
+            Ok((version, declared || configured))
+        })
+    }
+
+    /// Deletes a group's offsets and then its configuration. It also deletes a group that has only a configuration left.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, the group has members or a claim or is a queue with its own topic, or another broker coordinates it.
+    pub fn delete_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            let deleted = self.groups.delete_group_state(ctx, group).await;
+            if deleted.as_ref().is_err_and(|e| e.code() != ErrorCode::UnknownGroup) {
+                return deleted;
+            }
+            match self.groups.group_config(ctx, group).await? {
+                Some(record) => {
+                    self.check_group_deletion(record)?;
+                    self.groups.remove_group_config(ctx, group).await
+                }
+                None => deleted,
+            }
+        })
+    }
+}

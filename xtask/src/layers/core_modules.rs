@@ -1,0 +1,141 @@
+//! The rule inside the broker's core: a top-level module imports only the modules before it in [`ORDER`].
+
+use std::{collections::BTreeSet, fs};
+
+use anyhow::Context;
+
+use super::imports;
+use crate::workspace::Workspace;
+
+const SOURCES: &str = "broker/core/src/";
+const TABLE: &str = "xtask/src/layers/core_modules.rs";
+
+/// The top-level modules of the core, lowest first.
+const ORDER: &[&str] = &[
+    // Types and rules that all parts use.
+    "limits",
+    "deadline",
+    "stop",
+    "budget",
+    "identity",
+    "error",
+    "names",
+    "config",
+    "topic_settings",
+    "topic_config",
+    "access",
+    "listener_config",
+    "response_memory",
+    "api",
+    "metrics",
+    "peers",
+    "quorum",
+    // The parts, and what runs their coordinators.
+    "node",
+    "memory",
+    "metadata",
+    "users",
+    "listeners",
+    "producer_ids",
+    "ownership",
+    "routing",
+    "coordinator",
+    "fetch",
+    "groups",
+    "transactions",
+    "produce",
+    "messages",
+    "admin",
+    "control",
+    "queues",
+    "bucket",
+    // What assembles the parts and serves them.
+    "broker",
+    "lifecycle",
+    "fronts",
+];
+
+/// Describes each violation.
+pub(super) fn check(workspace: &Workspace) -> anyhow::Result<Vec<String>> {
+    let mut files = Vec::new();
+    for file in workspace.files()? {
+        if let Some(path) = file.strip_prefix(SOURCES).and_then(|path| path.strip_suffix(".rs")) {
+            let source = fs::read_to_string(workspace.root().join(&file))
+                .with_context(|| format!("cannot read {file}"))?;
+            files.push((path.to_owned(), source));
+        }
+    }
+    Ok(violations(ORDER, &files))
+}
+
+/// `files` has each file's path below [`SOURCES`] without its extension, and its text.
+fn violations(order: &[&str], files: &[(String, String)]) -> Vec<String> {
+    let rank = |module: &str| order.iter().position(|listed| *listed == module);
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    for (path, source) in files.iter().filter(|(path, _)| path != "lib") {
+        let module = path.split_once('/').map_or(path.as_str(), |(folder, _)| folder);
+        let is_new = seen.insert(module);
+        let Some(own) = rank(module) else {
+            if is_new {
+                found.push(format!("module `{module}` of the broker's core is missing from {TABLE}"));
+            }
+            continue;
+        };
+        let depth = path.trim_end_matches("/mod").split('/').count();
+        for name in imports::from_root(source, depth) {
+            let why = match rank(name) {
+                Some(other) if other <= own => continue,
+                Some(_) => format!("it comes after `{module}` in {TABLE}"),
+                None => format!("name the module that defines it, and list that module in {TABLE}"),
+            };
+            found.push(format!("{SOURCES}{path}.rs may not use `crate::{name}`: {why}"));
+        }
+    }
+    let absent = order.iter().filter(|module| !seen.contains(**module));
+    found.extend(absent.map(|module| format!("{TABLE} lists `{module}`, which is not in {SOURCES}")));
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks `files` in a core that also has the modules `low` and `high`.
+    fn check_files(files: &[(&str, &str)]) -> Vec<String> {
+        let all = [("low/mod", ""), ("high", "")].into_iter().chain(files.iter().copied());
+        let all: Vec<_> = all.map(|(path, source)| (path.to_owned(), source.to_owned())).collect();
+        violations(&["low", "high"], &all)
+    }
+
+    #[test]
+    fn a_module_may_use_itself_and_lower_modules() {
+        let files = [
+            ("high/a", "use crate::{high::B, low::C};"),
+            ("low/b", "use super::c;"),
+            ("lib", "use crate::high;"),
+        ];
+        assert_eq!(check_files(&files), Vec::<String>::new());
+    }
+
+    #[test]
+    fn an_upward_import_is_a_violation() {
+        for file in [("low/a", "use crate::{low::A, high::B};"), ("low/mod", "use super::high::B;")] {
+            let found = check_files(&[file]);
+            assert!(found.len() == 1 && found[0].contains("may not use `crate::high`"), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_re_export_of_the_root_cannot_hide_an_import() {
+        let found = check_files(&[("low/a", "use crate::Broker;")]);
+        assert!(found.len() == 1 && found[0].contains("may not use `crate::Broker`"), "{found:?}");
+    }
+
+    #[test]
+    fn the_table_lists_exactly_the_modules_that_exist() {
+        let found = check_files(&[("new/mod", ""), ("new/a", "")]);
+        assert!(found.len() == 1 && found[0].contains("`new` of the broker's core is missing"), "{found:?}");
+        let found = violations(&["gone"], &[]);
+        assert!(found.len() == 1 && found[0].contains("lists `gone`"), "{found:?}");
+    }
+}
