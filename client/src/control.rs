@@ -133,6 +133,7 @@ impl TopicEvents {
     ///
     /// # Errors
     /// The stream broke: watch again from the last event's revision.
+    #[expect(clippy::should_implement_trait, reason = "it returns a future, and the name is public API")]
     pub fn next(&mut self) -> BoxFuture<'_, Result<Option<v1::TopicEvent>, ClientError>> {
         Box::pin(async move {
             match self.stream.message().await {

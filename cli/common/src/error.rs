@@ -4,7 +4,7 @@ use std::{fmt, io, path::Path};
 
 use tidemill_types::{ErrorCode, StatusClass, text::escape};
 
-/// Exit codes; stable. Which failure has which: [`exit_of`].
+/// Exit codes; stable. `docs/errors` lists which failure has which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Exit {
