@@ -1,4 +1,4 @@
-//! The project's own commands, one per module. `cargo xtask test` runs every check and every test.
+//! The project's own commands, one per module. `cargo xtask test --all` runs every check and every test.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
