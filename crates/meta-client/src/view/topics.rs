@@ -81,6 +81,7 @@ impl TopicsWatch {
     ///
     /// # Errors
     /// [`MetaError::Unavailable`] when the stream broke or fell silent, [`MetaError::Malformed`].
+    #[expect(clippy::should_implement_trait, reason = "it returns a future")]
     pub fn next(&mut self) -> BoxFuture<'_, Result<TopicsEvent, MetaError>> {
         Box::pin(async move {
             loop {
