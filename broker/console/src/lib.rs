@@ -16,7 +16,7 @@ use axum::{
     response::Redirect,
     routing::{any, get},
 };
-use tidemill_broker_core::{BrokerSlot, ConsoleMode, Front};
+use tidemill_broker_core::{BrokerSlot, ConsoleMode, Front, listener::Listener};
 use tidemill_runtime::{
     Metrics,
     net::{ConnectionInfo, tls::Peer},
@@ -31,6 +31,7 @@ struct Attached {
     name: String,
     mode: ConsoleMode,
     slot: BrokerSlot,
+    listener: Arc<Listener>,
     metrics: Metrics,
 }
 
@@ -40,7 +41,16 @@ impl Console {
     pub fn front(&self, name: String, mode: ConsoleMode) -> Front {
         let console = self.clone();
         Front::new("console", move |context| async move {
-            console.0.get_or_init(|| Attached { name, mode, slot: context.slot, metrics: context.metrics });
+            console.0.get_or_init(|| {
+                let listener = Listener::new(api::policy(), &context);
+                Attached {
+                    name,
+                    mode,
+                    slot: context.slot.clone(),
+                    listener,
+                    metrics: context.metrics.clone(),
+                }
+            });
             context.tokens.close_server.cancelled().await;
         })
     }

@@ -4,7 +4,7 @@ use futures::{FutureExt, future::BoxFuture};
 use tidemill_runtime::{Metrics, Supervisor};
 use tokio_util::task::TaskTracker;
 
-use crate::{broker::BrokerSlot, lifecycle::Frontend, stop::StopTokens};
+use crate::{broker::BrokerSlot, lifecycle::Frontend, metrics::listeners::ListenerMetrics, stop::StopTokens};
 
 /// What a [`Front`] gets from the broker that it serves.
 #[derive(Clone)]
@@ -15,6 +15,16 @@ pub struct FrontContext {
     pub tokens: StopTokens,
     /// The registry of the process.
     pub metrics: Metrics,
+    pub(crate) listener_metrics: ListenerMetrics,
+}
+
+impl FrontContext {
+    /// The context for the fronts of the broker `member`. It registers the metrics of their listeners.
+    #[must_use]
+    pub fn new(member: &str, slot: BrokerSlot, tokens: StopTokens, metrics: Metrics) -> Self {
+        let listener_metrics = ListenerMetrics::register(&metrics, member);
+        Self { slot, tokens, metrics, listener_metrics }
+    }
 }
 
 /// A server for another protocol on the same [`Broker`](crate::Broker) as the primary front.

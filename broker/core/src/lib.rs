@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! fronts          decode requests, pass credentials on, translate errors
+//! listener        accepts connections, authenticates and meters requests
 //!    │  RequestContext and the types in `api`
 //! Broker          assembles the parts and hands them out
 //!    ├── Queues, Messages, Admin, Control, Offload, Users
@@ -16,8 +17,8 @@
 //! modules point one way, in the order that `cargo xtask layers` checks, so no part knows [`Broker`].
 //!
 //! An operation is a method of a part, as in `broker.groups().commit_offsets(ctx, request)`. It takes a [`RequestContext`] and
-//! domain types, authorizes the request, and returns domain types or a [`RequestError`]. A few lookups in memory, such as
-//! [`Metadata::topic_name_of`], take no context. A front holds no domain rule. [`Lifecycle`] creates the [`Broker`] once the
+//! domain types, authorizes the request, and returns domain types or a [`RequestError`]. A front gets the context
+//! from the [`listener`] layer, and holds no domain rule. [`Lifecycle`] creates the [`Broker`] once the
 //! metadata quorum is reachable.
 
 mod access;
@@ -37,6 +38,7 @@ mod groups;
 mod identity;
 mod lifecycle;
 pub mod limits;
+pub mod listener;
 mod listener_config;
 mod listeners;
 mod memory;
@@ -60,8 +62,8 @@ mod transactions;
 mod users;
 
 pub use access::{
-    Access, ConnectionPermit, Credentials, Listener, Method, Patience, Pause, Principal, Profile, Quota,
-    RequestContext, ScramExchange,
+    Access, Credentials, ListenerName, Method, Patience, Pause, Principal, Profile, RequestContext,
+    ScramExchange,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
 pub use admin::Admin;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 use tidemill_types::Endpoint;
 
 use crate::{
-    access::Listener,
+    access::ListenerName,
     config::{BrokerConfig, ConfigError, parse_endpoint},
 };
 
@@ -14,9 +14,9 @@ impl BrokerConfig {
     pub(crate) fn listener_addresses(&self) -> Result<BTreeMap<String, Endpoint>, ConfigError> {
         let mut addresses = BTreeMap::new();
         for (listener, key, listen, advertise) in [
-            (Listener::ADVERTISED, "kafka-advertise", self.kafka_listen, &self.kafka_advertise),
+            (ListenerName::ADVERTISED, "kafka-advertise", self.kafka_listen, &self.kafka_advertise),
             (
-                Listener::ADVERTISED_EXTERNAL,
+                ListenerName::ADVERTISED_EXTERNAL,
                 "kafka-external-advertise",
                 self.kafka_external_listen,
                 &self.kafka_external_advertise,

@@ -17,7 +17,7 @@ use tokio::{sync::Mutex, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    access::{Listener, RequestContext},
+    access::{ListenerName, RequestContext},
     deadline::Deadline,
     error::RequestError,
     metadata::Metadata,
@@ -135,7 +135,7 @@ impl Directory {
     }
 
     /// Also returns whether every live broker has a current record.
-    fn addresses_in(&self, cache: &Cache, listener: Listener) -> (Vec<ListenerAddress>, bool) {
+    fn addresses_in(&self, cache: &Cache, listener: ListenerName) -> (Vec<ListenerAddress>, bool) {
         let (mut addresses, mut is_complete) = (Vec::new(), true);
         for member in
             self.metadata.mirror().table().members_of(MemberRole::Broker).filter(|m| m.session.is_some())

@@ -44,7 +44,7 @@ impl Memory {
     ///
     /// # Errors
     /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline.
-    pub async fn reserve_request(
+    pub(crate) async fn reserve_request(
         &self,
         ctx: &RequestContext,
         bytes: usize,
@@ -55,7 +55,7 @@ impl Memory {
     /// Reserves memory for a response that a front builds. The caller must hold no other [`ResponseCharge`].
     ///
     /// # Errors
-    /// As [`Self::reserve_request`].
+    /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline.
     pub async fn reserve_response(
         &self,
         ctx: &RequestContext,

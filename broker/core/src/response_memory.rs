@@ -99,11 +99,11 @@ impl ResponseMemory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{access::Listener, deadline::Deadline};
+    use crate::{access::ListenerName, deadline::Deadline};
 
     fn client() -> (RequestContext, CancellationToken) {
         let token = CancellationToken::new();
-        let ctx = RequestContext::anonymous(Listener::PRIMARY, Deadline::NONE);
+        let ctx = RequestContext::anonymous(ListenerName::PRIMARY, Deadline::NONE);
         (RequestContext { disconnect: Some(token.clone()), ..ctx }, token)
     }
 

@@ -1,20 +1,18 @@
-//! Builds the core's request context from a gRPC request.
+//! The core's request context of a gRPC request, and the metadata that goes into it.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use http::{Extensions, HeaderMap};
-use tidemill_broker_core::{Deadline, Listener, RequestContext, RequestError, quoted};
-use tidemill_runtime::net::Disconnect;
+use http::HeaderMap;
+use tidemill_broker_core::{Deadline, RequestContext, RequestError, quoted};
+use tidemill_types::ErrorCode;
 use tonic::{Request, Status};
 
-use crate::{authentication::Connection, convert::error::status};
+use crate::convert::error::status;
 
 /// Metadata on a request from another broker, which must not be forwarded again.
 pub(crate) const FORWARDED: &str = "tidemill-asked";
 /// Metadata on a request from another broker: the name of the principal that it has authenticated.
 pub(crate) const PRINCIPAL: &str = "tidemill-principal";
-/// The longest method name in the audit log, in bytes.
-const MAX_OPERATION: usize = 100;
 /// Metadata with a Kubernetes operator's epoch, in decimal.
 const OPERATOR_EPOCH: &str = "tidemill-operator-epoch";
 /// The broker responds this much before the caller's deadline, so that the caller still learns the outcome.
@@ -22,34 +20,10 @@ const MARGIN: Duration = Duration::from_millis(20);
 /// A longer timeout counts as none.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
-/// A request extension: the method's name for the audit log.
-#[derive(Clone)]
-pub(crate) struct Operation(Arc<str>);
-
-impl Operation {
-    pub(crate) fn of(path: &str) -> Self {
-        let name = path.trim_start_matches('/');
-        Self(name[..name.floor_char_boundary(MAX_OPERATION)].into())
-    }
-}
-
-/// The context of a request.
-pub(crate) fn of<T>(request: &Request<T>) -> RequestContext {
-    of_parts(request.metadata().as_ref(), request.extensions())
-}
-
-/// The context of a request that is not decoded yet.
-pub(crate) fn of_parts(headers: &HeaderMap, extensions: &Extensions) -> RequestContext {
-    // The server's outer layers store the deadline and the principal when the headers arrive.
-    let deadline = extensions.get().copied().unwrap_or_else(|| deadline(headers));
-    RequestContext {
-        principal: extensions.get().cloned().unwrap_or_default(),
-        operation: extensions.get::<Operation>().map(|operation| operation.0.clone()),
-        remote: extensions.get::<Arc<Connection>>().and_then(|connection| connection.info.remote_addr),
-        disconnect: extensions.get::<Disconnect>().map(|d| d.0.clone()),
-        forwarded: headers.contains_key(FORWARDED),
-        ..RequestContext::anonymous(Listener::PRIMARY, deadline)
-    }
+/// The context of a request. The server's outermost layer stores it when it admits the request.
+pub(crate) fn of<T>(request: &Request<T>) -> Result<RequestContext, Status> {
+    let missing = || status(RequestError::new(ErrorCode::Internal, "the request was not admitted"));
+    request.extensions().get().cloned().ok_or_else(missing)
 }
 
 /// The context of an administrative request, which may carry an operator epoch.
@@ -58,7 +32,9 @@ pub(crate) fn of_admin<T>(request: &Request<T>) -> Result<RequestContext, Status
         text.parse().map_err(|_| status(RequestError::invalid(OPERATOR_EPOCH, quoted(text), "a number")))
     };
     let epoch = request.metadata().get(OPERATOR_EPOCH).map(|value| parse(value.to_str().unwrap_or_default()));
-    Ok(RequestContext { operator_epoch: epoch.transpose()?, ..of(request) })
+    let mut ctx = of(request)?;
+    ctx.operator_epoch = epoch.transpose()?;
+    Ok(ctx)
 }
 
 /// The deadline of a request whose headers have just arrived. A `grpc-timeout` that does not parse counts as none.
@@ -102,10 +78,10 @@ mod tests {
 
     #[tokio::test]
     async fn an_expired_one_has_passed() {
-        let mut r = Request::new(());
-        assert_eq!(of(&r).deadline.remaining(), None);
-        r.metadata_mut().insert("grpc-timeout", "0n".parse().unwrap());
-        let d = of(&r).deadline;
+        let mut headers = HeaderMap::new();
+        assert_eq!(deadline(&headers).remaining(), None);
+        headers.insert("grpc-timeout", "0n".parse().unwrap());
+        let d = deadline(&headers);
         assert!(d.passed());
         assert!(d.bound(std::future::pending::<()>()).await.is_err());
     }

@@ -74,14 +74,13 @@ pub fn start_with_fronts<'a>(
 ) -> BoxFuture<'a, Result<BrokerHandle, BrokerError>> {
     Box::pin(async move {
         config.check()?;
-        let listener = net::bind("broker", config.listen).await?.with_tls(net::tls::Protocol::Broker);
+        let listener = net::bind("broker", config.listen).await?;
         let addr = listener.local_addr();
-        let tasks = supervisor.child();
+        let (name, tasks) = (config.name.clone(), supervisor.child());
         let lifecycle = Lifecycle::new(config, addr, clock, Arc::new(GrpcPeers::default()), tasks.clone())?;
         let tokens = lifecycle.tokens();
-        let server = server::start(&lifecycle.slot(), listener, tokens.close_server.clone(), &tasks).await?;
-        let context =
-            FrontContext { slot: lifecycle.slot(), tokens: tokens.clone(), metrics: metrics.clone() };
+        let context = FrontContext::new(&name, lifecycle.slot(), tokens.clone(), metrics.clone());
+        let server = server::start(&context, listener, &tasks).await?;
         let fronts = Fronts::start(server, fronts, &context, &tasks);
         // Under the caller's supervisor, which waits for it.
         supervisor.spawn("broker", lifecycle.start(fronts, metrics));

@@ -10,6 +10,7 @@ mod convert;
 mod error;
 mod handle;
 mod peers;
+mod policy;
 mod request_body;
 mod server;
 mod service;

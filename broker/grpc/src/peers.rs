@@ -104,7 +104,7 @@ impl GrpcPeers {
     ) -> Result<R, RequestError> {
         let mut request = Request::new(message);
         request.metadata_mut().insert(FORWARDED, MetadataValue::from_static("1"));
-        let principal = ctx.principal.name().parse().map_err(|e| unreachable(address, e))?;
+        let principal = ctx.principal().name().parse().map_err(|e| unreachable(address, e))?;
         request.metadata_mut().insert(PRINCIPAL, principal);
         if let Some(cluster) = self.cluster.get() {
             request.metadata_mut().insert(tidemill_proto::CLUSTER_ID, cluster.clone());

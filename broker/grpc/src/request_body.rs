@@ -13,10 +13,7 @@ use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use http_body::Frame;
 use parking_lot::Mutex;
-use tidemill_broker_core::{
-    Broker, BrokerSlot, Deadline, Listener, RequestCharge, RequestContext, RequestError,
-};
-use tidemill_runtime::net::Disconnect;
+use tidemill_broker_core::{BrokerSlot, Deadline, RequestCharge, RequestError, listener::SessionMemory};
 use tonic::{Status, body::Body};
 use tower::Service;
 
@@ -38,7 +35,7 @@ type Held = Mutex<Option<RequestCharge>>;
 
 /// The wrapped services.
 #[derive(Clone)]
-pub(crate) struct ChargedRequests<S>(pub(crate) S, pub(crate) BrokerSlot);
+pub(crate) struct ChargedRequests<S>(pub(crate) S, pub(crate) BrokerSlot, pub(crate) Arc<SessionMemory>);
 
 impl<S> Service<http::Request<Body>> for ChargedRequests<S>
 where
@@ -54,15 +51,13 @@ where
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         // The forwarding broker has charged the request. Two brokers must not wait for each other's memory.
-        let Some(broker) = self.1.get().ok().filter(|_| !request.headers().contains_key(context::FORWARDED))
-        else {
+        if self.1.get().is_err() || request.headers().contains_key(context::FORWARDED) {
             return self.0.call(request).boxed();
-        };
+        }
         let held = Arc::new(Held::default());
-        let disconnect = request.extensions().get::<Disconnect>().cloned();
         let request = request.map(|inner| {
-            let (broker, held) = (broker.clone(), Arc::downgrade(&held));
-            Body::new(ChargedBody { inner, broker, disconnect, held, stage: Stage::Prefix([0; PREFIX], 0) })
+            let (memory, held) = (self.2.clone(), Arc::downgrade(&held));
+            Body::new(ChargedBody { inner, memory, held, stage: Stage::Prefix([0; PREFIX], 0) })
         });
         self.0.call(request).inspect(move |_| drop(held)).boxed()
     }
@@ -80,8 +75,7 @@ enum Stage {
 
 struct ChargedBody {
     inner: Body,
-    broker: Arc<Broker>,
-    disconnect: Option<Disconnect>,
+    memory: Arc<SessionMemory>,
     held: Weak<Held>,
     stage: Stage,
 }
@@ -105,12 +99,8 @@ impl ChargedBody {
                 }
                 let (length, memory) = sizes(*prefix);
                 if memory > SMALL && length <= LARGEST && self.held.strong_count() > 0 {
-                    let (broker, disconnect) = (self.broker.clone(), self.disconnect.take().map(|d| d.0));
-                    let ctx = RequestContext {
-                        disconnect,
-                        ..RequestContext::anonymous(Listener::PRIMARY, Deadline::within(WAIT))
-                    };
-                    let charge = async move { broker.memory().reserve_request(&ctx, memory).await }.boxed();
+                    let (budget, deadline) = (self.memory.clone(), Deadline::within(WAIT));
+                    let charge = async move { budget.reserve_request(memory, deadline).await }.boxed();
                     let missing = length.saturating_sub(data.len() - taken);
                     self.stage = Stage::Waiting(charge, data, missing);
                     return None;

@@ -1,7 +1,7 @@
 //! The gRPC server: services, health, reflection, transport settings.
 
-use futures::{TryStreamExt, future::BoxFuture};
-use tidemill_broker_core::{BrokerSlot, Frontend};
+use futures::{FutureExt, future::BoxFuture};
+use tidemill_broker_core::{FrontContext, Frontend, listener::Listener};
 use tidemill_proto::{
     DESCRIPTORS,
     direct::{Answering, Receiving},
@@ -13,10 +13,7 @@ use tidemill_proto::{
         users_server::UsersServer,
     },
 };
-use tidemill_runtime::{
-    Supervisor,
-    net::{self, Listener},
-};
+use tidemill_runtime::{Supervisor, net};
 use tokio_util::sync::CancellationToken;
 use tonic::{codec::CompressionEncoding::Gzip, server::NamedService, service::Routes};
 use tonic_health::{
@@ -27,9 +24,10 @@ use tonic_health::{
 use tower::{Layer, util::MapResponseLayer};
 
 use crate::{
-    authentication::{Authenticated, Connection},
+    authentication::Authenticated,
     charged,
     error::BrokerError,
+    policy,
     request_body::ChargedRequests,
     service::{
         admin::AdminService,
@@ -44,7 +42,6 @@ use crate::{
         transactions::TransactionService,
         users::UsersService,
     },
-    throttle::Throttled,
     typed::TypedErrors,
 };
 
@@ -98,13 +95,13 @@ impl Frontend for Server {
     }
 }
 
-/// Serves on `listener` under `tasks`, until `close` is cancelled and every request has ended.
+/// Serves on `socket` under `tasks`, until the broker closes its servers and every request has ended.
 pub(crate) async fn start(
-    slot: &BrokerSlot,
-    listener: Listener,
-    close: CancellationToken,
+    context: &FrontContext,
+    socket: net::Listener,
     tasks: &Supervisor,
 ) -> Result<Server, BrokerError> {
+    let slot = context.slot.clone();
     let server = Server { health: HealthReporter::new(), closed: CancellationToken::new() };
     server.set_serving(false).await;
     let health = HealthServer::new(HealthService::from_health_reporter(server.health.clone()));
@@ -170,10 +167,12 @@ pub(crate) async fn start(
         .add_service(reflection_alpha);
     let services =
         TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
-    let services = Authenticated(Throttled(ChargedRequests(services, slot.clone())), slot.access().clone());
-    let access = slot.access().clone();
-    let incoming = listener.incoming().map_ok(move |socket| Connection::accept(socket, &access));
-    let serve = net::serve_clients(incoming, services, MAX_STREAMS, close.cancelled_owned());
+    let policy = policy::policy().map_err(|e| BrokerError::Reflection(e.to_string()))?;
+    let serve = Listener::new(policy, context).serve(socket, policy::TRANSPORT, move |session, socket| {
+        let charged = ChargedRequests(services.clone(), slot.clone(), session.memory().clone());
+        let draining = session.draining().clone();
+        net::serve_client(socket, Authenticated(charged, session), MAX_STREAMS, draining).boxed()
+    });
     let closed = server.closed.clone().drop_guard();
     tasks.spawn_until_stop("broker server", async move {
         serve.await;

@@ -4,15 +4,12 @@ use std::task::{Context, Poll};
 
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response};
-use tidemill_broker_core::{BrokerSlot, RequestError};
+use tidemill_broker_core::{BrokerSlot, RequestContext, RequestError};
 use tidemill_proto::CLUSTER_ID;
 use tonic::Status;
 use tower::{Layer, Service};
 
-use crate::{
-    context,
-    convert::error::{status, unreadable},
-};
+use crate::convert::error::{status, unreadable};
 
 /// Refuses calls whose deadline has passed or that are meant for another cluster, and replaces the status of a message that is above the size limit or none.
 #[derive(Clone)]
@@ -45,11 +42,9 @@ where
         self.0.poll_ready(cx)
     }
 
-    fn call(&mut self, mut request: Request<A>) -> Self::Future {
+    fn call(&mut self, request: Request<A>) -> Self::Future {
         // A call that comes too late goes no further: not even its body is waited for.
-        let deadline =
-            request.extensions().get().copied().unwrap_or_else(|| context::deadline(request.headers()));
-        if deadline.passed() {
+        if request.extensions().get::<RequestContext>().is_some_and(|ctx| ctx.deadline.passed()) {
             let late = status(RequestError::deadline_not_written()).into_http();
             return std::future::ready(Ok(late)).boxed();
         }
@@ -59,7 +54,6 @@ where
         {
             return std::future::ready(Ok(status(error).into_http())).boxed();
         }
-        request.extensions_mut().insert(deadline);
         let render = renderer(request.uri().path());
         let answer = self.0.call(request);
         async move {

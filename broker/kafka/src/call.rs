@@ -2,7 +2,10 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use tidemill_broker_core::{AuthMode, Broker, Deadline, Listener, RequestContext};
+use tidemill_broker_core::{
+    AuthMode, Broker, Deadline, RequestContext,
+    listener::{Meter, Operation},
+};
 use tidemill_kafka_wire::{ApiKey, RequestHeader};
 use tidemill_types::{
     ErrorCode,
@@ -24,11 +27,10 @@ const MAX_TIMEOUT_MS: i32 = 300_000;
 
 /// The configuration and the metrics of a listener.
 pub(crate) struct Settings {
-    pub(crate) listener: Listener,
     pub(crate) auto_create_topics: bool,
     pub(crate) auth: AuthMode,
-    /// The name of each API in the audit log.
-    pub(crate) operations: HashMap<ApiKey, Arc<str>>,
+    /// The listener's operation for each API.
+    pub(crate) operations: HashMap<ApiKey, Operation>,
     pub(crate) metrics: crate::metrics::ListenerMetrics,
     /// What its share sessions may still use.
     pub(crate) share_budget: Arc<Semaphore>,
@@ -41,6 +43,7 @@ pub(crate) struct Call {
     pub(crate) header: RequestHeader,
     /// It has no deadline until [`Self::started`] or [`Self::with_timeout`].
     pub(crate) ctx: RequestContext,
+    pub(crate) meter: Meter,
     /// The share sessions of its connection.
     pub(crate) share_sessions: Arc<Mutex<Sessions>>,
 }
@@ -84,6 +87,11 @@ impl Call {
         names::group(id).map_or(i32::MIN, |name| {
             crate::acl::authorized(wanted, &self.ctx, ResourceKind::Group, name.as_str())
         })
+    }
+
+    /// How many bytes of records the response may have, or `None` while the user is over its quota.
+    pub(crate) fn record_bytes(&self) -> Option<i32> {
+        self.meter.record_allowance().map(|bytes| bytes.try_into().unwrap_or(i32::MAX))
     }
 
     /// Starts the default timeout.

@@ -11,7 +11,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use tidemill_broker_core::{Broker, Deadline, FrontContext, RequestCharge, RequestContext, RequestError};
+use tidemill_broker_core::{
+    Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError,
+    listener::{Admitted, Operation, Session},
+};
 use tidemill_kafka_wire::{
     ApiKey, Code, DecodeError, Reader, RequestHeader, Wire,
     messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
@@ -22,13 +25,11 @@ use tokio::{
     sync::{Semaphore, mpsc},
     time::timeout,
 };
-use tokio_util::sync::CancellationToken;
 
 use crate::{
     call::{Call, Settings},
     dispatch::{self, Pending, Reply},
-    login::{self, Login},
-    throttle,
+    login::Login,
 };
 
 /// Largest produce request, in bytes. It is Kafka's default limit.
@@ -37,8 +38,6 @@ const MAX_PRODUCE_FRAME: usize = 100 << 20;
 const MAX_FRAME: usize = 8 << 20;
 /// Largest SASL message, and largest request before authentication, in bytes.
 const MAX_LOGIN_FRAME: usize = 32 << 10;
-/// All that a connection may send before it has authenticated, in bytes.
-const MAX_LOGIN_BYTES: usize = 64 << 10;
 /// API key, version, correlation id and the length of the client id.
 const MIN_FRAME: usize = 10;
 /// Requests of one connection that may wait for their responses.
@@ -54,12 +53,8 @@ const CHARGE_FROM: usize = 64 << 10;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time for a client to send the rest of a request, or to accept more of a response.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a new connection waits for the broker to publish its addresses.
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client that is silent for this long is taken not to use SASL. It is below the time that it has to authenticate.
 const CERTIFICATE_DELAY: Duration = Duration::from_secs(5);
-/// Time for the responses in flight once the credentials have expired or were revoked.
-const GRACE: Duration = Duration::from_secs(1);
 
 /// Why a connection is closed.
 #[derive(Debug, thiserror::Error)]
@@ -83,23 +78,24 @@ pub(crate) enum Closed {
 }
 
 struct Connection {
-    front: FrontContext,
+    session: Arc<Session>,
     settings: Arc<Settings>,
-    ctx: RequestContext,
 }
 
-pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontContext) {
-    let remote = socket.info().remote_addr;
-    let disconnect = CancellationToken::new();
-    let anonymous = RequestContext::anonymous(settings.listener, Deadline::NONE);
-    let ctx = RequestContext { remote, disconnect: Some(disconnect.clone()), ..anonymous };
-    let connection = Connection { front, settings, ctx };
-    match disconnect.run_until_cancelled(connection.run(socket)).await {
-        None | Some(Ok(())) => {}
-        Some(Err(error @ (Closed::Io(_) | Closed::Timeout(_) | Closed::Broker(_)))) => {
+pub(crate) async fn serve(
+    session: Arc<Session>,
+    socket: Restricted<Socket>,
+    settings: Arc<Settings>,
+    slot: BrokerSlot,
+) {
+    let remote = session.info().remote_addr;
+    let connection = Connection { session, settings };
+    match connection.run(socket, &slot).await {
+        Ok(()) => {}
+        Err(error @ (Closed::Io(_) | Closed::Timeout(_) | Closed::Broker(_))) => {
             tracing::debug!(?remote, %error, "closing a Kafka connection");
         }
-        Some(Err(error)) => {
+        Err(error) => {
             connection
                 .settings
                 .metrics
@@ -111,53 +107,45 @@ pub(crate) async fn serve(socket: Socket, settings: Arc<Settings>, front: FrontC
 }
 
 impl Connection {
-    async fn run(&self, socket: Socket) -> Result<(), Closed> {
-        let broker = self.front.slot.get()?.clone();
-        broker.listeners().listeners_advertised(Deadline::within(STARTUP_TIMEOUT)).await?;
-        let login = Login::new(&broker, self.front.slot.access(), socket.peer());
-        let (input, output) = tokio::io::split(Restricted::new(socket, MAX_LOGIN_BYTES, &login.admission));
+    async fn run(&self, socket: Restricted<Socket>, slot: &BrokerSlot) -> Result<(), Closed> {
+        let broker = slot.get()?.clone();
+        let login = Login::new(&broker, &self.session);
+        let (input, output) = tokio::io::split(socket);
         let (queue, responses) = mpsc::channel(MAX_IN_FLIGHT);
         // A stopping broker reads no more requests, but sends the responses that it owes.
-        let stop = self.front.tokens.stopping.child_token();
-        let principals = login.principal.subscribe();
-        let ended = async {
-            let error = login::ended(principals).await;
-            stop.cancel();
-            tokio::time::sleep(GRACE).await;
-            error
-        };
+        let stop = self.session.draining().child_token();
         let read = Box::pin(self.read(&broker, login, BufReader::new(input), queue));
         let read = async { stop.run_until_cancelled(read).await.unwrap_or(Ok(())) };
         tokio::select! {
-            result = async { tokio::try_join!(read, self.write(&broker, output, responses)) } => result.map(drop),
-            error = ended => Err(error.into()),
+            result = async { tokio::try_join!(read, self.write(output, responses)) } => result.map(drop),
+            error = self.session.cut_off(&stop) => Err(error.into()),
         }
     }
 
-    fn context(&self, login: &Login<'_>, api: ApiKey) -> RequestContext {
-        let (principal, operation) =
-            (login.principal.borrow().clone(), self.settings.operations.get(&api).cloned());
-        RequestContext { principal, operation, ..self.ctx.clone() }
+    fn operation(&self, api: ApiKey) -> Operation {
+        self.settings.operations.get(&api).copied().unwrap_or(Operation::OTHER)
     }
 
     /// Waits for the next request, and authenticates the client by its certificate if the request needs that.
     async fn next_request(
         &self,
-        login: &mut Login<'_>,
+        login: &Login<'_>,
         input: &mut BufReader<impl AsyncRead + Unpin>,
     ) -> Result<(ApiKey, usize, [u8; 4]), Closed> {
         if login.has_unused_certificate() {
             match timeout(CERTIFICATE_DELAY, input.fill_buf()).await {
                 Ok(filled) => filled.map(drop)?,
-                Err(_) => Box::pin(login.use_certificate(&self.ctx)).await?,
+                Err(_) => {
+                    Box::pin(login.use_certificate(&self.session.unauthenticated(Operation::OTHER))).await?;
+                }
             }
         }
         if input.fill_buf().await?.is_empty() {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let (api, len, start) = timeout(TRANSFER_TIMEOUT, read_start(input)).await??;
-        if !(login.admission.is_granted() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
-            let ctx = self.context(login, api);
+        if !(self.session.is_authenticated() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
+            let ctx = self.session.unauthenticated(self.operation(api));
             Box::pin(login.use_certificate(&ctx)).await?;
         }
         Ok((api, len, start))
@@ -173,22 +161,22 @@ impl Connection {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
         let share_sessions = Arc::default();
         loop {
-            let (api, len, start) = self.next_request(&mut login, &mut input).await?;
-            let ctx = self.context(&login, api);
-            throttle::admit(&ctx.principal, api, len).await;
+            let (api, len, start) = self.next_request(&login, &mut input).await?;
+            let mut request = self.session.request(self.operation(api));
+            let Admitted { ctx, meter, .. } = request.admit(len, Deadline::NONE).await?;
             let Ok(place) = queue.reserve().await else { return Ok(()) };
             let turn = match api {
                 ApiKey::Produce => None,
                 _ => waiting_reads.clone().acquire_owned().await.ok(),
             };
-            let (frame, mut charge) = self.read_frame(broker, &mut input, start, len).await?;
+            let (frame, mut charge) = self.read_frame(&mut input, start, len).await?;
             self.settings.metrics.count_request(api);
-            let (header, mut body) = RequestHeader::decode(api, frame)?;
+            let (header, mut body) = RequestHeader::decode(api, frame).inspect_err(|_| request.fail())?;
             if api == ApiKey::ApiVersions {
                 place.send(Box::pin(ready(Ok(dispatch::api_versions(
-                    &ctx.principal,
+                    &meter,
                     header,
-                    !login.is_open,
+                    !self.session.is_open(),
                 )))));
                 continue;
             }
@@ -196,6 +184,7 @@ impl Connection {
                 drop(place);
                 if let Err(error) = Box::pin(sasl(&mut login, &ctx, (header, body), &mut input, &queue)).await
                 {
+                    request.fail();
                     // The writer closes the connection after it has sent the refusal.
                     return send(&queue, Err(error)).await;
                 }
@@ -206,6 +195,7 @@ impl Connection {
                 settings: self.settings.clone(),
                 header,
                 ctx,
+                meter,
                 share_sessions: Arc::clone(&share_sessions),
             };
             if api == ApiKey::Produce {
@@ -213,10 +203,10 @@ impl Connection {
                     charge.received();
                 }
                 // Once they are submitted, the bytes are charged as unacknowledged writes instead.
-                place.send(dispatch::produce(call, &mut body).await?);
+                place.send(dispatch::produce(call, &mut body).await.inspect_err(|_| request.fail())?);
                 continue;
             }
-            let pending = dispatch::other(call, &mut body)?;
+            let pending = dispatch::other(call, &mut body).inspect_err(|_| request.fail())?;
             place.send(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
                 if let Some(charge) = &mut charge {
@@ -233,7 +223,6 @@ impl Connection {
     /// Reads the frame of `len` bytes that began with `start`. Only a large one is charged.
     async fn read_frame(
         &self,
-        broker: &Broker,
         input: &mut (impl AsyncRead + Unpin),
         start: [u8; 4],
         len: usize,
@@ -245,16 +234,16 @@ impl Connection {
         if len == uncharged {
             return Ok((frame.into(), None));
         }
-        let charge = self.reserve(broker, len).await;
+        let charge = self.reserve(len).await;
         frame.reserve_exact(len - uncharged);
         timeout(TRANSFER_TIMEOUT, fill(input, &mut frame, len)).await??;
         Ok((frame.into(), Some(charge)))
     }
 
     /// Waits for memory. Meanwhile the socket is not read, which slows the client down.
-    async fn reserve(&self, broker: &Broker, bytes: usize) -> RequestCharge {
+    async fn reserve(&self, bytes: usize) -> RequestCharge {
         loop {
-            match broker.memory().reserve_request(&self.ctx, bytes).await {
+            match self.session.memory().reserve_request(bytes, Deadline::NONE).await {
                 Ok(charge) => return charge,
                 Err(error) => tracing::debug!(%error, "a Kafka request waits for memory"),
             }
@@ -263,7 +252,6 @@ impl Connection {
 
     async fn write(
         &self,
-        broker: &Broker,
         mut output: impl AsyncWrite + Unpin,
         mut responses: mpsc::Receiver<Pending>,
     ) -> Result<(), Closed> {
@@ -271,7 +259,7 @@ impl Connection {
             let Reply { buffers, mut charge } = pending.await?;
             let bytes: usize = buffers.iter().map(Bytes::len).sum();
             if charge.is_none() && bytes >= CHARGE_FROM {
-                charge = Some(broker.memory().reserve_response(&self.ctx, bytes).await?);
+                charge = Some(self.session.memory().reserve_response(bytes).await?);
             }
             write_all(&mut output, &buffers).await?;
             drop(charge);

@@ -1,8 +1,8 @@
 //! Decodes a request and chooses its handler.
 
 use bytes::Bytes;
-use futures::{FutureExt, future::BoxFuture};
-use tidemill_broker_core::{Principal, ResponseCharge};
+use futures::future::BoxFuture;
+use tidemill_broker_core::{ResponseCharge, listener::Meter};
 use tidemill_kafka_wire::{
     ApiKey, Code, DecodeError, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
@@ -18,7 +18,6 @@ use crate::{
         acls, configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, share_fetch,
         share_groups, share_offsets, tools, topics, transactions,
     },
-    throttle,
 };
 
 /// An encoded response. It is empty for a request that gets none.
@@ -35,9 +34,10 @@ impl Reply {
     }
 
     /// A response that counts against the user's quotas, and says how long the client must pause.
-    fn charged<R: Request>(principal: &Principal, header: &RequestHeader, mut body: R::Response) -> Self {
+    fn charged<R: Request>(meter: &Meter, header: &RequestHeader, mut body: R::Response) -> Self {
         let reply = Self::new(header, &body);
-        match throttle::charge_response(principal, R::API, reply.buffers.iter().map(Bytes::len).sum()) {
+        let pause = meter.charge_response(reply.buffers.iter().map(Bytes::len).sum());
+        match pause.as_micros().div_ceil(1_000).try_into().unwrap_or(i32::MAX) {
             0 => reply,
             ms => {
                 R::throttle(&mut body, ms);
@@ -55,7 +55,7 @@ pub(crate) fn is_sasl(api: ApiKey) -> bool {
 }
 
 /// SASL is left out where it is not offered, so that clients do not send their passwords there.
-pub(crate) fn api_versions(principal: &Principal, mut header: RequestHeader, offers_sasl: bool) -> Reply {
+pub(crate) fn api_versions(meter: &Meter, mut header: RequestHeader, offers_sasl: bool) -> Reply {
     let range = |api: &ApiKey| {
         let (min, max) = api.versions().into_inner();
         // librdkafka turns gzip, snappy and lz4 off unless Produce is advertised from version 0.
@@ -68,7 +68,7 @@ pub(crate) fn api_versions(principal: &Principal, mut header: RequestHeader, off
         // Every client can read version 0, and then retries with a version that is listed.
         (header.version, response.error) = (0, Code::UNSUPPORTED_VERSION);
     }
-    Reply::charged::<ApiVersionsRequest>(principal, &header, response)
+    Reply::charged::<ApiVersionsRequest>(meter, &header, response)
 }
 
 /// Lists a feature as supported and finalized at `level`. Clients use some APIs only then.
@@ -86,7 +86,7 @@ pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, De
     Ok(Box::pin(async move {
         let response = produce::finish(&call, submitted).await;
         if acks != 0 {
-            return Ok(Reply::charged::<ProduceRequest>(&call.ctx.principal, &call.header, response));
+            return Ok(Reply::charged::<ProduceRequest>(&call.meter, &call.header, response));
         }
         // Closing the connection is the only way to make such a client refresh its metadata.
         match response.topics.into_iter().flat_map(|t| t.partitions).find_map(|p| p.message) {
@@ -106,8 +106,8 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::Fetch => {
             let request = FetchRequest::read(body)?;
             Ok(Box::pin(async move {
-                let (header, principal) = (call.header.clone(), call.ctx.principal.clone());
-                let (response, charge) = match throttle::record_bytes(&principal) {
+                let (header, meter) = (call.header.clone(), call.meter.clone());
+                let (response, charge) = match call.record_bytes() {
                     Some(bytes) => {
                         fetch::fetch(
                             call,
@@ -120,10 +120,10 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
                         (FetchResponse { throttle_ms: 1, ..Default::default() }, ResponseCharge::default())
                     }
                 };
-                check_current(&principal)?;
+                check_current(&meter)?;
                 Ok(Reply {
                     charge: Some(charge),
-                    ..Reply::charged::<FetchRequest>(&principal, &header, response)
+                    ..Reply::charged::<FetchRequest>(&meter, &header, response)
                 })
             }))
         }
@@ -175,8 +175,8 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
 
 /// A handler whose principal has ended sees nothing, so its response could report denials or missing topics. Closing the
 /// connection instead makes the client authenticate again and retry.
-fn check_current(principal: &Principal) -> Result<(), Closed> {
-    principal.ended().now_or_never().map_or(Ok(()), |error| Err(error.into()))
+fn check_current(meter: &Meter) -> Result<(), Closed> {
+    Ok(meter.principal().check_current()?)
 }
 
 fn run<R, F>(call: Call, body: &mut Reader, handler: fn(Call, R) -> F) -> Result<Pending, Closed>
@@ -186,9 +186,9 @@ where
 {
     let request = R::read(body)?;
     Ok(Box::pin(async move {
-        let (header, principal) = (call.header.clone(), call.ctx.principal.clone());
+        let (header, meter) = (call.header.clone(), call.meter.clone());
         let response = handler(call.started(), request).await;
-        check_current(&principal)?;
-        Ok(Reply::charged::<R>(&principal, &header, response))
+        check_current(&meter)?;
+        Ok(Reply::charged::<R>(&meter, &header, response))
     }))
 }

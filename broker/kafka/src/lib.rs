@@ -20,7 +20,6 @@ mod names;
 mod sasl;
 mod server;
 mod share_sessions;
-mod throttle;
 mod topic_config;
 
 pub use server::{DEFAULT_PORT, external_front, front};

@@ -3,56 +3,28 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use tidemill_broker_core::{
-    Access, Broker, ConnectionPermit, Credentials, Principal, RequestContext, RequestError, quoted,
-};
+use tidemill_broker_core::{Broker, Credentials, RequestContext, RequestError, listener::Session, quoted};
 use tidemill_kafka_wire::{
     Code,
     messages::{SaslAuthenticateResponse, SaslHandshakeResponse},
 };
-use tidemill_runtime::net::{Admission, tls::Peer};
-use tokio::sync::watch;
+use tidemill_runtime::net::tls::Peer;
 
 use crate::sasl::{Exchange, MECHANISMS, Step, Verifier};
 
 pub(crate) struct Login<'a> {
     broker: &'a Broker,
-    access: &'a Access,
-    peer: Peer,
-    /// Whether the connection needs no credentials.
-    pub(crate) is_open: bool,
-    /// Granted once the connection has a principal.
-    pub(crate) admission: Admission,
-    pub(crate) principal: watch::Sender<Principal>,
+    session: &'a Session,
     exchange: Option<Exchange>,
-    permit: Option<ConnectionPermit>,
-}
-
-/// Resolves when the connection's latest authentication has ended.
-pub(crate) async fn ended(mut principals: watch::Receiver<Principal>) -> RequestError {
-    loop {
-        let principal = principals.borrow_and_update().clone();
-        tokio::select! {
-            biased;
-            Ok(()) = principals.changed() => {}
-            error = principal.ended() => return error,
-        }
-    }
 }
 
 impl<'a> Login<'a> {
-    pub(crate) fn new(broker: &'a Broker, access: &'a Access, peer: Peer) -> Self {
-        let (open, admission) = (access.without_credentials(&peer), Admission::default());
-        let is_open = open.is_some();
-        if is_open {
-            admission.grant();
-        }
-        let principal = watch::Sender::new(open.unwrap_or_default());
-        Self { broker, access, peer, is_open, admission, principal, exchange: None, permit: None }
+    pub(crate) fn new(broker: &'a Broker, session: &'a Session) -> Self {
+        Self { broker, session, exchange: None }
     }
 
     fn verifier<'b>(&'b self, ctx: &'b RequestContext) -> Verifier<'b> {
-        Verifier { broker: self.broker, access: self.access, ctx, peer: &self.peer }
+        Verifier { broker: self.broker, access: self.session.access(), ctx, peer: &self.session.info().peer }
     }
 
     /// Whether a SASL exchange has begun and is not over.
@@ -62,27 +34,19 @@ impl<'a> Login<'a> {
 
     /// Whether the client has a certificate, and has neither used it nor begun SASL.
     pub(crate) fn has_unused_certificate(&self) -> bool {
-        !self.admission.is_granted() && !self.is_exchanging() && matches!(self.peer, Peer::Client(Some(_)))
+        !self.session.is_authenticated()
+            && !self.is_exchanging()
+            && matches!(self.session.info().peer, Peer::Client(Some(_)))
     }
 
     /// Authenticates a client that does not use SASL.
-    pub(crate) async fn use_certificate(&mut self, ctx: &RequestContext) -> Result<(), RequestError> {
+    pub(crate) async fn use_certificate(&self, ctx: &RequestContext) -> Result<(), RequestError> {
         if self.is_exchanging() {
             return Err(self.verifier(ctx).refuse("the SASL exchange is not complete"));
         }
-        let principal = self.access.authenticate(ctx, &self.peer, Credentials::None).await?;
-        self.admit(ctx, principal)
-    }
-
-    fn admit(&mut self, ctx: &RequestContext, principal: Principal) -> Result<(), RequestError> {
-        if self.permit.is_none() {
-            self.permit = Some(principal.connect().map_err(|error| self.access.refuse(ctx, error))?);
-        } else if self.principal.borrow().name() != principal.name() {
-            return Err(self.verifier(ctx).refuse("a connection cannot authenticate again as another user"));
-        }
-        self.principal.send_replace(principal);
-        self.admission.grant();
-        Ok(())
+        let peer = &self.session.info().peer;
+        let principal = self.session.access().authenticate(ctx, peer, Credentials::None).await?;
+        self.session.log_in(ctx, &principal)
     }
 
     /// Begins a SASL exchange. After an error, the connection must be closed.
@@ -91,9 +55,9 @@ impl<'a> Login<'a> {
         ctx: &RequestContext,
         mechanism: &str,
     ) -> (SaslHandshakeResponse, Result<(), RequestError>) {
-        let offered = if self.is_open { &[][..] } else { &MECHANISMS[..] };
+        let offered = if self.session.is_open() { &[][..] } else { &MECHANISMS[..] };
         let (error, why) = match Exchange::start(mechanism) {
-            _ if self.is_open => (
+            _ if self.session.is_open() => (
                 Code::UNSUPPORTED_SASL_MECHANISM,
                 "SASL needs TLS, and a broker whose auth is optional or required".to_owned(),
             ),
@@ -140,7 +104,7 @@ impl<'a> Login<'a> {
             }
             Step::Done(principal, last) => {
                 let lifetime = principal.profile().expires.map_or(0, lifetime_ms);
-                self.admit(ctx, principal)?;
+                self.session.log_in(ctx, &principal)?;
                 (last, lifetime)
             }
         };

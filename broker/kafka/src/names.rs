@@ -61,7 +61,7 @@ pub(crate) fn topic_of(call: &Call, uuid: Uuid) -> Option<(String, TopicId)> {
     let id = topic_id(uuid);
     let is_visible =
         |name: &String| topic_uuid(&call.broker, id) == uuid && !is_internal(name) && call.sees(name);
-    let name = call.broker.metadata().topic_name_of(id).filter(is_visible)?;
+    let name = call.broker.metadata().find_topic_name(&call.ctx, id).filter(is_visible)?;
     Some((name, id))
 }
 

@@ -1,19 +1,23 @@
-//! Accepts the connections of one listener.
+//! The Kafka listeners, and how the listener layer treats their clients.
 
 use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt;
-use tidemill_broker_core::{AuthMode, BrokerConfig, Front, FrontContext, Listener};
+use futures::FutureExt;
+use tidemill_broker_core::{
+    AuthMode, BrokerConfig, Front, ListenerName,
+    listener::{Authentication, Listener, OnAbort, Policy, QuotaPolicy, Traffic, Transport},
+};
 use tidemill_kafka_wire::ApiKey;
 use tidemill_runtime::net::{self, tls::Protocol};
-use tokio::task::JoinSet;
 
 use crate::{call::Settings, connection, metrics::ListenerMetrics, share_sessions};
 
 /// Maximum number of open connections of one listener. Further clients wait in the backlog.
 const MAX_CONNECTIONS: usize = 10_000;
-/// Pause after a failed accept, which usually means that the process has no file descriptors left.
-const ACCEPT_DELAY: Duration = Duration::from_millis(100);
+/// All that a connection may send before it has authenticated, in bytes.
+const MAX_LOGIN_BYTES: usize = 64 << 10;
+/// How long a new connection waits for the broker to publish its addresses.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Kafka's usual port.
 pub const DEFAULT_PORT: u16 = 9092;
@@ -21,51 +25,48 @@ pub const DEFAULT_PORT: u16 = 9092;
 /// Serves the Kafka protocol on `socket`. Clients are given each broker's `kafka-advertise`.
 #[must_use]
 pub fn front(socket: net::Listener, config: &BrokerConfig) -> Front {
-    named(socket, Listener::ADVERTISED, config)
+    named(socket, ListenerName::ADVERTISED, config)
 }
 
 /// As [`front`], with each broker's `kafka-external-advertise`.
 #[must_use]
 pub fn external_front(socket: net::Listener, config: &BrokerConfig) -> Front {
-    named(socket, Listener::ADVERTISED_EXTERNAL, config)
+    named(socket, ListenerName::ADVERTISED_EXTERNAL, config)
 }
 
-fn named(socket: net::Listener, listener: Listener, config: &BrokerConfig) -> Front {
+fn named(socket: net::Listener, name: ListenerName, config: &BrokerConfig) -> Front {
     let (member, auto_create_topics) = (config.name.clone(), config.kafka_auto_create_topics);
     let auth = config.auth;
-    let socket = socket.with_tls(Protocol::Kafka { plaintext: auth != AuthMode::Required });
-    Front::new(listener.0, move |context| {
-        let metrics = ListenerMetrics::register(&context.metrics, &member, listener);
+    let transport = Transport {
+        tls: Protocol::Kafka { plaintext: auth != AuthMode::Required },
+        unauthenticated_bytes: MAX_LOGIN_BYTES,
+        await_advertised: Some(STARTUP_TIMEOUT),
+        on_abort: OnAbort::Close,
+    };
+    Front::new(name.0, move |context| {
+        let listener = Listener::new(policy(name), &context);
+        let metrics = ListenerMetrics::register(&context.metrics, &member, name, listener.connections());
         let share_budget = share_sessions::budget();
-        let operations = ApiKey::ALL.iter().map(|api| (*api, format!("{api:?}").into())).collect();
-        let settings = Settings { listener, auto_create_topics, auth, operations, metrics, share_budget };
-        serve(socket, Arc::new(settings), context)
+        let operations =
+            ApiKey::ALL.iter().map(|api| (*api, listener.operation(&format!("{api:?}")))).collect();
+        let settings = Arc::new(Settings { auto_create_topics, auth, operations, metrics, share_budget });
+        let slot = context.slot;
+        listener.serve(socket, transport, move |session, socket| {
+            connection::serve(session, socket, settings.clone(), slot.clone()).boxed()
+        })
     })
 }
 
-async fn serve(socket: net::Listener, settings: Arc<Settings>, context: FrontContext) {
-    let mut incoming = socket.incoming();
-    // Dropping the set ends the connections.
-    let mut connections = JoinSet::new();
-    loop {
-        settings.metrics.connections.set(connections.len().try_into().unwrap_or(i64::MAX));
-        tokio::select! {
-            () = context.tokens.close_server.cancelled() => break,
-            Some(ended) = connections.join_next() => {
-                if let Err(error) = ended {
-                    tracing::error!(%error, "a Kafka connection failed");
-                }
-            }
-            accepted = incoming.next(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                Some(Ok(socket)) => drop(connections.spawn(connection::serve(socket, settings.clone(), context.clone()))),
-                Some(Err(error)) => {
-                    tracing::warn!(%error, "cannot accept a Kafka connection");
-                    tokio::time::sleep(ACCEPT_DELAY).await;
-                }
-                None => break,
-            },
-        }
+fn policy(name: ListenerName) -> Policy {
+    let operation = |api: &ApiKey| {
+        let (writes, reads) = (*api == ApiKey::Produce, matches!(api, ApiKey::Fetch | ApiKey::ShareFetch));
+        (format!("{api:?}"), Traffic { streams: false, writes, reads })
+    };
+    Policy {
+        name,
+        max_connections: MAX_CONNECTIONS,
+        authentication: Authentication::PerConnection,
+        quota: QuotaPolicy::Delay,
+        operations: ApiKey::ALL.iter().map(operation).collect(),
     }
-    drop(incoming);
-    while connections.join_next().await.is_some() {}
 }

@@ -7,6 +7,8 @@ macro_rules! actions {
         pub(crate) enum Action { $($name,)* }
 
         impl Action {
+            pub(crate) const ALL: &[Self] = &[$(Self::$name,)*];
+
             pub(crate) fn parse(name: &str) -> Option<Self> {
                 match name { $(stringify!($name) => Some(Self::$name),)* _ => None }
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::body::{Body, HttpBody};
 use futures::StreamExt;
-use tidemill_broker_core::{Broker, RequestCharge, RequestContext};
+use tidemill_broker_core::{Deadline, RequestCharge, listener::Session};
 
 use crate::{
     error::{Kind, Result, SqsError},
@@ -16,14 +16,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// How much of a rejected body is discarded, so that its sender gets the error instead of a reset connection.
 const MAX_DISCARDED_BYTES: usize = 64 << 20;
 
-pub(crate) async fn read(
-    broker: &Broker,
-    ctx: &RequestContext,
-    body: &mut Body,
-) -> Result<(Vec<u8>, RequestCharge)> {
+pub(crate) async fn read(session: &Session, body: &mut Body) -> Result<(Vec<u8>, RequestCharge)> {
     // The body and what is decoded from it exist side by side.
     let size = 2 * max_size(body)?;
-    let mut charge = broker.memory().reserve_request(ctx, size).await?;
+    let mut charge = session.memory().reserve_request(size, Deadline::NONE).await?;
     let bytes = collect(body).await?;
     charge.received();
     Ok((bytes, charge))

@@ -10,7 +10,7 @@ use axum::{
     http::{header, request::Parts},
 };
 use tidemill_broker_core::{
-    Access, Broker, Credentials, PendingSignature, RequestCharge, RequestContext, RequestError, SignedHead,
+    Credentials, Deadline, PendingSignature, RequestCharge, RequestError, SignedHead, listener::Request,
 };
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
@@ -18,9 +18,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::{
     body,
-    connection::Connection,
     error::{Kind, Result, SqsError},
-    quota::{self, MAX_WAIT},
     service::UNCHARGED_BYTES,
 };
 
@@ -29,89 +27,73 @@ pub(crate) const UNVERIFIED_BYTES: usize = 32 << 20;
 /// How long such a body waits for room. It leaves time to read it before the connection must have authenticated.
 const UNVERIFIED_WAIT: Duration = Duration::from_secs(3);
 
-/// What is needed to take in one request.
-pub(crate) struct Intake<'a> {
-    pub(crate) broker: &'a Broker,
-    pub(crate) access: &'a Access,
-    pub(crate) connection: &'a Connection,
+/// Takes in one request.
+pub(crate) struct Intake<'a, 's> {
+    pub(crate) request: &'a mut Request<'s>,
     /// Has a permit for each of [`UNVERIFIED_BYTES`].
     pub(crate) unverified: &'a Semaphore,
 }
 
-impl Intake<'_> {
-    /// Sets the principal of `ctx`, waits for its quotas without charging them, and returns the body.
-    pub(crate) async fn run(
-        &self,
-        ctx: &mut RequestContext,
-        head: &Parts,
-        body: &mut Body,
-    ) -> Result<(Vec<u8>, RequestCharge)> {
-        let peer = &self.connection.info.peer;
+impl<'a> Intake<'a, '_> {
+    /// Authenticates the request, waits for its quotas without charging them, and returns the body.
+    pub(crate) async fn run(mut self, head: &Parts, body: &mut Body) -> Result<(Vec<u8>, RequestCharge)> {
+        let session = self.request.session();
         let authorization = head.headers.get(header::AUTHORIZATION).map(|v| v.to_str().unwrap_or_default());
         let scheme_and_rest = authorization.map(|text| text.split_once(' ').unwrap_or((text, "")));
-        ctx.principal = match (self.access.without_credentials(peer), peer, scheme_and_rest) {
-            (Some(principal), ..) => principal,
-            (None, Peer::Plaintext, _) => {
+        let credentials = match (&session.info().peer, scheme_and_rest) {
+            _ if session.is_open() => Credentials::None,
+            (Peer::Plaintext, _) => {
                 let why = "this listener requires TLS: use an https:// endpoint";
-                return Err(self.refuse(ctx, Kind::InvalidSecurity, why));
+                return Err(self.refuse(Kind::InvalidSecurity, why));
             }
-            (None, Peer::Client(None), None) => {
+            (Peer::Client(None), None) => {
                 let why = "the request must have an AWS signature or a bearer token in its Authorization header, or a \
                            client certificate";
-                return Err(self.refuse(ctx, Kind::MissingAuthenticationToken, why));
+                return Err(self.refuse(Kind::MissingAuthenticationToken, why));
             }
-            (None, _, None) => self.access.authenticate(ctx, peer, Credentials::None).await?,
-            (None, _, Some((scheme, token))) if scheme.eq_ignore_ascii_case("bearer") => {
-                self.access.authenticate(ctx, peer, Credentials::Bearer(token.trim())).await?
+            (_, None) => Credentials::None,
+            (_, Some((scheme, token))) if scheme.eq_ignore_ascii_case("bearer") => {
+                Credentials::Bearer(token.trim())
             }
-            (None, _, Some(_)) => return Box::pin(self.signed(ctx, head, body)).await,
+            (_, Some(_)) => return Box::pin(self.signed(head, body)).await,
         };
-        self.connection.admit(&ctx.principal)?;
-        quota::await_turn(&ctx.principal, MAX_WAIT).await?;
-        body::read(self.broker, ctx, body).await
+        self.request.authenticate(credentials).await?;
+        self.request.await_turn(true).await?;
+        body::read(session, body).await
     }
 
-    async fn signed(
-        &self,
-        ctx: &mut RequestContext,
-        head: &Parts,
-        body: &mut Body,
-    ) -> Result<(Vec<u8>, RequestCharge)> {
+    async fn signed(&mut self, head: &Parts, body: &mut Body) -> Result<(Vec<u8>, RequestCharge)> {
         let signed = SignedHead {
             method: head.method.as_str(),
             target: head.uri.path_and_query().map_or("", |target| target.as_str()),
             headers: head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())).collect(),
         };
-        let pending = self.access.begin_signature(ctx, &self.connection.info.peer, &signed).await?;
-        if let Some(earlier) = self.connection.earlier(pending.user()) {
-            quota::await_turn(&earlier, MAX_WAIT).await?;
-            let (bytes, charge) = body::read(self.broker, ctx, body).await?;
-            self.verify(ctx, pending, &bytes).await?;
+        let (session, ctx) = (self.request.session(), self.request.unauthenticated());
+        let pending = session.access().begin_signature(&ctx, &session.info().peer, &signed).await?;
+        if self.request.await_turn_of(pending.user()).await? {
+            let (bytes, charge) = body::read(session, body).await?;
+            self.verify(pending, &bytes).await?;
             return Ok((bytes, charge));
         }
         let size = body::max_size(body)?;
         let room = self.room_for(size).await?;
         let bytes = body::collect(body).await?;
-        self.verify(ctx, pending, &bytes).await?;
+        self.verify(pending, &bytes).await?;
         // A request that holds memory must not wait for a quota.
-        quota::await_turn(&ctx.principal, if room.is_some() { Duration::ZERO } else { MAX_WAIT }).await?;
-        let mut charge = self.broker.memory().reserve_request(ctx, 2 * bytes.len()).await?;
+        self.request.await_turn(room.is_none()).await?;
+        let mut charge = session.memory().reserve_request(2 * bytes.len(), Deadline::NONE).await?;
         charge.received();
         Ok((bytes, charge))
     }
 
-    async fn verify(
-        &self,
-        ctx: &mut RequestContext,
-        pending: PendingSignature<'_>,
-        body: &[u8],
-    ) -> Result<()> {
-        ctx.principal = self.access.verify_signature(ctx, pending, body).await?;
-        self.connection.admit(&ctx.principal)
+    async fn verify(&mut self, pending: PendingSignature<'_>, body: &[u8]) -> Result<()> {
+        let ctx = self.request.unauthenticated();
+        let principal = self.request.session().access().verify_signature(&ctx, pending, body).await?;
+        Ok(self.request.log_in(&ctx, principal)?)
     }
 
     /// A small body needs no room, so a client can authenticate however many large ones are pending.
-    async fn room_for(&self, size: usize) -> Result<Option<SemaphorePermit<'_>>> {
+    async fn room_for(&self, size: usize) -> Result<Option<SemaphorePermit<'a>>> {
         if size <= UNCHARGED_BYTES {
             return Ok(None);
         }
@@ -125,8 +107,9 @@ impl Intake<'_> {
         }
     }
 
-    fn refuse(&self, ctx: &RequestContext, kind: Kind, why: &str) -> SqsError {
-        let error = self.access.refuse(ctx, RequestError::new(ErrorCode::Unauthenticated, why));
+    fn refuse(&self, kind: Kind, why: &str) -> SqsError {
+        let (access, ctx) = (self.request.session().access(), self.request.unauthenticated());
+        let error = access.refuse(&ctx, RequestError::new(ErrorCode::Unauthenticated, why));
         SqsError { kind, ..error.into() }
     }
 }

@@ -8,7 +8,6 @@ mod action;
 mod actions;
 mod address;
 mod body;
-mod connection;
 mod error;
 mod headers;
 mod intake;
@@ -17,7 +16,6 @@ mod message_attributes;
 mod params;
 mod protocol;
 mod queue_attributes;
-mod quota;
 mod server;
 mod service;
 

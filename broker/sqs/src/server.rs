@@ -1,67 +1,56 @@
-//! Accepts HTTP/1.1 connections. `axum::serve` can neither time out headers nor close one connection.
+//! Serves HTTP/1.1 connections, and says how the listener layer treats them. `axum::serve` cannot time out headers.
 
-use std::{io, pin::pin, sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use axum::Router;
-use futures::StreamExt;
+use futures::{FutureExt, future::BoxFuture};
 use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tidemill_broker_core::BrokerSlot;
-use tidemill_runtime::net::{Listener, Restricted, Socket, tls::Protocol};
-use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tidemill_broker_core::{
+    FrontContext, ListenerName,
+    listener::{Authentication, Listener, OnAbort, Policy, QuotaPolicy, Session, Traffic, Transport},
+};
+use tidemill_runtime::net::{self, Restricted, Socket, tls::Protocol};
 use tower::ServiceExt;
 
-use crate::connection::Connection;
+use crate::{action::Action, limits::MAX_BODY_BYTES};
 
 /// Open connections. Further ones wait in the kernel's backlog.
 const MAX_CONNECTIONS: usize = 16_384;
 /// The read buffer of a connection, which also limits the request line and the headers.
-pub(crate) const BUFFER_BYTES: usize = 64 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 /// How long a connection may be idle. It is above the 60 s of SDKs and load balancers, so that they close it first.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// After a failed accept. Without a free descriptor the next attempt would fail at once, too.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Serves until `close`, then finishes the requests in progress. Dropping the future closes all connections.
-pub(crate) async fn serve(listener: Listener, router: Router, slot: BrokerSlot, close: CancellationToken) {
-    let mut connections = JoinSet::new();
-    let mut incoming = listener.with_tls(Protocol::Http).incoming();
-    loop {
-        tokio::select! {
-            () = close.cancelled() => break,
-            Some(ended) = connections.join_next() => {
-                if let Err(error) = ended {
-                    tracing::error!(%error, "an SQS connection failed");
-                }
-            }
-            Some(accepted) = incoming.next(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                Ok(socket) => {
-                    let (state, socket) = Connection::accept(socket, slot.access());
-                    connections.spawn(connection(Arc::new(state), socket, router.clone(), close.child_token()));
-                }
-                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept an SQS connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            },
-        }
-    }
-    drop(incoming);
-    connections.join_all().await;
+const TRANSPORT: Transport = Transport {
+    tls: Protocol::Http,
+    // A signature covers the body, so a client needs one whole request to authenticate.
+    unauthenticated_bytes: BUFFER_BYTES + MAX_BODY_BYTES,
+    await_advertised: None,
+    on_abort: OnAbort::Close,
+};
+
+/// Serves until the broker closes its servers, then finishes the requests in progress.
+pub(crate) fn serve(socket: net::Listener, router: Router, context: &FrontContext) -> BoxFuture<'static, ()> {
+    let operation = |action: &Action| {
+        (action.name().to_owned(), Traffic { reads: action.returns_data(), ..Traffic::default() })
+    };
+    let policy = Policy {
+        name: ListenerName("sqs"),
+        max_connections: MAX_CONNECTIONS,
+        authentication: Authentication::PerRequest { recount_after_expiry: true },
+        quota: QuotaPolicy::RefuseBeforeBody,
+        operations: Action::ALL.iter().map(operation).collect(),
+    };
+    Listener::new(policy, context)
+        .serve(socket, TRANSPORT, move |session, socket| connection(session, socket, router.clone()).boxed())
 }
 
 /// When the client closes the connection, hyper drops the request in progress. That ends an abandoned long poll.
-async fn connection(
-    state: Arc<Connection>,
-    socket: Restricted<Socket>,
-    router: Router,
-    close: CancellationToken,
-) {
-    let disconnected = state.disconnect.clone();
+async fn connection(session: Arc<Session>, socket: Restricted<Socket>, router: Router) {
+    let draining = session.draining().clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(state.clone());
+        request.extensions_mut().insert(session.clone());
         router.clone().oneshot(request)
     });
     let mut connection = pin!(
@@ -75,8 +64,7 @@ async fn connection(
     );
     let ended = tokio::select! {
         ended = &mut connection => ended,
-        () = disconnected.cancelled() => Ok(()),
-        () = close.cancelled() => {
+        () = draining.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }

@@ -12,9 +12,10 @@ use axum::{
 use bytes::Bytes;
 use prometheus_client::metrics::{counter::Counter, family::Family};
 use tidemill_broker_core::{
-    BrokerConfig, Deadline, Front, FrontContext, Listener, Quota, RequestContext, ResponseCharge,
+    BrokerConfig, Deadline, Front, FrontContext, ResponseCharge,
+    listener::{self, Admitted, Operation, Session},
 };
-use tidemill_runtime::net;
+use tidemill_runtime::net::{self, tls::Peer};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
@@ -23,11 +24,10 @@ use crate::{
     actions::{self, Call},
     address::Endpoint,
     body,
-    connection::Connection,
     error::{Kind, Result, SqsError},
     intake::{Intake, UNVERIFIED_BYTES},
     protocol::Protocol,
-    quota, server,
+    server,
 };
 
 /// The port that local SQS servers commonly use.
@@ -51,25 +51,26 @@ pub fn front(listener: net::Listener, config: &BrokerConfig) -> Front {
     let (name, public_url) = (config.name.clone(), config.sqs_public_url.clone());
     Front::new("SQS server", move |context: FrontContext| {
         let listen = listener.local_addr().to_string();
-        let (unverified, slot) = (Semaphore::new(UNVERIFIED_BYTES), context.slot.clone());
-        let service = Service { context, public_url, listen, unverified, requests: Family::default() };
+        let unverified = Semaphore::new(UNVERIFIED_BYTES);
+        let service =
+            Service { context: context.clone(), public_url, listen, unverified, requests: Family::default() };
         service.context.metrics.register("broker", &[("member", &name)], |registry| {
             registry.register("sqs_requests", "SQS requests by action and result", service.requests.clone());
         });
-        let close = service.context.tokens.close_server.clone();
-        server::serve(listener, Router::new().fallback(handle).with_state(Arc::new(service)), slot, close)
+        server::serve(listener, Router::new().fallback(handle).with_state(Arc::new(service)), &context)
     })
 }
 
 async fn handle(
     State(service): State<Arc<Service>>,
-    Extension(connection): Extension<Arc<Connection>>,
+    Extension(session): Extension<Arc<Session>>,
     request: Request,
 ) -> Response {
     let (head, mut body) = request.into_parts();
     let (protocol, id) = (Protocol::of(&head.headers), Uuid::new_v4().to_string());
     let mut action = None;
-    let outcome = service.respond(&connection, &head, &mut body, &id, &mut action).await;
+    let mut pending = session.request(operation(&session, Protocol::announced_action(&head.headers)));
+    let outcome = service.respond(&mut pending, &head, &mut body, &id, &mut action).await;
     let result = outcome.as_ref().map_or_else(|error| error.kind.code(), |_| "OK");
     service
         .requests
@@ -78,10 +79,11 @@ async fn handle(
     let mut response = match outcome {
         Ok(bytes) => Body::from(bytes).into_response(),
         Err(error) => {
+            pending.fail();
             body::discard(body).await;
             let mut response = failure(protocol, &error, &id);
             // Otherwise a client could keep a connection without credentials, or reuse one that is about to time out.
-            if error.kind.is_authentication() || !connection.is_admitted() {
+            if error.kind.is_authentication() || !session.is_authenticated() {
                 response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
             }
             response
@@ -93,6 +95,10 @@ async fn handle(
         HeaderValue::try_from(id).map(|id| (header::HeaderName::from_static("x-amzn-requestid"), id)),
     );
     response
+}
+
+fn operation(session: &Session, action: Option<Action>) -> Operation {
+    action.map_or(Operation::OTHER, |action| session.listener().operation(action.name()))
 }
 
 fn failure(protocol: Protocol, error: &SqsError, id: &str) -> Response {
@@ -107,7 +113,7 @@ impl Service {
     /// Sets `decoded` as soon as the action is known.
     async fn respond(
         &self,
-        connection: &Connection,
+        pending: &mut listener::Request<'_>,
         head: &Parts,
         body: &mut Body,
         id: &str,
@@ -115,44 +121,35 @@ impl Service {
     ) -> Result<Bytes> {
         check_head(head)?;
         let broker = self.context.slot.get()?;
-        let mut ctx = RequestContext {
-            operation: Protocol::announced_action(&head.headers).map(|action| action.name().into()),
-            remote: connection.info.remote_addr,
-            disconnect: Some(connection.disconnect.clone()),
-            ..RequestContext::anonymous(Listener("sqs"), Deadline::NONE)
-        };
-        let intake =
-            Intake { broker, access: self.context.slot.access(), connection, unverified: &self.unverified };
-        let (bytes, charge) = intake.run(&mut ctx, head, body).await?;
+        let session = pending.session();
+        let (bytes, charge) =
+            Intake { request: &mut *pending, unverified: &self.unverified }.run(head, body).await?;
         let protocol = Protocol::of(&head.headers);
         let request = protocol.decode(head, &bytes);
         *decoded = request.as_ref().ok().map(|(action, _)| *action);
-        let pause = if decoded.is_some_and(Action::returns_data) {
-            quota::output_pause(&ctx.principal)?
-        } else {
-            None
-        };
-        // The user's next requests pay for what this one uses.
-        ctx.principal.charge(Quota::Requests, 1);
-        ctx.principal.charge(Quota::BytesIn, (bytes.len() + head.uri.query().map_or(0, str::len)) as u64);
+        pending.set_operation(operation(session, *decoded));
+        let size = bytes.len() + head.uri.query().map_or(0, str::len);
         drop(bytes);
+        // A request that does not decode is charged too.
+        let Admitted { ctx, meter, output_pause } =
+            pending.admit(size, Deadline::within(ACTION_TIMEOUT)).await?;
         let (action, params) = request?;
-        ctx.operation.get_or_insert_with(|| action.name().into());
+        let is_encrypted = session.info().peer != Peer::Plaintext;
         let call = Call {
             broker: broker.clone(),
-            ctx: ctx.with_deadline(Deadline::within(ACTION_TIMEOUT)),
-            endpoint: Endpoint::of(head, connection.is_encrypted(), self.public_url.as_deref(), &self.listen),
+            ctx,
+            endpoint: Endpoint::of(head, is_encrypted, self.public_url.as_deref(), &self.listen),
             tokens: self.context.tokens.clone(),
         };
         let text = {
-            let output = Box::pin(actions::run(&call, action, params, charge, pause)).await?;
+            let output = Box::pin(actions::run(&call, action, params, charge, output_pause)).await?;
             protocol.encode(action, &output, id)
         };
-        ctx.principal.charge(Quota::BytesOut, text.len() as u64);
+        meter.charge_response(text.len());
         if text.len() <= UNCHARGED_BYTES {
             return Ok(text.into());
         }
-        let charge = broker.memory().reserve_response(&ctx, text.capacity()).await?;
+        let charge = session.memory().reserve_response(text.capacity()).await?;
         Ok(Bytes::from_owner(Charged { text, _charge: charge }))
     }
 }

@@ -53,6 +53,7 @@ const ORDER: &[&str] = &[
     "broker",
     "lifecycle",
     "fronts",
+    "listener",
 ];
 
 /// Describes each violation.

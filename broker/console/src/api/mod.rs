@@ -12,7 +12,7 @@ use std::{collections::HashMap, str::FromStr, sync::Arc, time::Duration};
 
 use axum::{
     body::to_bytes,
-    extract::{Path, Request, State},
+    extract::{ConnectInfo, Path, Request, State},
     http::{
         Method, StatusCode,
         header::{CONTENT_TYPE, WWW_AUTHENTICATE},
@@ -20,7 +20,12 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Value, json};
-use tidemill_broker_core::{Broker, ConsoleMode, Quota, RequestContext, RequestError, quoted};
+use tidemill_broker_core::{
+    Broker, ConsoleMode, Deadline, ListenerName, RequestContext, RequestError,
+    listener::{self, Admitted, Authentication, Policy, QuotaPolicy, Traffic},
+    quoted,
+};
+use tidemill_runtime::net::ConnectionInfo;
 use tidemill_types::{ErrorCode, StatusClass};
 
 use crate::{Attached, Console};
@@ -30,6 +35,29 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_FORM: usize = 256 << 10;
 /// Rows on one page of a list.
 const PAGE: usize = 50;
+/// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
+const MAX_REQUESTS: usize = 10_000;
+/// The operations of [`run`].
+const OPERATIONS: [&str; 18] = [
+    "session",
+    "users",
+    "cluster",
+    "disks",
+    "traffic",
+    "transactions",
+    "topics",
+    "topic",
+    "records",
+    "groups",
+    "group",
+    "queues",
+    "queue",
+    "messages",
+    "publish",
+    "reset",
+    "purge",
+    "redrive",
+];
 
 type Reply = Result<Value, RequestError>;
 
@@ -71,6 +99,17 @@ impl Call<'_> {
     }
 }
 
+/// How the listener layer treats the console's callers.
+pub(crate) fn policy() -> Policy {
+    Policy {
+        name: ListenerName("console"),
+        max_connections: MAX_REQUESTS,
+        authentication: Authentication::PerRequest { recount_after_expiry: false },
+        quota: QuotaPolicy::Refuse,
+        operations: OPERATIONS.map(|name| (name.to_owned(), Traffic::default())).into(),
+    }
+}
+
 pub(crate) async fn serve(
     State(console): State<Console>,
     Path(operation): Path<String>,
@@ -101,11 +140,23 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Resul
         ConsoleMode::ReadOnly if is_action => return disabled("the console's actions are off", "actions"),
         ConsoleMode::ReadOnly | ConsoleMode::Actions => {}
     }
+    let info = request.extensions().get::<ConnectInfo<ConnectionInfo>>();
+    let session = console.listener.attach(info.map(|info| info.0.clone()).unwrap_or_default())?;
+    let mut pending = caller::begin(&session, operation);
+    let result = respond(console, &mut pending, operation, request).await;
+    result.inspect_err(|_| pending.fail())
+}
+
+async fn respond(
+    console: &Attached,
+    pending: &mut listener::Request<'_>,
+    operation: &str,
+    request: Request,
+) -> Result<String, RequestError> {
     let (head, body) = request.into_parts();
-    let ctx = caller::authenticate(console.slot.access(), operation, &head).await?;
-    // A browser keeps idle connections open, so only a running request counts as one.
-    let _connection = ctx.principal.connect()?;
-    caller::await_turn(&ctx.principal).await?;
+    let (is_action, deadline) = (head.method == Method::POST, Deadline::within(TIMEOUT));
+    pending.authenticate(caller::credentials(&head)).await?;
+    let Admitted { ctx, meter, .. } = pending.admit(0, deadline).await?;
     let form = if is_action {
         let body = ctx.deadline.bound(to_bytes(body, MAX_FORM)).await;
         let allowed = format!("a form of at most {MAX_FORM} bytes");
@@ -114,11 +165,11 @@ async fn dispatch(console: &Console, operation: &str, request: Request) -> Resul
     } else {
         head.uri.query().unwrap_or_default().to_owned().into()
     };
-    ctx.principal.charge(Quota::BytesIn, form.len() as u64);
+    meter.charge_body(form.len());
     let parameters = form_urlencoded::parse(&form).into_owned().collect();
     let call = Call { console, broker: console.slot.get()?, ctx, parameters };
     let text = run(&call, is_action, operation).await?.to_string();
-    call.ctx.principal.charge(Quota::BytesOut, text.len() as u64);
+    meter.charge_response(text.len());
     Ok(text)
 }
 

@@ -167,6 +167,12 @@ pub(crate) fn deny(
 }
 
 impl RequestContext {
+    /// Whether the request has a principal, even one that has expired since. Lookups of names and ids check only this, so that
+    /// an expiry cannot make a topic look deleted.
+    pub(crate) fn is_authenticated(&self) -> bool {
+        !matches!(self.principal.0, Kind::Unauthenticated)
+    }
+
     /// Whether the caller has `permission` on the named resource. Nothing is audited, so a front can filter a list with it.
     #[must_use]
     pub fn permits(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
@@ -174,7 +180,7 @@ impl RequestContext {
     }
 
     /// Checks that the caller has `permission` on the named resource, and audits a denial. A front calls it before it uses
-    /// a lookup that takes no context.
+    /// a lookup that checks no grant.
     ///
     /// # Errors
     /// `UNAUTHENTICATED`, `AUTHENTICATION_EXPIRED` or `PERMISSION_DENIED`.

@@ -8,9 +8,9 @@ use crate::{access::principal::Principal, deadline::Deadline};
 
 /// The name of the listener on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Listener(pub &'static str);
+pub struct ListenerName(pub &'static str);
 
-impl Listener {
+impl ListenerName {
     /// The listener at the broker's member address, which clients and other brokers use.
     pub const PRIMARY: Self = Self("grpc");
     /// A listener whose address each broker advertises in the quorum, so that clients can find the others.
@@ -19,31 +19,30 @@ impl Listener {
     pub const ADVERTISED_EXTERNAL: Self = Self("kafka-external");
 }
 
-/// Passed to every operation of the core.
+/// Passed to every operation of the core. A front gets it from [`Request::admit`](crate::listener::Request::admit).
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// Who sent the request.
-    pub principal: Principal,
+    pub(crate) principal: Principal,
     /// Where it arrived.
-    pub listener: Listener,
+    pub(crate) listener: ListenerName,
     /// The operation's name in the front's protocol, for the audit log.
-    pub operation: Option<Arc<str>>,
+    pub(crate) operation: Option<Arc<str>>,
     /// When the caller stops waiting.
     pub deadline: Deadline,
     /// The caller's network address, if known.
     pub remote: Option<SocketAddr>,
     /// Closes the caller's connection when cancelled.
-    pub disconnect: Option<CancellationToken>,
+    pub(crate) disconnect: Option<CancellationToken>,
     /// Set by a Kubernetes operator. Administrative requests are rejected once another operator has a later epoch.
     pub operator_epoch: Option<u64>,
     /// Another broker forwarded the request, so it is not forwarded again.
-    pub forwarded: bool,
+    pub(crate) forwarded: bool,
 }
 
 impl RequestContext {
-    /// A request that is not authenticated. It is denied everything until it gets a principal from [`crate::Access`].
-    #[must_use]
-    pub fn anonymous(listener: Listener, deadline: Deadline) -> Self {
+    /// A request that is not authenticated. It is denied everything until it gets a principal.
+    pub(crate) fn anonymous(listener: ListenerName, deadline: Deadline) -> Self {
         Self {
             principal: Principal::default(),
             operation: None,
@@ -58,12 +57,24 @@ impl RequestContext {
 
     /// A request of the broker itself.
     pub(crate) fn system(deadline: Deadline) -> Self {
-        Self { principal: Principal::SYSTEM, ..Self::anonymous(Listener::PRIMARY, deadline) }
+        Self { principal: Principal::SYSTEM, ..Self::anonymous(ListenerName::PRIMARY, deadline) }
     }
 
     /// The context for work that the broker does on behalf of this request, which must be authorized already.
     pub(crate) fn elevated(&self) -> Self {
         Self { principal: Principal::SYSTEM, ..self.clone() }
+    }
+
+    /// Who sent the request.
+    #[must_use]
+    pub fn principal(&self) -> &Principal {
+        &self.principal
+    }
+
+    /// Whether another broker forwarded the request.
+    #[must_use]
+    pub fn is_forwarded(&self) -> bool {
+        self.forwarded
     }
 
     /// The same request with another deadline.

@@ -21,19 +21,23 @@ mod quota;
 mod read_turn;
 mod scram;
 mod signature;
+#[cfg(test)]
+pub(crate) mod test_users;
 
 pub(crate) use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
     may_describe, permits, require_broker, require_caller,
 };
-pub(crate) use self::read_turn::ReadTurn;
 pub use self::{
     authenticate::{Access, Credentials},
-    context::{Listener, RequestContext},
+    context::{ListenerName, RequestContext},
     pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
-    quota::{ConnectionPermit, Quota},
     scram::ScramExchange,
     signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
 };
 pub(crate) use self::{binding::BINDING_BYTES, producers::KnownProducers};
+pub(crate) use self::{
+    quota::{ConnectionPermit, Quota},
+    read_turn::ReadTurn,
+};

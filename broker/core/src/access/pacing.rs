@@ -102,14 +102,12 @@ impl Account {
 
 impl Principal {
     /// Whether this broker charges its quotas, including those that it is given later.
-    #[must_use]
-    pub fn is_metered(&self) -> bool {
+    pub(crate) fn is_metered(&self) -> bool {
         self.metered().is_some()
     }
 
     /// The current limit per second, if there is one.
-    #[must_use]
-    pub fn rate(&self, quota: Quota) -> Option<u64> {
+    pub(crate) fn rate(&self, quota: Quota) -> Option<u64> {
         self.metered().map(|account| account.rate(quota)).filter(|rate| *rate > 0)
     }
 
@@ -117,7 +115,11 @@ impl Principal {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if the pause would be longer than `patience` allows. Nothing is charged then.
-    pub fn pace(&self, costs: &[(Quota, u64)], patience: Patience) -> Result<Option<Pause>, RequestError> {
+    pub(crate) fn pace(
+        &self,
+        costs: &[(Quota, u64)],
+        patience: Patience,
+    ) -> Result<Option<Pause>, RequestError> {
         let Some(account) = self.limited() else { return Ok(None) };
         let limit = match patience {
             Patience::Until(deadline) => longest_wait(deadline),
@@ -142,7 +144,7 @@ impl Principal {
     }
 
     /// Sleeps for `time`, and counts it as a wait for `quota`.
-    pub async fn pause(&self, quota: Quota, time: Duration) {
+    pub(crate) async fn pause(&self, quota: Quota, time: Duration) {
         tokio::time::sleep(time).await;
         if let Some(account) = self.metered() {
             account.usage.metrics.throttled(quota.label(), time);
@@ -150,7 +152,7 @@ impl Principal {
     }
 
     /// Charges a request that must not wait. It never raises the debt to where other requests are refused.
-    pub fn charge_without_wait(&self, quota: Quota, amount: u64) {
+    pub(crate) fn charge_without_wait(&self, quota: Quota, amount: u64) {
         let Some(account) = self.metered() else { return };
         account.with_bucket(quota, |bucket, rate| {
             bucket.used = (bucket.used + amount as f64).min(tokens(rate, MAX_WAIT)).max(bucket.used);
@@ -174,33 +176,14 @@ async fn persist(account: Arc<Account>, costs: Vec<(Quota, u64)>, mut reserved: 
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use futures::future::join_all;
-    use tidemill_types::user::{Quotas, Secret, UserName, UserRecord};
+    use tidemill_types::user::{Quotas, UserRecord};
 
     use super::*;
-    use crate::access::{
-        Method,
-        accounts::{Accounts, Key},
-        metrics::AccessMetrics,
-    };
+    use crate::access::{Method, test_users::user};
 
     const CALL: Patience = Patience::Until(Deadline::NONE);
-
-    pub(in crate::access) async fn user(method: Method, quotas: Quotas) -> Principal {
-        let record = UserRecord {
-            name: UserName::new("app").unwrap(),
-            version: 1,
-            identities: Vec::new(),
-            grants: Vec::new(),
-            quotas,
-            credential: None,
-            signing_key: Secret([1; 32]),
-            claim: None,
-        };
-        let accounts = Accounts::new(Some(record), AccessMetrics::default());
-        accounts.find(Key::Name("app")).await.unwrap().unwrap().principal(method, None)
-    }
 
     fn bytes_in(rate: u64) -> Quotas {
         Quotas { bytes_in_per_second: rate, ..Quotas::default() }

@@ -1,4 +1,4 @@
-//! Quotas. A front reports what a user has used, and slows the client by the delay that it gets back.
+//! Quotas. The listener layer reports what a user has used, and slows the client by the delay that it gets back.
 
 use std::{
     sync::{
@@ -22,7 +22,7 @@ use crate::error::{RequestError, quoted};
 
 /// A rate that is limited per user and broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Quota {
+pub(crate) enum Quota {
     /// Bytes of requests.
     BytesIn,
     /// Bytes of responses.
@@ -126,7 +126,7 @@ impl Account {
 }
 
 /// Counts as one connection of a user until it is dropped.
-pub struct ConnectionPermit(Option<Arc<Account>>);
+pub(crate) struct ConnectionPermit(Option<Arc<Account>>);
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
@@ -145,7 +145,7 @@ impl Principal {
     }
 
     /// Adds `amount` to the user's usage. Returns how long the client must pause to be within this quota again.
-    pub fn charge(&self, quota: Quota, amount: u64) -> Duration {
+    pub(crate) fn charge(&self, quota: Quota, amount: u64) -> Duration {
         let Some(account) = self.metered() else { return Duration::ZERO };
         let rate = account.rate(quota);
         if rate == 0 {
@@ -159,7 +159,7 @@ impl Principal {
     ///
     /// # Errors
     /// `QUOTA_EXCEEDED` if it has as many as its quota allows.
-    pub fn connect(&self) -> Result<ConnectionPermit, RequestError> {
+    pub(crate) fn connect(&self) -> Result<ConnectionPermit, RequestError> {
         let Some(account) = self.metered() else { return Ok(ConnectionPermit(None)) };
         let limit = account.record().quotas.connections;
         let has_room = |open: u64| (limit == 0 || open < limit).then_some(open + 1);

@@ -139,7 +139,7 @@ impl Principal {
     }
 
     /// Charges the bytes of a response to a paced read, as far as they were not charged when they were read.
-    pub fn charge_sent(&self, bytes: u64) {
+    pub(crate) fn charge_sent(&self, bytes: u64) {
         let Some(account) = self.metered() else { return };
         account.with_bucket(Quota::BytesOut, |bucket, _| {
             // The bucket's lock covers the counter too.
@@ -158,12 +158,12 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::access::{Listener, Method, pacing::tests::user};
+    use crate::access::{ListenerName, Method, test_users::user};
 
     async fn reader() -> RequestContext {
         let principal =
             user(Method::Token, Quotas { bytes_out_per_second: 1_000, ..Quotas::default() }).await;
-        RequestContext { principal, ..RequestContext::anonymous(Listener::PRIMARY, Deadline::NONE) }
+        RequestContext { principal, ..RequestContext::anonymous(ListenerName::PRIMARY, Deadline::NONE) }
     }
 
     #[tokio::test(start_paused = true)]

@@ -60,20 +60,24 @@ impl Admin {
     /// The id of a partition of a user topic.
     ///
     /// # Errors
-    /// The topic or the partition does not exist.
-    pub fn partition_id(&self, topic: &str, partition: u32) -> Result<PartitionId, RequestError> {
+    /// `UNAUTHENTICATED`, or the topic or the partition does not exist.
+    pub fn partition_id(
+        &self,
+        ctx: &RequestContext,
+        topic: &str,
+        partition: u32,
+    ) -> Result<PartitionId, RequestError> {
+        if !ctx.is_authenticated() {
+            require_caller(ctx)?;
+        }
         self.metadata.client_topic(topic)?.partition(partition)
     }
 
     /// The first stored offset of a partition that this broker owns.
     #[must_use]
-    pub fn log_start(&self, topic: &str, partition: u32) -> Option<Offset> {
-        Some(
-            self.ownership
-                .owned()
-                .log(self.metadata.topic(topic).ok()?.partition(partition).ok()?)?
-                .log_start(),
-        )
+    pub fn log_start(&self, ctx: &RequestContext, topic: &str, partition: u32) -> Option<Offset> {
+        let topic = self.metadata.topic(topic).ok().filter(|_| ctx.is_authenticated())?;
+        Some(self.ownership.owned().log(topic.partition(partition).ok()?)?.log_start())
     }
 
     /// The value of every configuration key, with this broker's defaults filled in.

@@ -81,15 +81,25 @@ impl Topic {
 }
 
 impl Metadata {
-    /// The name of a topic, also of one that is being deleted.
+    /// The name of a topic, also of one that is being deleted. No grant is checked, so a front must not reveal it unchecked.
     #[must_use]
-    pub fn topic_name_of(&self, id: TopicId) -> Option<String> {
+    pub fn find_topic_name(&self, ctx: &RequestContext, id: TopicId) -> Option<String> {
+        self.topic_name_of(id).filter(|_| ctx.is_authenticated())
+    }
+
+    /// The id of the topic that has this name now. No grant is checked, so a front must not reveal it unchecked.
+    #[must_use]
+    pub fn find_topic_id(&self, ctx: &RequestContext, name: &str) -> Option<TopicId> {
+        self.topic_id_of(name).filter(|_| ctx.is_authenticated())
+    }
+
+    /// The name of a topic, also of one that is being deleted.
+    pub(crate) fn topic_name_of(&self, id: TopicId) -> Option<String> {
         self.mirror.table().topic(id).map(|t| t.name.to_string())
     }
 
     /// The id of the topic that has this name now.
-    #[must_use]
-    pub fn topic_id_of(&self, name: &str) -> Option<TopicId> {
+    pub(crate) fn topic_id_of(&self, name: &str) -> Option<TopicId> {
         let name = TopicName::new(name).ok()?;
         self.mirror.table().topic_by_name(&name).map(|t| t.id)
     }

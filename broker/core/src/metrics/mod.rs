@@ -3,6 +3,7 @@
 pub(crate) mod bucket;
 mod compaction;
 pub(crate) mod lag;
+pub(crate) mod listeners;
 mod queues;
 mod tier;
 mod transactions;

@@ -1,38 +1,41 @@
-//! The outermost layer of the gRPC server. It authenticates each request from its headers, before any of its body is read.
+//! The outermost layer of the gRPC server. It has each request admitted from its headers, before any of its body is read.
 
-mod connection;
 mod expiring;
 
 use std::{
     convert::Infallible,
     sync::Arc,
     task::{Context, Poll},
-    time::Duration,
 };
 
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderMap, Request, Response, header::AUTHORIZATION, request::Parts};
-use tidemill_broker_core::{Access, AuthMode, Credentials, Principal, RequestError};
+use tidemill_broker_core::{
+    Credentials, RequestError,
+    listener::{self, Admitted, Operation, Session},
+};
 use tidemill_runtime::net::tls::Peer;
 use tidemill_types::ErrorCode;
 use tonic::{Status, body::Body};
 use tower::{Service, ServiceExt};
 
-pub(crate) use self::connection::Connection;
 use self::expiring::Expiring;
-use crate::context::{self, FORWARDED, Operation, PRINCIPAL};
+use crate::{
+    context::{self, FORWARDED, PRINCIPAL},
+    throttle::{ThrottledRequest, ThrottledResponse},
+};
 
 /// Health checks need no credentials.
 const HEALTH: &str = "/grpc.health.v1.Health/";
-/// How long a unary request may continue after its authentication has ended. It is long enough for a write to report its result.
-const GRACE: Duration = Duration::from_secs(1);
+/// The longest method name in the audit log, in bytes.
+const MAX_OPERATION: usize = 100;
 
 /// Turns an error into the status that a method's clients expect.
 type Render = fn(RequestError) -> Status;
 
-/// The wrapped services.
+/// The wrapped services, for one connection.
 #[derive(Clone)]
-pub(crate) struct Authenticated<S>(pub(crate) S, pub(crate) Arc<Access>);
+pub(crate) struct Authenticated<S>(pub(crate) S, pub(crate) Arc<Session>);
 
 impl<S> Service<Request<Body>> for Authenticated<S>
 where
@@ -48,59 +51,80 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Self(inner, access) = self.clone();
+        let Self(inner, session) = self.clone();
         async move {
-            let (mut head, body) = request.into_parts();
-            let render = crate::typed::renderer(head.uri.path());
-            let principal = match authenticate(&access, &mut head).await {
-                Ok(principal) => principal,
-                Err(error) => return Ok(render(error).into_http()),
-            };
-            head.extensions.insert(principal.clone());
-            let response = inner.oneshot(Request::from_parts(head, body));
-            if !principal.is_user() {
-                return response.await;
+            let mut pending = begin(&session, request.uri().path());
+            let response = respond(inner, &mut pending, request).await?;
+            // An error without a message has its status in the headers.
+            if response.headers().get(Status::GRPC_STATUS).is_some_and(|code| code != "0") {
+                pending.fail();
             }
-            let cut_off = async {
-                let error = principal.ended().await;
-                tokio::time::sleep(GRACE).await;
-                render(error).into_http()
-            };
-            let response = tokio::select! {
-                biased;
-                response = response => response?,
-                refusal = cut_off => refusal,
-            };
-            Ok(response.map(|body| Body::new(Expiring::new(body, principal, render))))
+            Ok(response)
         }
         .boxed()
     }
 }
 
-async fn authenticate(access: &Access, head: &mut Parts) -> Result<Principal, RequestError> {
-    let connection = head.extensions.get::<Arc<Connection>>().cloned();
-    let connection =
-        connection.ok_or_else(|| RequestError::new(ErrorCode::Internal, "the request has no connection"))?;
-    let peer = &connection.info.peer;
-    if access.mode() != AuthMode::Off {
-        head.extensions.insert(Operation::of(head.uri.path()));
+fn begin<'a>(session: &'a Session, path: &str) -> listener::Request<'a> {
+    let name = path.trim_start_matches('/');
+    let operation = session.listener().operation(name);
+    let mut pending = session.request(operation);
+    if operation == Operation::OTHER {
+        pending.set_audit_name(&name[..name.floor_char_boundary(MAX_OPERATION)]);
     }
-    if !access.is_broker(peer) {
+    pending
+}
+
+async fn respond<S>(
+    inner: S,
+    pending: &mut listener::Request<'_>,
+    request: Request<Body>,
+) -> Result<Response<Body>, Infallible>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+{
+    let (mut head, mut body) = request.into_parts();
+    let render = crate::typed::renderer(head.uri.path());
+    let Admitted { ctx, meter, .. } = match admit(pending, &mut head).await {
+        Ok(admitted) => admitted,
+        Err(error) => return Ok(render(error).into_http()),
+    };
+    if meter.is_active() {
+        body = Body::new(ThrottledRequest::new(body, pending.message_meter(&meter, ctx.deadline), render));
+    }
+    head.extensions.insert(ctx);
+    let response = inner.oneshot(Request::from_parts(head, body));
+    let principal = meter.principal();
+    if !principal.is_user() {
+        return response.await;
+    }
+    let mut response = tokio::select! {
+        biased;
+        response = response => response?,
+        error = principal.cut_off() => render(error).into_http(),
+    };
+    if meter.is_active() {
+        response = response.map(|body| Body::new(ThrottledResponse::new(body, meter.clone())));
+    }
+    Ok(response.map(|body| Body::new(Expiring::new(body, principal.clone(), render))))
+}
+
+async fn admit(pending: &mut listener::Request<'_>, head: &mut Parts) -> Result<Admitted, RequestError> {
+    let session = pending.session();
+    let user = head.headers.get(PRINCIPAL).map(|name| name.to_str().unwrap_or_default());
+    let is_broker = pending.trust_broker(head.headers.contains_key(FORWARDED), user).await?;
+    let is_known = session.is_open() || (is_broker && user.is_some());
+    if !is_broker {
         head.headers.remove(FORWARDED);
-    } else if let Some(name) = head.headers.get(PRINCIPAL) {
-        return access.forwarded(name.to_str().unwrap_or_default()).await;
     }
-    if let Some(principal) = access.without_credentials(peer) {
-        return Ok(principal);
+    let is_health_check = || head.uri.path().starts_with(HEALTH) && session.info().peer != Peer::Plaintext;
+    if !is_known && !is_health_check() {
+        let refuse = |error| session.access().refuse(&pending.unauthenticated(), error);
+        let credentials = credentials(&head.headers).map_err(refuse)?;
+        pending.authenticate(credentials).await?;
     }
-    if head.uri.path().starts_with(HEALTH) && *peer != Peer::Plaintext {
-        return Ok(Principal::default());
-    }
-    let ctx = context::of_parts(&head.headers, &head.extensions);
-    let credentials = credentials(&head.headers).map_err(|error| access.refuse(&ctx, error))?;
-    let principal = access.authenticate(&ctx, peer, credentials).await?;
-    connection.admit(&principal)?;
-    Ok(principal)
+    // The time that a request waits for a quota counts against its deadline.
+    pending.admit(0, context::deadline(&head.headers)).await
 }
 
 fn credentials(headers: &HeaderMap) -> Result<Credentials<'_>, RequestError> {

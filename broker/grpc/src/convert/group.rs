@@ -1,7 +1,7 @@
 //! Lists and descriptions of groups.
 
 use tidemill_broker_core::{
-    Broker, RequestError,
+    Broker, RequestContext, RequestError,
     api::{
         GroupDescription, GroupListing, GroupOverview, MemberOverview, PartitionOverview, PartitionProgress,
     },
@@ -53,7 +53,11 @@ pub(crate) fn listing(s: v1::GroupSummary) -> Result<GroupListing, RequestError>
     Ok(GroupListing { summary, coordinator: s.coordinator })
 }
 
-pub(crate) fn description(broker: &Broker, d: GroupDescription) -> v1::DescribeGroupResponse {
+pub(crate) fn description(
+    broker: &Broker,
+    ctx: &RequestContext,
+    d: GroupDescription,
+) -> v1::DescribeGroupResponse {
     let members = d.state.members.into_iter().map(|(id, m)| v1::GroupMember {
         id: id.to_string(),
         instance: m.instance.unwrap_or_default(),
@@ -63,9 +67,9 @@ pub(crate) fn description(broker: &Broker, d: GroupDescription) -> v1::DescribeG
             topics: m.subscription.topics.iter().map(ToString::to_string).collect(),
             pattern: m.subscription.pattern.unwrap_or_default(),
         }),
-        assigned: assigned(broker, m.assigned),
-        revoking: assigned(broker, m.revoking),
-        target: assigned(broker, m.target.iter().map(|p| (*p, 0))),
+        assigned: assigned(broker, ctx, m.assigned),
+        revoking: assigned(broker, ctx, m.revoking),
+        target: assigned(broker, ctx, m.target.iter().map(|p| (*p, 0))),
         away: m.away,
     });
     v1::DescribeGroupResponse {

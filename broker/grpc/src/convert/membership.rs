@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tidemill_broker_core::{
-    Broker, RequestError,
+    Broker, RequestContext, RequestError,
     api::{MemberRequest, SubscribeRequest},
     heartbeat_interval_ms,
     names::{group_name, topic_name},
@@ -14,10 +14,14 @@ use tidemill_types::{PartitionId, TopicId};
 
 use super::{group_config::start_at_to_proto, optional};
 
-pub(crate) fn request(broker: &Broker, r: v1::SubscribeRequest) -> Result<SubscribeRequest, RequestError> {
+pub(crate) fn request(
+    broker: &Broker,
+    ctx: &RequestContext,
+    r: v1::SubscribeRequest,
+) -> Result<SubscribeRequest, RequestError> {
     let request = match r.request {
         Some(Request::Join(r)) => join(r).map(MemberRequest::Join),
-        Some(Request::Heartbeat(r)) => heartbeat(broker, r).map(MemberRequest::Heartbeat),
+        Some(Request::Heartbeat(r)) => heartbeat(broker, ctx, r).map(MemberRequest::Heartbeat),
         Some(Request::Leave(r)) => leave(r).map(MemberRequest::Leave),
         None => Err(RequestError::missing("request", "join, heartbeat or leave")),
     }?;
@@ -41,13 +45,17 @@ pub(crate) fn join(r: v1::JoinGroupRequest) -> Result<Join, RequestError> {
     })
 }
 
-pub(crate) fn heartbeat(broker: &Broker, r: v1::HeartbeatRequest) -> Result<Heartbeat, RequestError> {
+pub(crate) fn heartbeat(
+    broker: &Broker,
+    ctx: &RequestContext,
+    r: v1::HeartbeatRequest,
+) -> Result<Heartbeat, RequestError> {
     Ok(Heartbeat {
         group: group_name(&r.group)?,
         member: r.member.into(),
         epoch: r.epoch,
         revision: r.revision,
-        owned: r.owned.map(|o| owned(broker, &o.partitions)).transpose()?,
+        owned: r.owned.map(|o| owned(broker, ctx, &o.partitions)).transpose()?,
         subscription: r.subscription.map(subscription).transpose()?,
     })
 }
@@ -67,7 +75,11 @@ fn subscription(s: v1::Subscription) -> Result<Subscription, RequestError> {
 }
 
 /// A partition whose topic name no longer exists is left out.
-fn owned(broker: &Broker, partitions: &[v1::GroupPartition]) -> Result<BTreeSet<PartitionId>, RequestError> {
+fn owned(
+    broker: &Broker,
+    ctx: &RequestContext,
+    partitions: &[v1::GroupPartition],
+) -> Result<BTreeSet<PartitionId>, RequestError> {
     RequestError::check_count(
         "owned.partitions",
         partitions.len(),
@@ -75,7 +87,8 @@ fn owned(broker: &Broker, partitions: &[v1::GroupPartition]) -> Result<BTreeSet<
         tidemill_group::MAX_PARTITIONS as usize,
     )?;
     let id = |p: &v1::GroupPartition| {
-        let topic = optional(TopicId(p.topic_id)).or_else(|| broker.metadata().topic_id_of(&p.topic))?;
+        let topic =
+            optional(TopicId(p.topic_id)).or_else(|| broker.metadata().find_topic_id(ctx, &p.topic))?;
         Some(PartitionId { topic, index: p.partition })
     };
     Ok(partitions.iter().filter_map(id).collect())
@@ -83,11 +96,12 @@ fn owned(broker: &Broker, partitions: &[v1::GroupPartition]) -> Result<BTreeSet<
 
 pub(crate) fn assigned(
     broker: &Broker,
+    ctx: &RequestContext,
     partitions: impl IntoIterator<Item = (PartitionId, u64)>,
 ) -> Vec<v1::AssignedPartition> {
     let one = |(p, epoch): (PartitionId, u64)| v1::AssignedPartition {
         // A deleted topic has no name. Its partitions are being revoked.
-        topic: broker.metadata().topic_name_of(p.topic).unwrap_or_default(),
+        topic: broker.metadata().find_topic_name(ctx, p.topic).unwrap_or_default(),
         topic_id: p.topic.0,
         partition: p.index,
         epoch,
@@ -95,15 +109,15 @@ pub(crate) fn assigned(
     partitions.into_iter().map(one).collect()
 }
 
-pub(crate) fn assignment(broker: &Broker, a: Assignment) -> v1::GroupAssignment {
+pub(crate) fn assignment(broker: &Broker, ctx: &RequestContext, a: Assignment) -> v1::GroupAssignment {
     v1::GroupAssignment {
         heartbeat_interval_ms: heartbeat_interval_ms(&a),
         group: a.group.to_string(),
         member: a.member.to_string(),
         epoch: a.epoch,
         revision: a.revision,
-        assigned: assigned(broker, a.assigned),
-        revoking: assigned(broker, a.revoking),
+        assigned: assigned(broker, ctx, a.assigned),
+        revoking: assigned(broker, ctx, a.revoking),
         session_timeout_ms: a.session_ms,
         rebalance_timeout_ms: a.rebalance_ms,
         start_at: a.start_at.map(start_at_to_proto),

@@ -25,7 +25,7 @@ pub(crate) struct ConsumerService(pub(crate) BrokerSlot);
 #[tonic::async_trait]
 impl Consumer for ConsumerService {
     async fn fetch(&self, request: Request<v1::FetchRequest>) -> Reply<v1::FetchResponse> {
-        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
+        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request)?);
         let request = fetch::request(request.into_inner()).map_err(error::status)?;
         let found = broker
             .reads()
@@ -47,7 +47,7 @@ impl Consumer for ConsumerService {
         &self,
         request: Request<Streaming<v1::FetchStreamRequest>>,
     ) -> Reply<Self::FetchStreamStream> {
-        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
+        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request)?);
         let decode = |r: v1::FetchStreamRequest| {
             Ok(FetchStreamRequest {
                 fetch: r.fetch.map(fetch::request).transpose()?,

@@ -16,7 +16,7 @@ pub(super) async fn call<'a, Q, R, F: Future<Output = Result<R, RequestError>>>(
     request: Request<Q>,
     handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
 ) -> Reply<R> {
-    let ctx = context::of(&request);
+    let ctx = context::of(&request)?;
     handler(slot.get().map_err(status)?, ctx, request.into_inner()).await.map(Response::new).map_err(status)
 }
 

@@ -43,11 +43,13 @@ impl Groups for GroupService {
         request: Request<Streaming<v1::SubscribeRequest>>,
     ) -> Reply<Self::SubscribeStream> {
         call(&self.0, request, |broker, ctx, requests| async move {
-            let (decoder, encoder) = (broker.clone(), broker.clone());
-            let requests = requests
-                .map(move |r| membership::request(&decoder, r.map_err(|s| error::broken_stream(&s))?));
-            let encode =
-                move |a| v1::SubscribeResponse { assignment: Some(membership::assignment(&encoder, a)) };
+            let (decoder, encoder) = ((broker.clone(), ctx.clone()), (broker.clone(), ctx.clone()));
+            let requests = requests.map(move |r| {
+                membership::request(&decoder.0, &decoder.1, r.map_err(|s| error::broken_stream(&s))?)
+            });
+            let encode = move |a| v1::SubscribeResponse {
+                assignment: Some(membership::assignment(&encoder.0, &encoder.1, a)),
+            };
             Ok(broker
                 .groups()
                 .subscribe(&ctx, requests.boxed())
@@ -59,7 +61,11 @@ impl Groups for GroupService {
 
     async fn join_group(&self, request: Request<v1::JoinGroupRequest>) -> Reply<v1::GroupAssignment> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(membership::assignment(broker, broker.groups().join_group(&ctx, membership::join(r)?).await?))
+            Ok(membership::assignment(
+                broker,
+                &ctx,
+                broker.groups().join_group(&ctx, membership::join(r)?).await?,
+            ))
         })
         .await
     }
@@ -68,7 +74,8 @@ impl Groups for GroupService {
         call(&self.0, request, |broker, ctx, r| async move {
             Ok(membership::assignment(
                 broker,
-                broker.groups().heartbeat(&ctx, membership::heartbeat(broker, r)?).await?,
+                &ctx,
+                broker.groups().heartbeat(&ctx, membership::heartbeat(broker, &ctx, r)?).await?,
             ))
         })
         .await
@@ -147,6 +154,7 @@ impl Groups for GroupService {
         call(&self.0, request, |broker, ctx, r| async move {
             Ok(group::description(
                 broker,
+                &ctx,
                 broker.groups().describe_group(&ctx, &group_name(&r.group)?).await?,
             ))
         })

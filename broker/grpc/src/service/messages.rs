@@ -45,7 +45,7 @@ pub(crate) struct MessagesService(pub(crate) BrokerSlot);
 #[tonic::async_trait]
 impl Messages for MessagesService {
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
-        let (ctx, r) = (context::of(&request), request.into_inner());
+        let (ctx, r) = (context::of(&request)?, request.into_inner());
         if !r.idempotency_key.is_empty() && (r.atomic || r.transaction.is_some()) {
             let why = "it cannot be combined with atomic or transaction";
             return Err(status(RequestError::field(
@@ -83,7 +83,7 @@ impl Messages for MessagesService {
     type ConsumeStream = BoxStream<'static, Result<v1::ConsumeResponse, Status>>;
 
     async fn consume(&self, request: Request<v1::ConsumeRequest>) -> Reply<Self::ConsumeStream> {
-        let ctx = context::of(&request);
+        let ctx = context::of(&request)?;
         let request = messages::consume_request(request.into_inner()).map_err(status)?;
         let responses =
             self.0.get().map_err(status)?.messages().consume(&ctx, request).await.map_err(status)?;
@@ -93,7 +93,7 @@ impl Messages for MessagesService {
     }
 
     async fn commit(&self, request: Request<v1::CommitRequest>) -> Reply<v1::CommitResponse> {
-        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request));
+        let (broker, ctx) = (self.0.get().map_err(status)?, context::of(&request)?);
         let refused = broker.messages().commit_token(&ctx, &request.get_ref().token).await.map_err(status)?;
         Ok(Response::new(v1::CommitResponse {
             refused: refused.into_iter().map(messages::refused).collect(),

@@ -18,7 +18,6 @@ use super::dispatch::{Reply, call};
 use crate::{
     context,
     convert::{count, error, record, topic_id},
-    throttle,
 };
 
 /// The largest request to this service, in bytes: the batches, and room for the other fields.
@@ -50,10 +49,10 @@ impl Producer for ProducerService {
         &self,
         request: Request<Streaming<v1::ProduceFrame>>,
     ) -> Reply<Self::ProduceStreamStream> {
-        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request));
+        let (broker, ctx) = (self.0.get().map_err(error::status)?, context::of(&request)?);
         let frames =
             Inbound::of(request, MAX_MESSAGE).map(|f| f.map(frame).map_err(|s| error::broken_stream(&s)));
-        let max_credit = throttle::stream_credit(&ctx.principal);
+        let max_credit = ctx.principal().stream_credit();
         let events = broker.writes().produce_stream(ctx, frames.boxed());
         Ok(Response::new(events.map(move |e| e.map(|e| ack(e, max_credit)).map_err(error::status)).boxed()))
     }

@@ -59,7 +59,7 @@ pub(crate) struct QueuesService(pub(crate) BrokerSlot);
 
 impl QueuesService {
     fn begin<Q>(&self, request: Request<Q>) -> Result<(&Arc<Broker>, RequestContext, Q), Status> {
-        Ok((self.0.get().map_err(status)?, context::of(&request), request.into_inner()))
+        Ok((self.0.get().map_err(status)?, context::of(&request)?, request.into_inner()))
     }
 }
 

@@ -29,7 +29,7 @@ impl TransactionService {
         request: Request<Q>,
         handler: impl FnOnce(&'a Arc<Broker>, RequestContext, Q) -> F,
     ) -> Reply<R> {
-        let ctx = context::of(&request);
+        let ctx = context::of(&request)?;
         handler(self.0.get().map_err(status)?, ctx, request.into_inner())
             .await
             .map(Response::new)
@@ -168,7 +168,7 @@ impl TransactionPeers for TransactionService {
     ) -> Reply<v1::TransactionPeerMessage> {
         dispatch::call(&self.0, request, |broker, ctx, r| async move {
             // The core denies and audits a user's request.
-            if !ctx.forwarded && !ctx.principal.is_user() {
+            if !ctx.is_forwarded() && !ctx.principal().is_user() {
                 let why = "this method is for brokers only; clients use tidemill.v1.Transactions";
                 return Err(RequestError::new(ErrorCode::Unsupported, why));
             }

@@ -89,7 +89,7 @@ impl Users for UsersService {
     }
 
     async fn who_am_i(&self, request: Request<v1::WhoAmIRequest>) -> Reply<v1::WhoAmIResponse> {
-        let profile = context::of(&request).principal.profile();
+        let profile = context::of(&request)?.principal().profile();
         let expires = profile.expires.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
         Ok(Response::new(v1::WhoAmIResponse {
             name: profile.name,

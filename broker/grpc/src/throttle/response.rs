@@ -8,34 +8,20 @@ use std::{
 use bytes::Bytes;
 use futures::FutureExt;
 use http_body::Frame;
-use tidemill_broker_core::{Patience, Pause, Principal, Quota, RequestError};
+use tidemill_broker_core::{Pause, listener::Meter};
 use tonic::{Status, body::Body};
 
-use super::{Method, SMALL};
 use crate::convert::error::status;
 
-pub(super) struct ThrottledResponse {
+pub(crate) struct ThrottledResponse {
     inner: Body,
-    principal: Principal,
-    method: Method,
+    meter: Meter,
     waiting: Option<(Pause, Frame<Bytes>)>,
 }
 
 impl ThrottledResponse {
-    pub(super) fn new(inner: Body, principal: Principal, method: Method) -> Self {
-        Self { inner, principal, method, waiting: None }
-    }
-
-    fn charge(&self, bytes: u64) -> Result<Option<Pause>, RequestError> {
-        if self.method.reads {
-            self.principal.charge_sent(bytes);
-        } else if self.method.writes || bytes <= SMALL {
-            self.principal.charge_without_wait(Quota::BytesOut, bytes);
-        } else {
-            // The request has been carried out, so it is too late to refuse it.
-            return self.principal.pace(&[(Quota::BytesOut, bytes)], Patience::Unlimited);
-        }
-        Ok(None)
+    pub(crate) fn new(inner: Body, meter: Meter) -> Self {
+        Self { inner, meter, waiting: None }
     }
 }
 
@@ -53,7 +39,11 @@ impl http_body::Body for ThrottledResponse {
             let Some(frame) = ready!(Pin::new(&mut this.inner).poll_frame(cx)?) else {
                 return Poll::Ready(None);
             };
-            match this.charge(frame.data_ref().map_or(0, Bytes::len) as u64).map_err(status)? {
+            match this
+                .meter
+                .charge_response_part(frame.data_ref().map_or(0, Bytes::len) as u64)
+                .map_err(status)?
+            {
                 Some(pause) => this.waiting = Some((pause, frame)),
                 None => return Poll::Ready(Some(Ok(frame))),
             }

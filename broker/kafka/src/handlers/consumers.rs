@@ -53,7 +53,7 @@ fn by_topic<'a>(call: &Call, partitions: impl Iterator<Item = &'a PartitionId>) 
         let partitions = same.iter().map(|p| p.index.cast_signed()).collect();
         Some(NamedPartitions {
             id: names::topic_uuid(&call.broker, id),
-            name: call.broker.metadata().topic_name_of(id)?,
+            name: call.broker.metadata().find_topic_name(&call.ctx, id)?,
             partitions,
         })
     };

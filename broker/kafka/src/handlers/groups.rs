@@ -132,10 +132,9 @@ fn subscription_of(member: &Member) -> Bytes {
 }
 
 fn assignment_of(call: &Call, member: &Member) -> Bytes {
-    let named = member
-        .assigned
-        .keys()
-        .filter_map(|p| Some((call.broker.metadata().topic_name_of(p.topic)?, p.index.cast_signed())));
+    let named = member.assigned.keys().filter_map(|p| {
+        Some((call.broker.metadata().find_topic_name(&call.ctx, p.topic)?, p.index.cast_signed()))
+    });
     let topics =
         names::by_topic(named).into_iter().map(|(name, partitions)| TopicPartitions { name, partitions });
     encode_embedded(&ConsumerAssignment { topics: topics.collect(), ..Default::default() })

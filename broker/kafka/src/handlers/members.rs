@@ -91,7 +91,9 @@ fn assigned_partitions(call: &Call, assignment: Bytes) -> BTreeSet<PartitionId> 
     let topics = decode_embedded::<ConsumerAssignment>(assignment).map(|a| a.topics).unwrap_or_default();
     let partitions = topics.iter().flat_map(|t| t.partitions.iter().map(move |index| (&t.name, *index)));
     partitions
-        .filter_map(|(topic, index)| call.broker.admin().partition_id(topic, names::index(index)).ok())
+        .filter_map(|(topic, index)| {
+            call.broker.admin().partition_id(&call.ctx, topic, names::index(index)).ok()
+        })
         .collect()
 }
 

@@ -122,7 +122,9 @@ async fn find_topics(
                     failed.insert(name, refusal.0);
                     continue;
                 }
-                unseen.extend(call.broker.metadata().topic_id_of(&name).is_none().then_some(topic));
+                unseen.extend(
+                    call.broker.metadata().find_topic_id(&call.ctx, &name).is_none().then_some(topic),
+                );
                 valid.push(name);
             }
         }
@@ -132,7 +134,7 @@ async fn find_topics(
         for name in unseen
             .iter()
             .map(TopicName::as_str)
-            .filter(|name| call.broker.metadata().topic_id_of(name).is_none())
+            .filter(|name| call.broker.metadata().find_topic_id(&call.ctx, name).is_none())
         {
             if !create || !ctx.permits(Permission::Manage, ResourceKind::Topic, name) {
                 failed.insert(name.to_owned(), Code::UNKNOWN_TOPIC_OR_PARTITION);

@@ -28,7 +28,7 @@ impl Partitions {
             call.check_topic(Permission::Read, topic)?;
             call.broker
                 .admin()
-                .partition_id(topic, names::index(index))
+                .partition_id(&call.ctx, topic, names::index(index))
                 .map_err(|_| Code::UNKNOWN_TOPIC_OR_PARTITION)
         };
         Self(all.map(|(topic, index)| (topic.clone(), index, id(topic, index))).collect())

@@ -109,7 +109,7 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
             let append_time_ms = stamped_ms.filter(|_| result.is_ok()).unwrap_or(-1);
             let (error, message) = codes::outcome(result);
             // With a log start, clients can tell that retention, and not a loss, made the partition forget their producer.
-            let log_start = call.broker.admin().log_start(&name, names::index(index));
+            let log_start = call.broker.admin().log_start(&call.ctx, &name, names::index(index));
             let log_start =
                 log_start.filter(|_| error == Code::NONE || call.sees(&name)).map_or(-1, |offset| offset.0);
             partitions.push(ProducedPartition {

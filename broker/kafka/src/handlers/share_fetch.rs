@@ -15,7 +15,6 @@ use crate::{
     codes::{self, Refusal},
     names,
     share_sessions::{CLOSE, OPEN, Session},
-    throttle,
 };
 
 /// The kinds of acknowledgements. A gap is an offset at which the client found no record.
@@ -69,7 +68,7 @@ fn check_partition(call: &Call, topic: Uuid, index: i32) -> Result<(), Refusal> 
     let unknown = || Refusal(Code::UNKNOWN_TOPIC_ID, "no topic has this id".to_owned());
     let (name, _) = names::topic_of(call, topic).ok_or_else(unknown)?;
     call.check_topic(Permission::Read, &name)?;
-    call.broker.admin().partition_id(&name, names::index(index)).map(drop).map_err(|e| failure(&e))
+    call.broker.admin().partition_id(&call.ctx, &name, names::index(index)).map(drop).map_err(|e| failure(&e))
 }
 
 fn action(kind: i8) -> Result<ShareAction, Refusal> {
@@ -142,7 +141,11 @@ async fn settle(call: &Call, session: &Session, topics: &[ShareTopic]) -> Result
 }
 
 fn lease_ms(call: &Call, session: &Session) -> i32 {
-    call.broker.queues().share_lease_ms(&session.group).and_then(|ms| ms.try_into().ok()).unwrap_or(0)
+    call.broker
+        .queues()
+        .share_lease_ms(&call.ctx, &session.group)
+        .and_then(|ms| ms.try_into().ok())
+        .unwrap_or(0)
 }
 
 pub(crate) async fn fetch(call: Call, request: ShareFetchRequest) -> ShareFetchResponse {
@@ -162,7 +165,7 @@ async fn try_fetch(call: &Call, mut request: ShareFetchRequest) -> Result<ShareF
         request.forgotten.iter().flat_map(|t| t.partitions.iter().map(|index| partition(t.id, *index)));
     session.update(call, added, forgotten)?;
     let mut results = settle(call, session, &request.topics).await;
-    request.max_bytes = request.max_bytes.min(throttle::record_bytes(&call.ctx.principal).unwrap_or(0));
+    request.max_bytes = request.max_bytes.min(call.record_bytes().unwrap_or(0));
     let wants_records = !request.is_renewal && request.max_records > 0 && request.max_bytes > 0;
     if request.session_epoch != CLOSE && wants_records {
         acquire(call, session, &request, &mut results).await;

@@ -15,8 +15,11 @@ use crate::{
 
 /// The id of a topic, or 0 if there is none that the caller may see.
 fn topic_uuid(call: &Call, name: &str) -> Uuid {
-    let id =
-        call.broker.metadata().topic_id_of(name).filter(|_| !names::is_internal(name) && call.sees(name));
+    let id = call
+        .broker
+        .metadata()
+        .find_topic_id(&call.ctx, name)
+        .filter(|_| !names::is_internal(name) && call.sees(name));
     id.map(|id| names::topic_uuid(&call.broker, id)).unwrap_or_default()
 }
 
@@ -47,7 +50,13 @@ async fn describe_one(
     let offsets =
         call.broker.queues().share_offsets(&call.ctx, &group(id)?).await.map_err(|e| refusal(&e))?;
     let named = |o: ShareOffset| {
-        Some(((call.broker.metadata().topic_name_of(o.partition.topic)?, o.partition.index.cast_signed()), o))
+        Some((
+            (
+                call.broker.metadata().find_topic_name(&call.ctx, o.partition.topic)?,
+                o.partition.index.cast_signed(),
+            ),
+            o,
+        ))
     };
     let offsets: BTreeMap<(String, i32), ShareOffset> = offsets.into_iter().filter_map(named).collect();
     let wanted = wanted.map_or_else(
@@ -81,7 +90,12 @@ pub(crate) async fn alter(
     for ShareStartsOfTopic { name, partitions } in request.topics {
         let allowed = call.check_topic(Permission::Read, &name);
         let partition = |ShareStart { index, start_offset }| {
-            let id = || call.broker.admin().partition_id(&name, names::index(index)).map_err(|e| refusal(&e));
+            let id = || {
+                call.broker
+                    .admin()
+                    .partition_id(&call.ctx, &name, names::index(index))
+                    .map_err(|e| refusal(&e))
+            };
             let listed = match allowed.clone().and_then(|()| id()) {
                 Ok(_) if start_offset < 0 => Err(Refusal(
                     Code::INVALID_REQUEST,

@@ -74,7 +74,7 @@ pub(crate) async fn init_producer(call: Call, request: InitProducerIdRequest) ->
 /// The response to a request that succeeds for all its partitions or for none.
 fn respond(call: &Call, partitions: Vec<(String, i32)>, result: Result<(), Code>) -> Vec<TopicErrors> {
     let errors = partitions.into_iter().map(|(topic, index)| {
-        let exists = || call.broker.admin().partition_id(&topic, names::index(index)).is_ok();
+        let exists = || call.broker.admin().partition_id(&call.ctx, &topic, names::index(index)).is_ok();
         let error = match result {
             Err(Code::UNKNOWN_TOPIC_OR_PARTITION)
                 if call.header.api == ApiKey::AddPartitionsToTxn && exists() =>

@@ -55,7 +55,7 @@ pub(crate) async fn run(
             }
             tokio::select! {
                 biased;
-                error = call.ctx.principal.ended() => Err(error.into()),
+                error = call.ctx.principal().ended() => Err(error.into()),
                 output = receive.run(call) => output,
             }
         }

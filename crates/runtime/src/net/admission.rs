@@ -43,10 +43,9 @@ impl Admission {
 ///
 /// Reading pauses at the limit instead of failing, because a client may send a large request right after its credentials.
 #[derive(Debug)]
-pub struct Restricted<I, T = ()> {
+pub struct Restricted<I> {
     io: I,
     bounds: Option<Bounds>,
-    info: T,
 }
 
 #[derive(Debug)]
@@ -64,24 +63,17 @@ impl<I> Restricted<I> {
             bytes_left: max_bytes,
             deadline: Box::pin(sleep(AUTHENTICATION_TIMEOUT)),
         });
-        Self { io, bounds, info: () }
-    }
-
-    /// Sets the extension that [`super::serve`] gives to each request of the connection.
-    pub fn with_info<T>(self, info: T) -> Restricted<I, T> {
-        Restricted { io: self.io, bounds: self.bounds, info }
+        Self { io, bounds }
     }
 }
 
-impl<I, T: Clone + Send + Sync + 'static> tonic::transport::server::Connected for Restricted<I, T> {
-    type ConnectInfo = T;
+impl<I> tonic::transport::server::Connected for Restricted<I> {
+    type ConnectInfo = ();
 
-    fn connect_info(&self) -> T {
-        self.info.clone()
-    }
+    fn connect_info(&self) {}
 }
 
-impl<I, T> Restricted<I, T> {
+impl<I> Restricted<I> {
     /// Writes are checked too, or a peer that does not read could keep the connection open.
     fn check(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let Some(bounds) = &mut self.bounds else { return Ok(()) };
@@ -95,7 +87,7 @@ impl<I, T> Restricted<I, T> {
     }
 }
 
-impl<I: AsyncRead + Unpin, T: Unpin> AsyncRead for Restricted<I, T> {
+impl<I: AsyncRead + Unpin> AsyncRead for Restricted<I> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.check(cx)?;
@@ -112,7 +104,7 @@ impl<I: AsyncRead + Unpin, T: Unpin> AsyncRead for Restricted<I, T> {
     }
 }
 
-impl<I: AsyncWrite + Unpin, T: Unpin> AsyncWrite for Restricted<I, T> {
+impl<I: AsyncWrite + Unpin> AsyncWrite for Restricted<I> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.check(cx)?;
         Pin::new(&mut self.io).poll_write(cx, buf)

@@ -29,6 +29,6 @@ pub use self::{
     admission::{AUTHENTICATION_TIMEOUT, Admission, Restricted},
     listen::{BindError, Incoming, Listener, bind},
     probe::is_refused,
-    serve::{Disconnect, serve, serve_clients},
+    serve::{serve, serve_client},
     socket::{ConnectionInfo, Socket},
 };

@@ -27,10 +27,6 @@ const MAX_HEADER_LIST: u32 = 16 << 10;
 /// After a connection could not be accepted: without a descriptor to spare the next try would fail at once, too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// An extension of every request. Cancelling it closes the request's connection at once.
-#[derive(Clone, Debug)]
-pub struct Disconnect(pub CancellationToken);
-
 /// Serves what comes in until `end`, then closes `incoming` and waits for the calls under way. Dropped, it lets them end by themselves.
 ///
 /// A connection has at most `max_streams` calls at once, and each request carries its [`Connected::ConnectInfo`]. `grpc-timeout` is left
@@ -45,46 +41,7 @@ pub async fn serve<I, S>(
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
-    run(incoming, service, max_streams, defaults::KEEP_ALIVE, end).await;
-}
-
-/// Like [`serve`], for a port that applications connect to: it uses [`defaults::CLIENT_KEEP_ALIVE`].
-pub async fn serve_clients<I, S>(
-    incoming: impl Stream<Item = io::Result<I>>,
-    service: S,
-    max_streams: u32,
-    end: impl Future<Output = ()>,
-) where
-    I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
-    S::Future: Send,
-{
-    run(incoming, service, max_streams, defaults::CLIENT_KEEP_ALIVE, end).await;
-}
-
-async fn run<I, S>(
-    incoming: impl Stream<Item = io::Result<I>>,
-    service: S,
-    max_streams: u32,
-    keep_alive: Duration,
-    end: impl Future<Output = ()>,
-) where
-    I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
-    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
-    S::Future: Send,
-{
-    let mut settings = http2::Builder::new(On(Handle::current()));
-    settings
-        .timer(TokioTimer::new())
-        .initial_stream_window_size(defaults::STREAM_WINDOW)
-        .initial_connection_window_size(defaults::CONNECTION_WINDOW)
-        .max_frame_size(defaults::FRAME_BYTES)
-        .max_concurrent_streams(max_streams)
-        .max_header_list_size(MAX_HEADER_LIST)
-        // Counted over the whole life of a connection, and late data of a call that has ended is one.
-        .max_local_error_reset_streams(None)
-        .keep_alive_interval(keep_alive)
-        .keep_alive_timeout(keep_alive);
+    let settings = settings(max_streams, defaults::KEEP_ALIVE);
     let (open, ending) = (TaskTracker::new(), CancellationToken::new());
     {
         let _ends = ending.clone().drop_guard();
@@ -106,6 +63,38 @@ async fn run<I, S>(
     open.wait().await;
 }
 
+/// Serves one connection of a port that applications connect to, so it uses [`defaults::CLIENT_KEEP_ALIVE`]. After `ending`, the
+/// connection is closed once its requests have ended.
+pub fn serve_client<I, S>(
+    io: I,
+    service: S,
+    max_streams: u32,
+    ending: CancellationToken,
+) -> impl Future<Output = ()> + Send + use<I, S>
+where
+    I: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
+    S::Future: Send,
+{
+    connection(&settings(max_streams, defaults::CLIENT_KEEP_ALIVE), io, service, ending)
+}
+
+fn settings(max_streams: u32, keep_alive: Duration) -> http2::Builder<On> {
+    let mut settings = http2::Builder::new(On(Handle::current()));
+    settings
+        .timer(TokioTimer::new())
+        .initial_stream_window_size(defaults::STREAM_WINDOW)
+        .initial_connection_window_size(defaults::CONNECTION_WINDOW)
+        .max_frame_size(defaults::FRAME_BYTES)
+        .max_concurrent_streams(max_streams)
+        .max_header_list_size(MAX_HEADER_LIST)
+        // Counted over the whole life of a connection, and late data of a call that has ended is one.
+        .max_local_error_reset_streams(None)
+        .keep_alive_interval(keep_alive)
+        .keep_alive_timeout(keep_alive);
+    settings
+}
+
 /// Until the peer goes; after `ending` only until its calls have ended.
 fn connection<I, S>(
     settings: &http2::Builder<On>,
@@ -119,10 +108,7 @@ where
     S::Future: Send,
 {
     let (info, sent) = (io.connect_info(), Sent::default());
-    let disconnected = CancellationToken::new();
-    let disconnect = Disconnect(disconnected.clone());
     let calls = service_fn(move |mut request: Request<Incoming>| {
-        request.extensions_mut().insert(disconnect.clone());
         request.extensions_mut().insert(info.clone());
         service.clone().oneshot(request.map(Body::new))
     });
@@ -131,7 +117,6 @@ where
         let ended = tokio::select! {
             biased;
             ended = &mut connection => ended,
-            () = disconnected.cancelled() => Ok(()),
             () = ending.cancelled() => {
                 std::pin::Pin::new(&mut connection).graceful_shutdown();
                 connection.await

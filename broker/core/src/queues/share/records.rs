@@ -156,8 +156,8 @@ impl Queues {
 
     /// The duration of a share group's leases in ms, unless this broker does not know the group.
     #[must_use]
-    pub fn share_lease_ms(&self, group: &GroupName) -> Option<u64> {
-        Some(self.definition(group).ok()?.options.lease_ms)
+    pub fn share_lease_ms(&self, ctx: &RequestContext, group: &GroupName) -> Option<u64> {
+        Some(self.definition(group).ok().filter(|_| ctx.is_authenticated())?.options.lease_ms)
     }
 
     pub(super) async fn lease_records(

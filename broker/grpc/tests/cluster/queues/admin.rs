@@ -26,7 +26,7 @@ async fn bad_input_names_its_field_and_changes_nothing() {
     }
     assert!(
         core.queues().list_queues(&ctx()).await.unwrap().is_empty()
-            && core.metadata().topic_id_of("q").is_none()
+            && core.metadata().find_topic_id(&ctx(), "q").is_none()
     );
     assert_eq!(
         refusal(core.queues().send_messages(&ctx(), "q", vec![message("m")]).await).0,
@@ -57,7 +57,7 @@ async fn bad_input_names_its_field_and_changes_nothing() {
     }
     let request = ReceiveRequest { queue: "q".into(), max_messages: 10_001, ..ReceiveRequest::default() };
     assert_eq!(refusal(core.queues().receive_messages(&ctx(), request).await).1, "max_messages");
-    let peer = tidemill_broker_core::RequestContext { forwarded: true, ..ctx() };
+    let peer = super::forwarded_ctx();
     assert_eq!(refusal(core.queues().serve_queue_request(&peer, &[1, 0xff]).await).0, C::InvalidArgument);
     let stream = core
         .queues()
@@ -101,7 +101,7 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     );
     deleted.unwrap();
     assert!(matches!(refusal(woken).0, ErrorCode::UnknownQueue | ErrorCode::UnknownTopic));
-    assert_eq!(p.a.core.metadata().topic_id_of("q"), None);
+    assert_eq!(p.a.core.metadata().find_topic_id(&ctx(), "q"), None);
 
     p.b.create("q", &[LONG]).await;
     p.b.send("q", &["new"]).await;

@@ -10,11 +10,12 @@ use std::{sync::Arc, time::Duration};
 
 use tidemill_broker::{BrokerConfig, BrokerHandle, Front};
 use tidemill_broker_core::{
-    Broker, Deadline, Listener, RequestContext, RequestError,
+    Broker, Deadline, FrontContext, ListenerName, RequestContext, RequestError,
     api::{
         OutgoingMessage, QueueSpec, QueueStats, ReceiveRequest, ReceivedMessage, SentMessage, SettleRequest,
         Settlement, queue_keys as keys,
     },
+    listener::{Authentication, Listener, Operation, Policy, QuotaPolicy},
 };
 use tidemill_runtime::{Health, Metrics, Supervisor, SystemClock};
 use tidemill_types::ErrorCode;
@@ -25,12 +26,30 @@ use crate::harness::{Cluster, eventually, within};
 const LONG: (&str, &str) = (keys::LEASE, "3600000");
 const RELEASE: Settlement = Settlement::Release { delay: None, error: None, not_started: false };
 
-/// A client of an open listener.
-static ANONYMOUS: std::sync::OnceLock<tidemill_broker_core::Principal> = std::sync::OnceLock::new();
+/// The contexts of a client of an open listener, and of a request that another broker forwards.
+static CONTEXTS: std::sync::OnceLock<[RequestContext; 2]> = std::sync::OnceLock::new();
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 fn ctx() -> RequestContext {
-    let request = RequestContext::anonymous(Listener::PRIMARY, Deadline::within(Duration::from_secs(90)));
-    RequestContext { principal: ANONYMOUS.get().unwrap().clone(), ..request }
+    CONTEXTS.get().unwrap()[0].with_deadline(Deadline::within(TIMEOUT))
+}
+
+fn forwarded_ctx() -> RequestContext {
+    CONTEXTS.get().unwrap()[1].with_deadline(Deadline::within(TIMEOUT))
+}
+
+async fn admit(context: &FrontContext, is_forwarded: bool) -> RequestContext {
+    let policy = Policy {
+        name: ListenerName("test"),
+        max_connections: 1,
+        authentication: Authentication::PerConnection,
+        quota: QuotaPolicy::Refuse,
+        operations: Vec::new(),
+    };
+    let session = Listener::new(policy, context).attach(Default::default()).unwrap();
+    let mut request = session.request(Operation::OTHER);
+    assert!(request.trust_broker(is_forwarded, None).await.unwrap());
+    request.admit(0, Deadline::NONE).await.unwrap().ctx
 }
 
 struct Node {
@@ -43,16 +62,17 @@ struct Node {
 impl Node {
     async fn start(cluster: &Cluster, name: &str) -> Self {
         let (sup, metrics) = (Supervisor::new(Health::new()), Metrics::new());
-        let (tx, slot) = tokio::sync::oneshot::channel();
-        let front = Front::new("test", move |context| async move { drop(tx.send(context.slot)) });
+        let (tx, context) = tokio::sync::oneshot::channel();
+        let front = Front::new("test", move |context| async move { drop(tx.send(context)) });
         let config = BrokerConfig { internal_partitions: 1, ..cluster.config(name) };
         let started =
             tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, vec![front], &sup, &metrics);
         let handle = started.await.unwrap();
         within("a broker", sup.health().ready()).await;
-        let slot = slot.await.unwrap();
-        ANONYMOUS.get_or_init(|| slot.access().without_credentials(&Default::default()).unwrap());
-        let core = slot.get().unwrap().clone();
+        let context = context.await.unwrap();
+        let contexts = [admit(&context, false).await, admit(&context, true).await];
+        CONTEXTS.get_or_init(|| contexts);
+        let core = context.slot.get().unwrap().clone();
         Self { core, handle, sup, metrics }
     }
 

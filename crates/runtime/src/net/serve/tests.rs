@@ -158,12 +158,12 @@ async fn silent_peer_is_kept(for_clients: bool) -> Duration {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     const EMPTY_SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
     let (mut peer, accepted) = tokio::io::duplex(1 << 10);
-    let incoming = futures::stream::iter([Ok(accepted)]).chain(futures::stream::pending());
-    let (routes, end) = (tonic::service::Routes::default(), std::future::pending());
+    let routes = tonic::service::Routes::default();
     if for_clients {
-        tokio::spawn(serve_clients(incoming, routes, 8, end));
+        tokio::spawn(serve_client(accepted, routes, 8, CancellationToken::new()));
     } else {
-        tokio::spawn(serve(incoming, routes, 8, end));
+        let incoming = futures::stream::iter([Ok(accepted)]).chain(futures::stream::pending());
+        tokio::spawn(serve(incoming, routes, 8, std::future::pending()));
     }
     let start = tokio::time::Instant::now();
     peer.write_all(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", EMPTY_SETTINGS].concat()).await.unwrap();

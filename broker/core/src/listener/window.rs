@@ -1,26 +1,18 @@
-//! Keeps waiting messages from filling their connection's HTTP/2 window, which heartbeats and commits need too.
+//! Keeps waiting messages from filling their connection's flow-control window, which heartbeats and commits need too.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-use tidemill_broker_core::{Principal, Quota};
 use tidemill_runtime::defaults::{CONNECTION_WINDOW, STREAM_WINDOW};
 
 /// The part of the window that waiting messages may fill.
 const ROOM: u64 = CONNECTION_WINDOW as u64 / 4 * 3;
-/// The smallest credit of a produce stream, in bytes.
-const MIN_CREDIT: u64 = 64 << 10;
-
-/// The largest credit for a new produce stream: a quarter of a second's quota. The client then keeps its backlog to itself.
-pub(crate) fn stream_credit(principal: &Principal) -> u64 {
-    principal.rate(Quota::BytesIn).map_or(u64::MAX, |rate| (rate / 4).max(MIN_CREDIT))
-}
 
 /// The bytes that the waiting calls of one connection can leave unread.
 #[derive(Clone, Default)]
-pub(crate) struct Window(Arc<AtomicU64>);
+pub(super) struct Window(Arc<AtomicU64>);
 
 /// One call's share, returned on drop.
 pub(super) struct Share(Window, u64);

@@ -1,0 +1,36 @@
+//! Authenticated users for tests.
+
+use std::time::SystemTime;
+
+use tidemill_types::user::{Quotas, Secret, UserName, UserRecord};
+
+use super::{
+    Method, Principal,
+    accounts::{Accounts, Key},
+    metrics::AccessMetrics,
+};
+
+/// A user named `app` without grants.
+pub(crate) async fn user(method: Method, quotas: Quotas) -> Principal {
+    authenticate(method, quotas, None).await
+}
+
+/// A user named `app` whose credentials have expired.
+pub(crate) async fn expired_user() -> Principal {
+    authenticate(Method::Oidc, Quotas::default(), Some(SystemTime::UNIX_EPOCH)).await
+}
+
+async fn authenticate(method: Method, quotas: Quotas, expires: Option<SystemTime>) -> Principal {
+    let record = UserRecord {
+        name: UserName::new("app").unwrap(),
+        version: 1,
+        identities: Vec::new(),
+        grants: Vec::new(),
+        quotas,
+        credential: None,
+        signing_key: Secret([1; 32]),
+        claim: None,
+    };
+    let accounts = Accounts::new(Some(record), AccessMetrics::default());
+    accounts.find(Key::Name("app")).await.unwrap().unwrap().principal(method, expires)
+}

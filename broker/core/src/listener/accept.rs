@@ -1,0 +1,178 @@
+//! Accepts connections up to a limit, and drains them when the broker stops.
+
+use std::{io, sync::Arc, time::Duration};
+
+use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
+use prometheus_client::metrics::gauge::Gauge;
+use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket};
+use tokio::task::{JoinError, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Authentication, OnAbort, Operation, Policy, QuotaPolicy, Session, Transport, operation::Operations,
+};
+use crate::{
+    access::ListenerName, broker::BrokerSlot, deadline::Deadline, error::RequestError, fronts::FrontContext,
+};
+
+/// Pause after a failed accept, which usually means that the process has no file descriptors left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves one connection in a front's protocol.
+type Handler = dyn Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync;
+
+/// One port of a front.
+pub struct Listener {
+    pub(super) name: ListenerName,
+    pub(super) authentication: Authentication,
+    pub(super) quota: QuotaPolicy,
+    pub(super) operations: Operations,
+    pub(super) slot: BrokerSlot,
+    max_connections: usize,
+    connections: Gauge,
+    /// Cancelled when the broker closes its servers, or stops waiting for this one.
+    draining: CancellationToken,
+}
+
+impl Listener {
+    /// A listener of the broker that `context` belongs to.
+    #[must_use]
+    pub fn new(policy: Policy, context: &FrontContext) -> Arc<Self> {
+        let Policy { name, max_connections, authentication, quota, operations } = policy;
+        Arc::new(Self {
+            name,
+            authentication,
+            quota,
+            operations: Operations::new(name, operations, context.listener_metrics.clone()),
+            slot: context.slot.clone(),
+            max_connections,
+            connections: context.listener_metrics.connections(name.0),
+            draining: context.tokens.close_server.child_token(),
+        })
+    }
+
+    /// The operation with this name in the policy, or else [`Operation::OTHER`].
+    #[must_use]
+    pub fn operation(&self, name: &str) -> Operation {
+        self.operations.find(name)
+    }
+
+    /// The number of open sessions.
+    #[must_use]
+    pub fn connections(&self) -> &Gauge {
+        &self.connections
+    }
+
+    /// Opens a session on a connection that another server has accepted.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if the listener has as many sessions as its policy allows.
+    pub fn attach(self: &Arc<Self>, info: ConnectionInfo) -> Result<Session, RequestError> {
+        let session = self.open(info);
+        if usize::try_from(self.connections.get()).is_ok_and(|open| open > self.max_connections) {
+            return Err(RequestError::overloaded("the listener has reached its connection limit"));
+        }
+        Ok(session)
+    }
+
+    fn open(self: &Arc<Self>, info: ConnectionInfo) -> Session {
+        Session::new(self.clone(), info, self.draining.child_token())
+    }
+
+    /// Runs `handler` for each connection to `socket`. At the connection limit, further clients wait in the backlog.
+    ///
+    /// When the broker closes its servers, the socket is closed and [`Session::draining`] is cancelled. The future resolves
+    /// once all handlers have returned. A handler is dropped if its client holds memory that others need.
+    pub fn serve(
+        self: Arc<Self>,
+        socket: net::Listener,
+        transport: Transport,
+        handler: impl Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) -> BoxFuture<'static, ()> {
+        self.serve_incoming(socket.with_tls(transport.tls).incoming().boxed(), transport, Arc::new(handler))
+    }
+
+    pub(super) fn serve_incoming(
+        self: Arc<Self>,
+        mut incoming: impl Stream<Item = io::Result<Socket>> + Send + Unpin + 'static,
+        transport: Transport,
+        handler: Arc<Handler>,
+    ) -> BoxFuture<'static, ()> {
+        async move {
+            let mut open = Connections { tasks: JoinSet::new(), on_abort: transport.on_abort };
+            let _drain_if_dropped = self.draining.clone().drop_guard();
+            loop {
+                // A fixed order keeps simulations deterministic.
+                tokio::select! {
+                    biased;
+                    () = self.draining.cancelled() => break,
+                    Some(ended) = open.tasks.join_next() => self.report(ended),
+                    accepted = incoming.next(), if open.tasks.len() < self.max_connections => match accepted {
+                        Some(Ok(socket)) => {
+                            let session = Arc::new(self.open(socket.info()));
+                            open.tasks.spawn(connection(session, socket, transport, handler.clone()));
+                        }
+                        Some(Err(error)) => self.accept_failed(error).await,
+                        None => break,
+                    },
+                }
+            }
+            drop(incoming);
+            self.draining.cancel();
+            while let Some(ended) = open.tasks.join_next().await {
+                self.report(ended);
+            }
+        }
+        .boxed()
+    }
+
+    async fn accept_failed(&self, error: io::Error) {
+        let listener = self.name.0;
+        if error.kind() == io::ErrorKind::ConnectionAborted {
+            tracing::debug!(listener, %error, "a connection was closed before it was accepted");
+        } else {
+            tracing::warn!(listener, %error, "cannot accept a connection");
+            tokio::time::sleep(ACCEPT_PAUSE).await;
+        }
+    }
+
+    fn report(&self, ended: Result<(), JoinError>) {
+        match ended {
+            Err(error) if error.is_panic() => {
+                tracing::error!(listener = self.name.0, %error, "a connection failed");
+            }
+            // A task is cancelled only when the runtime shuts down.
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    async fn advertised(&self, timeout: Duration) -> Result<(), RequestError> {
+        self.slot.get()?.listeners().listeners_advertised(Deadline::within(timeout)).await
+    }
+}
+
+async fn connection(session: Arc<Session>, socket: Socket, transport: Transport, handler: Arc<Handler>) {
+    if let Some(timeout) = transport.await_advertised
+        && let Err(error) = session.listener().advertised(timeout).await
+    {
+        let (listener, remote) = (session.listener().name.0, session.info().remote_addr);
+        return tracing::debug!(listener, ?remote, %error, "closing a connection");
+    }
+    let socket = Restricted::new(socket, transport.unauthenticated_bytes, &session.admission);
+    session.disconnect.run_until_cancelled(handler(session.clone(), socket)).await;
+}
+
+/// The tasks of the open connections.
+struct Connections {
+    tasks: JoinSet<()>,
+    on_abort: OnAbort,
+}
+
+impl Drop for Connections {
+    fn drop(&mut self) {
+        match self.on_abort {
+            OnAbort::Close => self.tasks.abort_all(),
+            OnAbort::Finish => self.tasks.detach_all(),
+        }
+    }
+}

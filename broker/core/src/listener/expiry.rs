@@ -1,0 +1,48 @@
+//! Ends requests and connections whose credentials have expired or were revoked.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio_util::sync::CancellationToken;
+
+use super::Session;
+use crate::{access::Principal, error::RequestError};
+
+/// How long requests may continue after their authentication has ended. It is long enough for a write to report its result.
+pub(super) const GRACE: Duration = Duration::from_secs(1);
+
+impl Principal {
+    /// Checks that this authentication has not ended.
+    ///
+    /// # Errors
+    /// `AUTHENTICATION_EXPIRED`.
+    pub fn check_current(&self) -> Result<(), RequestError> {
+        self.ended().now_or_never().map_or(Ok(()), Err)
+    }
+
+    /// Resolves when a request of this principal must be cut off: a grace period after [`Self::ended`].
+    pub async fn cut_off(&self) -> RequestError {
+        let error = self.ended().await;
+        tokio::time::sleep(GRACE).await;
+        error
+    }
+}
+
+impl Session {
+    /// Cancels `reading` when the connection's latest login ends, and resolves a grace period later. The connection must then
+    /// be closed.
+    pub async fn cut_off(&self, reading: &CancellationToken) -> RequestError {
+        let mut logins = self.login.subscribe();
+        let error = loop {
+            let principal = logins.borrow_and_update().clone();
+            tokio::select! {
+                biased;
+                Ok(()) = logins.changed() => {}
+                error = principal.ended() => break error,
+            }
+        };
+        reading.cancel();
+        tokio::time::sleep(GRACE).await;
+        error
+    }
+}

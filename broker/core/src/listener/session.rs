@@ -1,0 +1,181 @@
+//! What the requests of one connection share.
+
+use std::{collections::HashMap, sync::Arc};
+
+use parking_lot::Mutex;
+use tidemill_runtime::net::{Admission, ConnectionInfo};
+use tidemill_types::ErrorCode;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::{Authentication, Listener, Operation, Request, SessionMemory, window::Window};
+use crate::{
+    access::{Access, ConnectionPermit, Principal, RequestContext},
+    deadline::Deadline,
+    error::RequestError,
+};
+
+/// One connection of a [`Listener`].
+pub struct Session {
+    listener: Arc<Listener>,
+    info: ConnectionInfo,
+    /// The principal of a connection that needs no credentials.
+    open: Option<Principal>,
+    /// The latest login under [`Authentication::PerConnection`].
+    pub(super) login: watch::Sender<Principal>,
+    /// The users whose quotas the connection counts against, by name.
+    users: Mutex<HashMap<String, (Principal, ConnectionPermit)>>,
+    /// Lifts the bounds on a connection that has not authenticated.
+    pub(super) admission: Admission,
+    /// Closes the connection when cancelled.
+    pub(super) disconnect: CancellationToken,
+    draining: CancellationToken,
+    memory: Arc<SessionMemory>,
+    pub(super) window: Window,
+}
+
+impl Session {
+    pub(super) fn new(listener: Arc<Listener>, info: ConnectionInfo, draining: CancellationToken) -> Self {
+        listener.connections().inc();
+        let (open, admission) =
+            (listener.slot.access().without_credentials(&info.peer), Admission::default());
+        if open.is_some() {
+            admission.grant();
+        }
+        let disconnect = CancellationToken::new();
+        let owner = RequestContext {
+            disconnect: Some(disconnect.clone()),
+            ..RequestContext::anonymous(listener.name, Deadline::NONE)
+        };
+        Self {
+            memory: Arc::new(SessionMemory::new(listener.slot.clone(), owner)),
+            login: watch::Sender::new(open.clone().unwrap_or_default()),
+            users: Mutex::default(),
+            window: Window::default(),
+            listener,
+            info,
+            open,
+            admission,
+            disconnect,
+            draining,
+        }
+    }
+
+    /// The listener that it belongs to.
+    #[must_use]
+    pub fn listener(&self) -> &Listener {
+        &self.listener
+    }
+
+    /// The client's address, and what its TLS handshake proved.
+    #[must_use]
+    pub fn info(&self) -> &ConnectionInfo {
+        &self.info
+    }
+
+    /// Verifies credentials.
+    #[must_use]
+    pub fn access(&self) -> &Access {
+        self.listener.slot.access()
+    }
+
+    /// Charges requests and responses to the broker's memory.
+    #[must_use]
+    pub fn memory(&self) -> &Arc<SessionMemory> {
+        &self.memory
+    }
+
+    /// Cancelled when the front must stop reading requests, send the responses that it owes, and close the connection.
+    #[must_use]
+    pub fn draining(&self) -> &CancellationToken {
+        &self.draining
+    }
+
+    /// Whether the connection needs no credentials.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// Whether the connection has authenticated or is open.
+    #[must_use]
+    pub fn is_authenticated(&self) -> bool {
+        self.admission.is_granted()
+    }
+
+    /// Begins a request. It has the connection's principal, if there is one.
+    #[must_use]
+    pub fn request(&self, operation: Operation) -> Request<'_> {
+        let principal = match self.listener.authentication {
+            Authentication::PerConnection => self.login.borrow().clone(),
+            Authentication::PerRequest { .. } => self.open.clone().unwrap_or_default(),
+        };
+        Request::new(self, operation, principal)
+    }
+
+    /// A context that is denied everything. It describes the client to [`Access`], for the audit log.
+    #[must_use]
+    pub fn unauthenticated(&self, operation: Operation) -> RequestContext {
+        self.context(self.listener.operations.get(operation).name.clone())
+    }
+
+    pub(super) fn context(&self, operation: Option<Arc<str>>) -> RequestContext {
+        RequestContext {
+            operation,
+            remote: self.info.remote_addr,
+            disconnect: Some(self.disconnect.clone()),
+            ..RequestContext::anonymous(self.listener.name, Deadline::NONE)
+        }
+    }
+
+    /// Counts the connection against the quota of a principal that [`Access`] has verified, and lifts its bounds. Under
+    /// [`Authentication::PerConnection`], later requests have that principal. `ctx` describes the client in the audit log.
+    ///
+    /// # Errors
+    /// `QUOTA_EXCEEDED` if the user has too many connections, or `UNAUTHENTICATED` if the connection belongs to another user.
+    pub fn log_in(&self, ctx: &RequestContext, principal: &Principal) -> Result<(), RequestError> {
+        match self.listener.authentication {
+            Authentication::PerConnection => {
+                self.bind(principal).map_err(|error| self.access().refuse(ctx, error))?;
+                self.login.send_replace(principal.clone());
+            }
+            Authentication::PerRequest { recount_after_expiry } => {
+                let mut users = self.users.lock();
+                let is_counted = users
+                    .get(principal.name())
+                    .is_some_and(|(earlier, _)| !recount_after_expiry || earlier.check_current().is_ok());
+                if is_counted {
+                    return Ok(());
+                }
+                users.remove(principal.name());
+                users.insert(principal.name().to_owned(), (principal.clone(), principal.connect()?));
+            }
+        }
+        self.admission.grant();
+        Ok(())
+    }
+
+    /// Makes `principal` the connection's only user.
+    fn bind(&self, principal: &Principal) -> Result<(), RequestError> {
+        let mut users = self.users.lock();
+        if users.is_empty() {
+            users.insert(principal.name().to_owned(), (principal.clone(), principal.connect()?));
+        } else if !users.contains_key(principal.name()) {
+            let why = "a connection cannot authenticate again as another user";
+            return Err(RequestError::new(ErrorCode::Unauthenticated, why));
+        }
+        Ok(())
+    }
+
+    /// An earlier authentication of `user` on this connection that is still valid.
+    pub(super) fn earlier(&self, user: &str) -> Option<Principal> {
+        let principal = self.users.lock().get(user)?.0.clone();
+        principal.check_current().is_ok().then_some(principal)
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.listener.connections().dec();
+    }
+}

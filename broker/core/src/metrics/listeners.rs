@@ -1,0 +1,59 @@
+//! The metrics that every listener has.
+
+use prometheus_client::metrics::{counter::Counter, family::Family, gauge::Gauge};
+use tidemill_runtime::Metrics;
+
+type ByOperation = Family<[(&'static str, String); 2], Counter>;
+
+/// The metrics of all listeners of one broker. Clones share the values.
+#[derive(Clone, Default)]
+pub(crate) struct ListenerMetrics {
+    connections: Family<[(&'static str, &'static str); 1], Gauge>,
+    requests: ByOperation,
+    failures: ByOperation,
+}
+
+impl ListenerMetrics {
+    pub(crate) fn register(metrics: &Metrics, member: &str) -> Self {
+        let own = Self::default();
+        metrics.register("broker", &[("member", member)], |r| {
+            r.register("listener_connections", "Open connections", own.connections.clone());
+            r.register("listener_requests", "Requests by operation", own.requests.clone());
+            r.register("listener_failures", "Requests that failed as a whole", own.failures.clone());
+        });
+        own
+    }
+
+    pub(crate) fn connections(&self, listener: &'static str) -> Gauge {
+        self.connections.get_or_create(&[("listener", listener)]).clone()
+    }
+
+    /// The counters of an operation's requests and of its failures.
+    pub(crate) fn operation(&self, listener: &str, operation: &str) -> (Counter, Counter) {
+        let labels = [("listener", listener.to_owned()), ("operation", operation.to_owned())];
+        let requests = self.requests.get_or_create(&labels).clone();
+        let failures = self.failures.get_or_create(&labels).clone();
+        (requests, failures)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_metric_is_documented() {
+        let metrics = Metrics::new();
+        let own = ListenerMetrics::register(&metrics, "broker-0");
+        own.connections("test").inc();
+        own.operation("test", "Write").0.inc();
+        let page = include_str!("../../../../docs/ops/broker.md");
+        let text = metrics.encode();
+        let types = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_whitespace().next());
+        let names: Vec<&str> = types.filter(|name| name.contains("_listener_")).collect();
+        assert_eq!(names.len(), 3, "{text}");
+        for name in names {
+            assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/ops/broker.md");
+        }
+    }
+}
