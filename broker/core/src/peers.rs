@@ -18,7 +18,8 @@ use crate::{
 /// The response of another broker.
 pub type Forwarded<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
 
-/// Sends requests to other brokers; a front implements it with its own protocol.
+/// Sends requests to other brokers; a front implements it with its own protocol. The parts of the core reach it only through
+/// their router, with a request type for each method.
 ///
 /// `address` is the target's `host:port`. Each request is marked as forwarded, so the target does not forward it again, and it
 /// ends by the context's deadline. The target's own errors are returned unchanged. A transport failure is a retryable error.

@@ -12,6 +12,8 @@ use crate::{
     api::Truncated,
     error::RequestError,
     metadata::name_of,
+    peers::Forwarded,
+    routing::{Call, Remote},
 };
 
 /// Longest time that it may take.
@@ -48,7 +50,8 @@ impl Admin {
                 ));
             }
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
-                return self.router.peers().delete_records(ctx, &owner, &topic.name, partition, before).await;
+                let request = DeleteRecords { topic: topic.name.to_string(), partition, before };
+                return self.router.send(ctx, &owner, request).await;
             }
             let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
             let before = before.unwrap_or_else(|| log.high_watermark());
@@ -72,6 +75,23 @@ impl Admin {
                 e => RequestError::new(e.code(), format!("delete records of {}: {e}", name_of(&topic, id))),
             })?;
             Ok(Truncated { log_start, high_watermark: log.high_watermark() })
+        })
+    }
+}
+
+/// The request to the owner, if that is another broker.
+struct DeleteRecords {
+    topic: String,
+    partition: u32,
+    before: Option<Offset>,
+}
+
+impl Call for DeleteRecords {
+    type Response = Truncated;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move {
+            to.peers.delete_records(to.ctx, to.address, &self.topic, self.partition, self.before).await
         })
     }
 }

@@ -11,6 +11,8 @@ use crate::{
     api::{LedgerInfo, OwnerStatus, PartitionDescription},
     error::RequestError,
     ownership::table::Held,
+    peers::Forwarded,
+    routing::{Call, Remote},
 };
 
 /// Timeout for the owner's response.
@@ -35,7 +37,8 @@ impl Admin {
             let mut remote = None;
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
                 let ctx = ctx.with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
-                remote = self.router.peers().owner_status(&ctx, &owner, name, partition).await.ok();
+                remote =
+                    self.router.send(&ctx, &owner, AskOwner { topic: name.to_owned(), partition }).await.ok();
             }
             let view = ctx
                 .deadline
@@ -71,5 +74,19 @@ impl Admin {
                 chain,
             })
         })
+    }
+}
+
+/// Asks the owner of a partition what it knows.
+struct AskOwner {
+    topic: String,
+    partition: u32,
+}
+
+impl Call for AskOwner {
+    type Response = OwnerStatus;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move { to.peers.owner_status(to.ctx, to.address, &self.topic, self.partition).await })
     }
 }

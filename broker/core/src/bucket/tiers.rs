@@ -12,6 +12,8 @@ use crate::{
     api::PartitionTiers,
     error::RequestError,
     metadata::name_of,
+    peers::Forwarded,
+    routing::{Call, Remote},
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -40,11 +42,8 @@ impl Offload {
                 self.writable_bucket()?;
             }
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
-                return self
-                    .router
-                    .peers()
-                    .partition_tiers(ctx, &owner, &topic.name, partition, upload)
-                    .await;
+                let request = DescribeTiers { topic: topic.name.to_string(), partition, upload };
+                return self.router.send(ctx, &owner, request).await;
             }
             let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
             let read_failed = |e: FetchError| self.ownership.read_error(&topic, id, &e);
@@ -73,6 +72,23 @@ impl Offload {
                 error: status.error,
                 target,
             })
+        })
+    }
+}
+
+/// The request to the owner, if that is another broker.
+struct DescribeTiers {
+    topic: String,
+    partition: u32,
+    upload: bool,
+}
+
+impl Call for DescribeTiers {
+    type Response = PartitionTiers;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move {
+            to.peers.partition_tiers(to.ctx, to.address, &self.topic, self.partition, self.upload).await
         })
     }
 }

@@ -10,23 +10,9 @@ use crate::{
     api::{FetchPartition, FetchRequest, FetchedPartition},
     error::RequestError,
     limits,
-    routing::Target,
 };
 
 impl Reads {
-    /// Needs no guard against a change of owner: the stream fetches from the new one regardless.
-    pub(crate) async fn fetch_from(
-        &self,
-        ctx: &RequestContext,
-        target: &Target,
-        request: FetchRequest,
-    ) -> Result<Vec<FetchedPartition>, RequestError> {
-        match target {
-            Target::Local => self.fetch(ctx, request).await.map(|response| response.partitions),
-            Target::Remote(address) => self.router.peers().fetch(ctx, address, request).await,
-        }
-    }
-
     /// Looks up one offset in each of `partitions`. A time after the last record gives the end offset.
     ///
     /// # Errors
@@ -79,7 +65,7 @@ impl Reads {
                         "the partition has no owner right now",
                     ));
                 }
-                Some(target) => self.fetch_from(ctx, &target, request).await?,
+                Some(target) => self.router.call(ctx, &target, request, self).await?,
             };
             let mut found = found
                 .into_iter()

@@ -9,8 +9,10 @@ use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
 use super::Reads;
 use crate::{
     access::RequestContext,
-    api::{Isolation, OffsetQuery},
+    api::{FoundOffset, Isolation, OffsetQuery},
     error::RequestError,
+    peers::Forwarded,
+    routing::{Call, Remote},
 };
 
 /// Timeout for the owners' responses.
@@ -121,7 +123,7 @@ impl Reads {
         items: &[(usize, OffsetQuery)],
     ) -> Vec<(usize, Found)> {
         let queries = items.iter().map(|(_, query)| query.clone()).collect();
-        let response = self.router.peers().list_offsets(ctx, owner, queries).await;
+        let response = self.router.send(ctx, owner, ListOffsets(queries)).await;
         let failed = |why: &str| {
             Err(RequestError::new(
                 ErrorCode::NotReady,
@@ -148,4 +150,15 @@ async fn local(
     found
         .map(|f| f.map(|f| f.offset))
         .map_err(|e| RequestError::new(e.code(), format!("offsets of {}: {e}", log.id())))
+}
+
+/// Queries for the partitions of one other broker.
+struct ListOffsets(Vec<OffsetQuery>);
+
+impl Call for ListOffsets {
+    type Response = Vec<Result<FoundOffset, RequestError>>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.list_offsets(to.ctx, to.address, self.0)
+    }
 }

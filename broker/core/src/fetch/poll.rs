@@ -12,11 +12,13 @@ use tidemill_record::Limits;
 use super::{Reads, items::Item, read, records, room::Room};
 use crate::{
     access::{Patience, ReadTurn, RequestContext},
-    api::{FetchRequest, FetchResponse},
+    api::{FetchRequest, FetchResponse, FetchedPartition},
     deadline::Deadline,
     error::RequestError,
     limits,
+    peers::Forwarded,
     response_memory::ResponseCharge,
+    routing::{Call, Remote, Serve},
 };
 
 /// How often a long poll that already holds data checks whether others need its memory.
@@ -202,4 +204,20 @@ fn size_limits(r: &FetchRequest) -> Result<(usize, usize), RequestError> {
     let max = if r.max_bytes == 0 { limits::DEFAULT_FETCH_BYTES } else { r.max_bytes };
     let size = |n: u32| usize::try_from(n).unwrap_or(usize::MAX);
     Ok((size(max), size(r.min_bytes.clamp(1, max))))
+}
+
+impl Call for FetchRequest {
+    type Response = Vec<FetchedPartition>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.fetch(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for FetchRequest {
+    type Part = Reads;
+
+    fn serve<'a>(self, reads: &'a Reads, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        Box::pin(async move { reads.fetch(ctx, self).await.map(|response| response.partitions) })
+    }
 }

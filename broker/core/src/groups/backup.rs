@@ -9,7 +9,7 @@ use tidemill_types::{
     restore::{GroupOffsets, SavedOffset},
 };
 
-use super::{Groups, machine::GroupMachine};
+use super::{Groups, calls::ExportOffsets, machine::GroupMachine};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     coordinator::handle::Handle,
@@ -37,7 +37,7 @@ impl Groups {
             let topic = self.metadata.topic(OFFSETS_TOPIC)?;
             let id = topic.partition(partition)?;
             if let Some(owner) = self.ownership.forward_to(ctx, id) {
-                return self.router.peers().export_offsets(ctx, &owner, partition).await;
+                return self.router.send(ctx, &owner, ExportOffsets(partition)).await;
             }
             self.local_coordinator(&topic, id, ctx.deadline).await?.query(ctx.deadline, saved_offsets).await
         })

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_group::{Coordinator, GroupError, Now, Outcome};
-use tidemill_types::{Epoch, GroupName, PartitionId};
+use tidemill_types::{CleanupPolicy, Epoch, GroupName, OFFSETS_TOPIC, PartitionId};
 
 use super::{
     Groups,
     machine::{GroupMachine, partition_index},
-    offsets_topic,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -17,12 +16,22 @@ use crate::{
     coordinator::handle::Handle,
     deadline::Deadline,
     error::RequestError,
-    metadata::{Topic, live_owner, name_of},
+    metadata::{InternalTopic, Topic, live_owner, name_of},
     names::address,
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+
+const OFFSETS: InternalTopic = InternalTopic {
+    name: OFFSETS_TOPIC,
+    // A new coordinator has to read everything that is not compacted yet.
+    roll_bytes: 8 << 20,
+    cleanup: CleanupPolicy::Compact,
+    // Without compaction, coordinators write snapshots instead.
+    older_cleanup: Some(CleanupPolicy::Delete),
+    feature: None,
+};
 
 impl Groups {
     /// Returns the broker that coordinates a group.
@@ -56,7 +65,7 @@ impl Groups {
         group: &GroupName,
         deadline: Deadline,
     ) -> Result<(Topic, PartitionId), RequestError> {
-        let topic = offsets_topic::get_or_create(self, deadline).await?;
+        let topic = self.metadata.get_or_create(&OFFSETS, deadline).await?;
         let id = PartitionId { topic: topic.id, index: partition_index(group, topic.count) };
         Ok((topic, id))
     }

@@ -6,7 +6,7 @@ use futures::future::{BoxFuture, join_all};
 use tidemill_group::Summary;
 use tidemill_types::OFFSETS_TOPIC;
 
-use super::Groups;
+use super::{Groups, calls::ListGroups};
 use crate::{
     access::{RequestContext, Resource, may_describe, require_caller},
     api::{GroupList, GroupListing},
@@ -43,7 +43,7 @@ impl Groups {
                 groups.extend(own.into_iter().map(|summary| self.listing(summary)));
             }
             let others = if ctx.forwarded { Vec::new() } else { self.metadata.other_brokers() };
-            for list in join_all(others.iter().map(|o| self.router.peers().list_groups(ctx, o)))
+            for list in join_all(others.iter().map(|o| self.router.send(ctx, o, ListGroups)))
                 .await
                 .into_iter()
                 .flatten()

@@ -1,6 +1,7 @@
 //! Consumer groups. Each partition of the offsets topic has a coordinator for the groups whose names hash to it.
 
 mod backup;
+pub(crate) mod calls;
 pub(crate) mod classic;
 mod commit;
 mod configure;
@@ -13,7 +14,6 @@ pub(crate) mod lag;
 mod list;
 mod machine;
 pub(crate) mod members;
-mod offsets_topic;
 mod records;
 mod reset;
 mod routed;

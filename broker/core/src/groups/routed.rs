@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::Groups;
+use super::{Groups, calls::Overview};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{GroupOverview, ResetRequest, ResetResult},
@@ -40,10 +40,8 @@ impl Groups {
     ) -> BoxFuture<'a, Result<GroupOverview, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
-            match self.coordinator_route(ctx, group).await?.0 {
-                Target::Local => self.describe_group(ctx, group).await.map(GroupOverview::from),
-                Target::Remote(address) => self.router.peers().group_overview(ctx, &address, group).await,
-            }
+            let (target, _) = self.coordinator_route(ctx, group).await?;
+            self.router.call(ctx, &target, Overview(group.clone()), self).await
         })
     }
 
@@ -59,13 +57,7 @@ impl Groups {
         Box::pin(async move {
             authorize(ctx, super::reset::permission(ctx, &request), Resource::Group(request.group.as_str()))?;
             let route = self.coordinator_route(ctx, &request.group).await?;
-            let reset = async {
-                match &route.0 {
-                    Target::Local => self.reset_offsets(ctx, request).await,
-                    Target::Remote(address) => self.router.peers().reset_offsets(ctx, address, request).await,
-                }
-            };
-            self.router.while_owner(ctx, &route, Box::pin(reset)).await
+            self.router.call_owner(ctx, &route, request, self).await
         })
     }
 }

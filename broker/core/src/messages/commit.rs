@@ -1,6 +1,6 @@
 //! Commits a token through any broker.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_types::ErrorCode;
@@ -10,7 +10,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::RefusedPartition,
     error::RequestError,
-    routing::{BACKOFF, with_retry_deadline},
+    routing::{RetryPolicy, with_retry_deadline},
 };
 
 impl Messages {
@@ -27,37 +27,32 @@ impl Messages {
             let token = Token::accept(token, self.node.cluster_id(), &ctx.principal)?;
             authorize(ctx, Permission::Read, Resource::Group(token.group.as_str()))?;
             let ctx = with_retry_deadline(ctx);
-            let mut retry = BACKOFF.start();
-            let results = loop {
-                let error = match forward::commit(self, &ctx, &token).await {
-                    Ok(results) => {
-                        if let Some(denied) =
-                            results.iter().flatten().find(|e| e.code() == ErrorCode::PermissionDenied)
-                        {
-                            return Err(denied.clone());
-                        }
-                        let retryable = results.iter().flatten().find(|e| e.code().retryable()).cloned();
-                        let Some(error) = retryable else { break results };
-                        error
-                    }
-                    Err(e) if forward::ends_membership(&e) => break vec![Some(e); token.offsets.len()],
-                    Err(e) if e.code().retryable() => e,
-                    Err(e) => return Err(e),
-                };
-                let delay = retry.next_delay();
-                if self.node.stopping().is_cancelled()
-                    || ctx.deadline.remaining().unwrap_or(Duration::MAX) <= delay
-                {
-                    return Err(error);
-                }
-                tokio::time::sleep(delay).await;
-            };
+            let attempt = |_: bool| commit_once(self, &ctx, &token);
+            let results = RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.node.stopping(), attempt).await?;
             let refused = token.offsets.iter().zip(results).filter_map(|((id, _), error)| {
                 let topic = self.metadata.live_topic_name(id.topic).unwrap_or_default();
                 Some(RefusedPartition { topic, partition: id.index, error: stale(&error?) })
             });
             Ok(refused.collect())
         })
+    }
+}
+
+/// Returns why each offset of the token is stale, if it is. Fails as a whole if an offset is denied or can be retried.
+async fn commit_once(
+    messages: &Messages,
+    ctx: &RequestContext,
+    token: &Token,
+) -> Result<Vec<Option<RequestError>>, RequestError> {
+    let results = match forward::commit(messages, ctx, token).await {
+        Err(e) if forward::ends_membership(&e) => return Ok(vec![Some(e); token.offsets.len()]),
+        results => results?,
+    };
+    let errors = || results.iter().flatten();
+    let denied = errors().find(|e| e.code() == ErrorCode::PermissionDenied);
+    match denied.or_else(|| errors().find(|e| e.code().retryable())) {
+        Some(error) => Err(error.clone()),
+        None => Ok(results),
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     access::RequestContext,
     api::{CommitRequest, MemberRequest, PartitionRef, SubscribeRequest},
     error::RequestError,
-    routing::Target,
+    groups::calls::{StableOffsets, Subscribe},
 };
 
 /// Whether the error means that the member is no longer in its group.
@@ -30,19 +30,8 @@ pub(super) fn subscribe(
     let requests = requests.map(|request| SubscribeRequest { request, leave_on_disconnect: true });
     let open = async move {
         let route = messages.groups.coordinator_route(&ctx, &group).await?;
-        let assignments = match &route.0 {
-            Target::Local => messages.groups.subscribe(&ctx, requests.map(Ok).boxed()).boxed(),
-            Target::Remote(address) => {
-                messages
-                    .router
-                    .while_owner(
-                        &ctx,
-                        &route,
-                        messages.router.peers().subscribe(&ctx, address, requests.boxed()),
-                    )
-                    .await?
-            }
-        };
+        let assignments =
+            messages.router.call_owner(&ctx, &route, Subscribe(requests.boxed()), &messages.groups).await?;
         Ok::<_, RequestError>(
             assignments.take_until(async move { messages.router.owner_replaced(&route).await }),
         )
@@ -56,13 +45,7 @@ pub(super) async fn leave(
     leave: Leave,
 ) -> Result<(), RequestError> {
     let route = messages.groups.coordinator_route(ctx, &leave.group).await?;
-    let request = async {
-        match &route.0 {
-            Target::Local => messages.groups.leave_group(ctx, leave).await,
-            Target::Remote(address) => messages.router.peers().leave_group(ctx, address, leave).await,
-        }
-    };
-    messages.router.while_owner(ctx, &route, Box::pin(request)).await
+    messages.router.call_owner(ctx, &route, leave, &messages.groups).await
 }
 
 /// Returns the error, if any, for each offset of the token.
@@ -81,13 +64,7 @@ pub(super) async fn commit(
     let member = Some((token.member.as_str().into(), token.epoch));
     let commit = CommitRequest { group: token.group.clone(), member, number: token.number, offsets };
     let route = messages.groups.coordinator_route(ctx, &token.group).await?;
-    let request = async {
-        match &route.0 {
-            Target::Local => messages.groups.commit_offsets(ctx, commit).await,
-            Target::Remote(address) => messages.router.peers().commit_offsets(ctx, address, commit).await,
-        }
-    };
-    let results = messages.router.while_owner(ctx, &route, Box::pin(request)).await?;
+    let results = messages.router.call_owner(ctx, &route, commit, &messages.groups).await?;
     Ok(align(&named, results).map(Result::err).collect())
 }
 
@@ -104,18 +81,9 @@ pub(super) async fn committed(
         return Ok(vec![Err(deleted()); named.len()]);
     }
     let route = messages.groups.coordinator_route(ctx, group).await?;
-    let request = async {
-        match &route.0 {
-            Target::Remote(address) => {
-                messages.router.peers().fetch_offsets(ctx, address, group, partitions).await
-            }
-            Target::Local => {
-                let found = messages.groups.fetch_stable_offsets(ctx, group, None, partitions).await?;
-                Ok(found.into_iter().map(|f| f.result.map(|(_, c)| c.map(|c| Offset(c.offset)))).collect())
-            }
-        }
-    };
-    Ok(align(&named, messages.router.while_owner(ctx, &route, Box::pin(request)).await?).collect())
+    let request = StableOffsets(group.clone(), partitions);
+    let results = messages.router.call_owner(ctx, &route, request, &messages.groups).await?;
+    Ok(align(&named, results).collect())
 }
 
 /// Names each partition for a request. `None` if its topic was deleted.

@@ -15,6 +15,7 @@ use crate::{access::RequestContext, deadline::Deadline, error::RequestError, nod
 
 pub(crate) use self::{
     brokers::live_owner,
+    internal::InternalTopic,
     topics::{Topic, name_of},
 };
 

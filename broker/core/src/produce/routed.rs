@@ -9,7 +9,8 @@ use crate::{
     access::RequestContext,
     api::{ExpiredProducer, Payload, ProduceRequest},
     error::RequestError,
-    routing::Target,
+    peers::Forwarded,
+    routing::{Call, Remote, Serve},
 };
 
 impl Writes {
@@ -36,25 +37,39 @@ impl Writes {
             .router
             .owner_of(id)
             .ok_or_else(|| RequestError::no_owner(&format!("{topic}/{}", id.index)))?;
-        let route = (target, id);
-        let request = async {
-            match &route.0 {
-                Target::Remote(address) => self.router.peers().produce(ctx, address, topic, id, batch).await,
-                Target::Local => {
-                    let (topic, partition, payload) =
-                        (topic.to_owned(), Some(id.index), Payload::Batches(batch));
-                    let request = ProduceRequest {
-                        topic,
-                        topic_id: Some(id.topic),
-                        partition,
-                        epoch: Epoch(0),
-                        payload,
-                        expired_producer: ExpiredProducer::Refuse,
-                    };
-                    Ok(self.produce(ctx, request).await?.outcome)
-                }
-            }
+        self.router
+            .call_owner(ctx, &(target, id), WriteBatch { topic: topic.to_owned(), id, batch }, self)
+            .await
+    }
+}
+
+/// An encoded batch for the owner of its partition.
+struct WriteBatch {
+    topic: String,
+    id: PartitionId,
+    batch: Bytes,
+}
+
+impl Call for WriteBatch {
+    type Response = ProduceOutcome;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move { to.peers.produce(to.ctx, to.address, &self.topic, self.id, self.batch).await })
+    }
+}
+
+impl Serve for WriteBatch {
+    type Part = Writes;
+
+    fn serve<'a>(self, writes: &'a Writes, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        let request = ProduceRequest {
+            topic: self.topic,
+            topic_id: Some(self.id.topic),
+            partition: Some(self.id.index),
+            epoch: Epoch(0),
+            payload: Payload::Batches(self.batch),
+            expired_producer: ExpiredProducer::Refuse,
         };
-        self.router.while_owner(ctx, &route, Box::pin(request)).await
+        Box::pin(async move { Ok(writes.produce(ctx, request).await?.outcome) })
     }
 }

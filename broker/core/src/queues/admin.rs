@@ -13,8 +13,8 @@ use super::{
     Queues,
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
     grants::{authorize_config, authorize_sources},
+    requests::{Describe, Forget, GroupUsage, Purge, Redrive},
     trim::DELETE_ON_ACK,
-    wire::{self, Operation, QueueOperation, Response},
 };
 use crate::{
     access::{
@@ -256,10 +256,8 @@ impl Queues {
             let name = group_name(name)?;
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
-            match self.call_queue(ctx, &name, QueueOperation::Describe).await? {
-                Response::Stats(stats) => Ok((queue.info(self), stats)),
-                _ => Err(wire::unexpected()),
-            }
+            let stats = self.call_queue(ctx, &name, Describe).await?;
+            Ok((queue.info(self), stats))
         })
     }
 
@@ -278,10 +276,7 @@ impl Queues {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
-            match self.call_queue(ctx, queue.name(), QueueOperation::Purge).await? {
-                Response::Count(count) => Ok(count),
-                _ => Err(wire::unexpected()),
-            }
+            self.call_queue(ctx, queue.name(), Purge).await
         })
     }
 
@@ -315,11 +310,8 @@ impl Queues {
                 )?;
                 redrive_to = Some(destination.name().clone());
             }
-            let redrive = QueueOperation::Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
-            match self.call_queue(ctx, queue.name(), redrive).await? {
-                Response::Count(count) => Ok(count),
-                _ => Err(wire::unexpected()),
-            }
+            let redrive = Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
+            self.call_queue(ctx, queue.name(), redrive).await
         })
     }
 
@@ -356,7 +348,7 @@ impl Queues {
                 .map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
             self.metadata.refresh_metadata(ctx).await?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
-            if let Err(error) = self.call_queue(ctx, &name, QueueOperation::Forget).await {
+            if let Err(error) = self.call_queue(ctx, &name, Forget).await {
                 tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
             }
             Ok(())
@@ -442,10 +434,6 @@ impl Queues {
         if self.metadata.topic(OFFSETS_TOPIC).is_err() {
             return Ok((false, false));
         }
-        match self.call_responsible(&with_retry_deadline(ctx), || Operation::GroupUsage(name.clone())).await?
-        {
-            Response::GroupUsage { claimed, consumed } => Ok((claimed, consumed)),
-            _ => Err(wire::unexpected()),
-        }
+        self.call_responsible(&with_retry_deadline(ctx), || GroupUsage(name.clone())).await
     }
 }

@@ -173,7 +173,7 @@ impl Queues {
             (self.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&name_of(topic, id)))?, id);
         // The records go into a cache that all receivers share.
         let own = ctx.elevated();
-        let fetch = Box::pin(self.reads.fetch_from(&own, &route.0, request));
+        let fetch = self.router.call(&own, &route.0, request, &self.reads);
         let fetched = self.router.while_owner(ctx, &route, fetch).await?.pop();
         let fetched = fetched.ok_or_else(|| RequestError::internal("fetch", "the response is empty"))?;
         if let Some(error) = fetched.error {

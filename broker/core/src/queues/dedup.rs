@@ -15,7 +15,6 @@ use super::{
     bodies::unsigned,
     send::{append, encoded_size},
     window::{Window, parse_key},
-    wire::Response,
 };
 use crate::{
     access::RequestContext,
@@ -71,7 +70,7 @@ impl Queues {
         id: PartitionId,
         window_ms: u64,
         records: Vec<Record>,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<Vec<(u64, bool)>, RequestError> {
         let name = self
             .metadata
             .live_topic_name(id.topic)
@@ -97,7 +96,7 @@ impl Queues {
         let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };
         self.appender(log).try_send(job).map_err(|_| busy())?;
         let outcome = ctx.deadline.bound(outcome).await.map_err(|_| RequestError::deadline_unknown())?;
-        outcome.map_err(|_| RequestError::outcome_unknown("the partition moved"))?.map(Response::Appended)
+        outcome.map_err(|_| RequestError::outcome_unknown("the partition moved"))?
     }
 
     fn appender(self: &Arc<Self>, log: Arc<PartitionLog>) -> mpsc::Sender<Job> {

@@ -21,7 +21,7 @@ use super::{
     machine::{Changes, queue_time},
     receipt::{Receipt, Receipts},
     receive::DEFAULT_BYTES,
-    wire::{Receive, Response},
+    wire::Receive,
 };
 use crate::{
     access::RequestContext,
@@ -67,7 +67,7 @@ impl Queues {
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         receive: Receive,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<Received, RequestError> {
         let wait = ctx.deadline.at_most(Duration::from_millis(receive.wait_ms));
         let current = || {
             let queue = self.definition(&activity.name)?;
@@ -112,7 +112,7 @@ impl Queues {
             if !messages.is_empty() || (!found && wait.passed()) {
                 let in_flight_limit = full && messages.is_empty();
                 let lease = Duration::from_millis(lease_ms);
-                return Ok(Response::Received(Received { messages, lease, in_flight_limit }));
+                return Ok(Received { messages, lease, in_flight_limit });
             }
             if found {
                 // Their records no longer exist.
@@ -233,7 +233,7 @@ impl Queues {
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         max: usize,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<Received, RequestError> {
         let queue = self.definition(&activity.name)?;
         let _ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
         let first = activity.observe(ctx.deadline, move |store, name, _| {
@@ -260,7 +260,7 @@ impl Queues {
             messages.push(ReceivedMessage { receipt: String::new(), ..message });
         }
         messages.sort_by_key(|message| message.sent_ms);
-        Ok(Response::Received(Received { messages, ..Received::default() }))
+        Ok(Received { messages, ..Received::default() })
     }
 
     pub(super) async fn settle(
@@ -269,7 +269,7 @@ impl Queues {
         activity: &Activity,
         items: Vec<(Receipt, Action)>,
         visibility_rules: bool,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let options = self.definition(&activity.name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
             if let Some(queue) = store.queue_mut(name) {
@@ -281,6 +281,6 @@ impl Queues {
             };
             items.into_iter().map(settle).collect()
         });
-        settled.await.map(Response::Settled)
+        settled.await
     }
 }

@@ -10,7 +10,7 @@ use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Queues, activity::step_context, bodies::signed, definition::Definition, feed::Extent, maintain,
-    trim::DELETE_ON_ACK, wire::Response,
+    trim::DELETE_ON_ACK,
 };
 use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::Topic};
 
@@ -32,7 +32,7 @@ impl Queues {
         self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<u64, RequestError> {
         // The caller may manage the queue, and needs no permission for its topics.
         let ctx = &step_context().with_deadline(ctx.deadline);
         let queue = self.definition(name)?;
@@ -46,7 +46,7 @@ impl Queues {
             .map(|(id, offsets)| self.truncate_for_purge(ctx, &queue, *id, offsets.end))
             .collect();
         stream::iter(truncations).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
-        Ok(Response::Count(count))
+        Ok(count)
     }
 
     fn check_sole_reader(&self, name: &GroupName, topic: &Topic) -> Result<(), RequestError> {

@@ -82,7 +82,7 @@ async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueSt
     if records.is_empty() {
         return Ok(all);
     }
-    let topic = state_topic::get_or_create(queues, &step_context()).await?;
+    let topic = state_topic::get(queues, &step_context()).await?;
     let (handles, mut by_partition) =
         (serving(queues), BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new());
     for record in records {

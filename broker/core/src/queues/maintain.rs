@@ -6,9 +6,7 @@ use tidemill_queue::{PartitionQueue, Queue, Reason, Runs, stable_hash};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{
-    Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start, wire::Response,
-};
+use super::{Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize_or_manage},
     api::QueueStats,
@@ -55,12 +53,12 @@ impl Activity {
         &self,
         ctx: &RequestContext,
         id: PartitionId,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<(Runs, u64), RequestError> {
         let needed = self.observe(ctx.deadline, move |store, name, _| {
             store.partition(name, id).map(|partition| partition.needed(MAX_NEEDED_RUNS))
         });
         let (runs, from) = needed.await?.unwrap_or((Runs::default(), 0));
-        Ok(Response::Needed(runs, from))
+        Ok((runs, from))
     }
 }
 
@@ -82,7 +80,7 @@ impl Queues {
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<QueueStats, RequestError> {
         let (Definition { options, record, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let start_known = !start::is_relative(record.config.start_at);
         let counted = activity.observe(ctx.deadline, move |store, name, now| {
@@ -92,24 +90,21 @@ impl Queues {
             let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
             (start_known || all_open).then(|| stats(store.queue(name), ends.into_iter()))
         });
-        counted
-            .await?
-            .map(Response::Stats)
-            .ok_or_else(|| RequestError::not_ready("the queue is being opened"))
+        counted.await?.ok_or_else(|| RequestError::not_ready("the queue is being opened"))
     }
 
     pub(super) async fn purge(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<u64, RequestError> {
         let (_, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let purged = activity.update(ctx.deadline, move |store, name, now| {
             let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
             let purge = |(id, end)| Some(store.partition_mut(name, id)?.purge(end, now));
             all_open.then(|| ends.into_iter().filter_map(purge).sum())
         });
-        purged.await?.map(Response::Count).ok_or_else(|| RequestError::not_ready("the queue is being opened"))
+        purged.await?.ok_or_else(|| RequestError::not_ready("the queue is being opened"))
     }
 
     /// Marks the waiting messages to be moved, a step at a time, and counts those that have left.
@@ -119,7 +114,7 @@ impl Queues {
         activity: &Arc<Activity>,
         destination: Option<GroupName>,
         max: u64,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<u64, RequestError> {
         // No step begins in the second half of the time, so that the last one can end.
         let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
         let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
@@ -145,7 +140,7 @@ impl Queues {
                 (moved, from) = (moved + count, next);
             }
         }
-        Ok(Response::Count(moved))
+        Ok(moved)
     }
 
     /// Returns how many messages have moved, and where to continue.

@@ -16,7 +16,8 @@ use super::{
     grants::authorize_reader,
     headers::MAX_ERROR_BYTES,
     receipt::{self, Receipts},
-    wire::{self, Operation, QueueOperation, Receive, Response},
+    requests::{Peek, Settle, ToQueue},
+    wire::{self, Receive},
 };
 use crate::{
     access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
@@ -160,17 +161,11 @@ impl Queues {
             let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
             let attempt = || {
                 let wait_ms = millis(until.saturating_duration_since(Instant::now()));
-                Operation::Queue(
-                    queue.name().clone(),
-                    QueueOperation::Receive(Receive { wait_ms, ..receive }),
-                )
+                ToQueue(queue.name().clone(), Receive { wait_ms, ..receive })
             };
             tokio::select! {
                 biased;
-                response = self.call_responsible(&ctx, attempt) => match response? {
-                    Response::Received(received) => hand_over(&ctx, queue.name(), received),
-                    _ => Err(wire::unexpected()),
-                },
+                response = self.call_responsible(&ctx, attempt) => hand_over(&ctx, queue.name(), response?),
                 () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
             }
         })
@@ -241,11 +236,8 @@ impl Queues {
             if items.is_empty() {
                 return Ok(results);
             }
-            let settle = QueueOperation::Settle { items, visibility_rules: request.visibility_rules };
-            let Response::Settled(settled) = self.call_queue(ctx, queue.name(), settle).await? else {
-                return Err(wire::unexpected());
-            };
-            let mut settled = settled.into_iter();
+            let settle = Settle { items, visibility_rules: request.visibility_rules };
+            let mut settled = self.call_queue(ctx, queue.name(), settle).await?.into_iter();
             let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
             Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
         })
@@ -269,13 +261,9 @@ impl Queues {
             }
             let queue = self.find_queue(ctx, queue).await?;
             authorize_reader(ctx, &queue)?;
-            match self.call_queue(ctx, queue.name(), QueueOperation::Peek(max)).await? {
-                Response::Received(received) => {
-                    authorize_messages(ctx, &received)?;
-                    Ok(received.messages)
-                }
-                _ => Err(wire::unexpected()),
-            }
+            let received = self.call_queue(ctx, queue.name(), Peek(max)).await?;
+            authorize_messages(ctx, &received)?;
+            Ok(received.messages)
         })
     }
 

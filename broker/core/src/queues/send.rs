@@ -15,7 +15,8 @@ use super::{
     headers::{self, header},
     receipt::hex,
     receive::{bounded_ms, check_id},
-    wire::{self, Operation, Response},
+    requests::Append,
+    wire,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -320,10 +321,10 @@ impl Queues {
             });
             let part = &rest[..fitting.count().max(1)];
             let error = match self
-                .call_responsible(ctx, || Operation::Append { partition, window_ms, records: part.to_vec() })
+                .call_responsible(ctx, || Append { partition, window_ms, records: part.to_vec() })
                 .await
             {
-                Ok(Response::Appended(placed)) if placed.len() == part.len() => {
+                Ok(placed) if placed.len() == part.len() => {
                     results.extend(placed.into_iter().map(Ok));
                     continue;
                 }

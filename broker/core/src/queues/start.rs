@@ -11,7 +11,7 @@ use std::{
 use parking_lot::Mutex;
 use tidemill_types::{GroupName, GroupRecord, StartAt, TopicId};
 
-use super::{Queues, definition::Definition, wire::QueueOperation};
+use super::{Queues, definition::Definition, requests::Describe};
 use crate::{access::RequestContext, error::RequestError};
 
 /// A queue's record, and its topics that are open.
@@ -51,7 +51,7 @@ impl Queues {
         if !is_relative(queue.record.config.start_at) || queue.topics.is_empty() || started.contains(queue) {
             return Ok(());
         }
-        Box::pin(self.call_queue(ctx, queue.name(), QueueOperation::Describe)).await?;
+        Box::pin(self.call_queue(ctx, queue.name(), Describe)).await?;
         let topics = queue.topics.iter().map(|topic| topic.id).collect();
         started.0.lock().insert(queue.name().clone(), (Arc::downgrade(&queue.record), topics));
         Ok(())

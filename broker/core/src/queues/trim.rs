@@ -7,13 +7,7 @@ use tidemill_partition_log::{LogState, PartitionLog};
 use tidemill_types::{Offset, PartitionId, TopicId};
 use tokio::time::Instant;
 
-use super::{
-    Queues,
-    activity::step_context,
-    bodies::signed,
-    window,
-    wire::{self, QueueOperation, Response},
-};
+use super::{Queues, activity::step_context, bodies::signed, requests::Needed, window};
 use crate::error::RequestError;
 
 /// The topic setting.
@@ -107,10 +101,7 @@ async fn free(queues: &Arc<Queues>, log: &Arc<PartitionLog>, limit: Offset) -> R
     let failed = |e| queues.ownership.read_error(&topic, id, &e);
     let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
     for queue in &readers {
-        let Response::Needed(runs, from) = queues.call_queue(ctx, queue, QueueOperation::Needed(id)).await?
-        else {
-            return Err(wire::unexpected());
-        };
+        let (runs, from) = queues.call_queue(ctx, queue, Needed(id)).await?;
         needed.extend(runs.ranges().map(|run| signed(run.start)..signed(run.end)));
         end = end.min(signed(from));
     }

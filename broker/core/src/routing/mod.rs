@@ -1,5 +1,6 @@
 //! Sends requests to the owners of partitions, on this broker or another.
 
+mod call;
 mod retry;
 
 use std::sync::Arc;
@@ -13,10 +14,13 @@ use crate::{
     metadata::{Metadata, live_owner},
     names::address,
     node::Node,
-    peers::Peers,
+    peers::{Forwarded, Peers},
 };
 
-pub(crate) use self::retry::{BACKOFF, with_retry_deadline};
+pub(crate) use self::{
+    call::{Call, Remote, Serve},
+    retry::{Attempt, BACKOFF, Doubt, FullDisks, LastPause, RetryPolicy, leaves_doubt, with_retry_deadline},
+};
 
 /// The broker that owns a partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,10 +41,6 @@ impl Router {
         Self { peers, node, metadata }
     }
 
-    pub(crate) fn peers(&self) -> &dyn Peers {
-        &*self.peers
-    }
-
     /// `None` while the partition has no owner.
     pub(crate) fn owner_of(&self, id: PartitionId) -> Option<Target> {
         let table = self.metadata.mirror().table();
@@ -57,16 +57,51 @@ impl Router {
         self.metadata.wait_until(Deadline::NONE, || self.owner_of(*id).as_ref() != Some(target)).await;
     }
 
-    /// Runs a request to the owner of `id` until the deadline, or until the owner changes.
+    /// Sends a request to the broker at `address`, once.
+    pub(crate) fn send<'a, C: Call>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        call: C,
+    ) -> Forwarded<'a, C::Response> {
+        call.send(Remote { peers: &*self.peers, ctx, address })
+    }
+
+    /// Runs a request on `target`, once. `local` runs it if that is this broker.
+    pub(crate) fn call<'a, C: Serve>(
+        &'a self,
+        ctx: &'a RequestContext,
+        target: &'a Target,
+        call: C,
+        local: &'a C::Part,
+    ) -> Forwarded<'a, C::Response> {
+        match target {
+            Target::Local => call.serve(local, ctx),
+            Target::Remote(address) => self.send(ctx, address, call),
+        }
+    }
+
+    /// Like [`Self::call`] for the owner of a partition, and ends at the deadline or when the owner changes.
+    pub(crate) fn call_owner<'a, C: Serve>(
+        &'a self,
+        ctx: &'a RequestContext,
+        route: &'a (Target, PartitionId),
+        call: C,
+        local: &'a C::Part,
+    ) -> Forwarded<'a, C::Response> {
+        Box::pin(self.while_owner(ctx, route, self.call(ctx, &route.0, call, local)))
+    }
+
+    /// Waits for a response from the owner of a partition until the deadline, or until the owner changes.
     pub(crate) async fn while_owner<T>(
         &self,
         ctx: &RequestContext,
         route: &(Target, PartitionId),
-        request: impl Future<Output = Result<T, RequestError>>,
+        response: Forwarded<'_, T>,
     ) -> Result<T, RequestError> {
         tokio::select! {
             biased;
-            response = request => response,
+            response = response => response,
             () = ctx.deadline.wait() => Err(RequestError::deadline_unknown()),
             () = self.owner_replaced(route) => Err(RequestError::outcome_unknown("the owner changed during the request")),
         }

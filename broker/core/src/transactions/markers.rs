@@ -6,7 +6,11 @@ use futures::{StreamExt, future::join_all, stream};
 use tidemill_transaction::{Completion, Marker, Participant};
 use tidemill_types::PartitionId;
 
-use super::{Transactions, machine::now_of, route::send, wire::Request};
+use super::{
+    Transactions,
+    calls::{Encoded, Markers},
+    machine::now_of,
+};
 use crate::{
     access::RequestContext,
     deadline::Deadline,
@@ -91,13 +95,8 @@ async fn deliver(
         }
     }
     let requests = by_owner.into_iter().map(|(owner, (id, participants))| async move {
-        let response = send::<Vec<bool>>(
-            transactions,
-            ctx,
-            &(owner, id),
-            Request::Markers(marker, participants.clone()),
-        )
-        .await;
+        let request = Encoded(Markers(marker, participants.clone()));
+        let response = transactions.router.call_owner(ctx, &(owner, id), request, transactions).await;
         let mut confirmed = response
             .inspect_err(|error| tracing::debug!(%error, "cannot send markers yet"))
             .unwrap_or_default()

@@ -2,11 +2,15 @@
 //! hash to it.
 //!
 //! ```text
-//! requests, markers, orphans ──> route ──> serve (on this broker, or on another through Peers) ──> machine, partition, group
+//! requests, markers, orphans ──> route ──> calls, operations ──> machine, partition, group
+//!                                  └── Peers ──> serve, on another broker ──> calls, operations
 //! ```
 
+mod calls;
+mod local;
 mod machine;
 mod markers;
+mod operations;
 mod orphans;
 mod requests;
 mod route;

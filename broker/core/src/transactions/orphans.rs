@@ -8,7 +8,7 @@ use tidemill_transaction::{Marker, Participant, Producer};
 use tidemill_types::ErrorCode;
 use tokio::time::sleep;
 
-use super::{Transactions, markers::own_request, route::ask, topic, wire::Operation};
+use super::{Transactions, markers::own_request, operations::OwesMarker, route::ask, topic};
 use crate::error::RequestError;
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
@@ -106,7 +106,5 @@ async fn is_orphan(
         Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(true),
         found => topic::partition_of_producer(&found?, producer),
     };
-    ask(transactions, ctx, partition, Operation::OwesMarker(producer, participant))
-        .await
-        .map(|owes: bool| !owes)
+    ask(transactions, ctx, partition, OwesMarker(producer, participant)).await.map(|owes| !owes)
 }

@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use serde::de::DeserializeOwned;
 use tidemill_partition_log::PartitionLog;
 use tidemill_transaction::Participant;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Transactions,
+    calls::{Encoded, List, Producers},
+    operations::{Abort, Add, CoordinatorRequest, Describe, Enrol, Outcome},
     route::{ask, call},
     topic,
-    wire::{self, Operation, Request, Stage},
+    wire::Stage,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
@@ -45,8 +46,9 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<Producer, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Write, Resource::Transaction(request.id.as_str()))?;
-            let topic = topic::get_or_create(self, &with_retry_deadline(ctx)).await?;
-            ask(self, ctx, topic::partition_of_id(&topic, &request.id), Operation::Init(request)).await
+            let topic =
+                self.metadata.get_or_create(&topic::TRANSACTIONS, with_retry_deadline(ctx).deadline).await?;
+            ask(self, ctx, topic::partition_of_id(&topic, &request.id), request).await
         })
     }
 
@@ -72,8 +74,8 @@ impl Transactions {
                     self.metadata.existing_topic(ctx, "topic", &p.topic).await?.with_id(p.topic_id)?;
                 participants.push(Participant::Partition(topic.partition(p.partition)?));
             }
-            let add = Operation::Add(id.clone(), producer, participants);
-            self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+            let add = Add(id.clone(), producer, participants);
+            self.ask_coordinator(ctx, Permission::Write, id, add).await.map(drop)
         })
     }
 
@@ -90,8 +92,8 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
-            let add = Operation::Add(id.clone(), producer, vec![Participant::Group(group.clone())]);
-            self.ask_coordinator::<u64>(ctx, Permission::Write, id, add).await.map(drop)
+            let add = Add(id.clone(), producer, vec![Participant::Group(group.clone())]);
+            self.ask_coordinator(ctx, Permission::Write, id, add).await.map(drop)
         })
     }
 
@@ -130,7 +132,7 @@ impl Transactions {
             let (_, partition) = self.groups.offsets_partition(&group, ctx.deadline).await?;
             let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
             let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
-            Box::pin(call(self, ctx, partition, Request::Stage(stage))).await
+            call(self, ctx, partition, stage).await
         })
     }
 
@@ -146,7 +148,7 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<Producer, RequestError>> {
         Box::pin(async move {
             let id = request.id.clone();
-            self.ask_coordinator(ctx, Permission::Write, &id, Operation::End(request)).await
+            self.ask_coordinator(ctx, Permission::Write, &id, request).await
         })
     }
 
@@ -161,8 +163,7 @@ impl Transactions {
         producer: Producer,
     ) -> BoxFuture<'a, Result<TransactionOutcome, RequestError>> {
         Box::pin(async move {
-            self.ask_coordinator(ctx, Permission::Describe, id, Operation::Outcome(id.clone(), producer))
-                .await
+            self.ask_coordinator(ctx, Permission::Describe, id, Outcome(id.clone(), producer)).await
         })
     }
 
@@ -176,8 +177,7 @@ impl Transactions {
         id: &'a TransactionalId,
     ) -> BoxFuture<'a, Result<TransactionDescription, RequestError>> {
         Box::pin(async move {
-            let mut found: TransactionDescription =
-                self.ask_coordinator(ctx, Permission::Describe, id, Operation::Describe(id.clone())).await?;
+            let mut found = self.ask_coordinator(ctx, Permission::Describe, id, Describe(id.clone())).await?;
             found.partitions.retain(|(topic, _)| may_describe(ctx, Resource::Topic(topic)));
             found.groups.retain(|group| may_describe(ctx, Resource::Group(group.as_str())));
             Ok(found)
@@ -193,9 +193,7 @@ impl Transactions {
         ctx: &'a RequestContext,
         id: &'a TransactionalId,
     ) -> BoxFuture<'a, Result<bool, RequestError>> {
-        Box::pin(async move {
-            self.ask_coordinator(ctx, Permission::Manage, id, Operation::Abort(id.clone())).await
-        })
+        Box::pin(async move { self.ask_coordinator(ctx, Permission::Manage, id, Abort(id.clone())).await })
     }
 
     /// Lists all transactional ids. Coordinators that do not respond are named in [`TransactionList::missing`].
@@ -213,14 +211,11 @@ impl Transactions {
                 Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(TransactionList::default()),
                 found => found?,
             };
-            let (request, others) = (wire::encode(&Request::List)?, self.metadata.other_brokers());
-            let remote = join_all(
-                others.iter().map(|other| self.router.peers().transaction(ctx, other, request.clone())),
-            );
+            let others = self.metadata.other_brokers();
+            let remote = join_all(others.iter().map(|other| self.router.send(ctx, other, Encoded(List))));
             let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
             let mut all = all?;
-            for response in remote.into_iter().flatten() {
-                let list: TransactionList = wire::decode(&response)?;
+            for list in remote.into_iter().flatten() {
                 all.missing.retain(|index| list.missing.contains(index));
                 all.transactions.extend(list.transactions);
             }
@@ -267,7 +262,7 @@ impl Transactions {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             let id = self.metadata.existing_topic(ctx, "topic", topic).await?.partition(partition)?;
-            Box::pin(call(self, ctx, id, Request::Producers(id))).await
+            call(self, ctx, id, Producers(id)).await
         })
     }
 
@@ -283,7 +278,7 @@ impl Transactions {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Transaction(id.as_str()))?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(COORDINATOR_TIMEOUT));
-            let topic = topic::get_or_create(self, ctx).await?;
+            let topic = self.metadata.get_or_create(&topic::TRANSACTIONS, ctx.deadline).await?;
             let partition = topic::partition_of_id(&topic, id);
             self.metadata
                 .wait_until(ctx.deadline, || self.transaction_coordinator_of(partition).is_some())
@@ -313,8 +308,8 @@ impl Transactions {
         let ctx = &ctx.with_deadline(ctx.deadline.at_most(ENROL_TIMEOUT));
         let enrolled = async {
             let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
-            let enrol = Operation::Enrol(None, producer, Participant::Partition(log.id()), flow);
-            let number: u64 = ask(self, ctx, partition, enrol).await?;
+            let enrol = Enrol(None, producer, Participant::Partition(log.id()), flow);
+            let number = ask(self, ctx, partition, enrol).await?;
             self.known_producers.remember(&ctx.principal, producer.id);
             let granted = ctx
                 .deadline
@@ -339,15 +334,15 @@ impl Transactions {
         log.admits(producer) && self.known_producers.allows(&ctx.principal, producer.id)
     }
 
-    async fn ask_coordinator<T: DeserializeOwned>(
+    async fn ask_coordinator<R: CoordinatorRequest>(
         &self,
         ctx: &RequestContext,
         permission: Permission,
         id: &TransactionalId,
-        operation: Operation,
-    ) -> Result<T, RequestError> {
+        request: R,
+    ) -> Result<R::Response, RequestError> {
         authorize(ctx, permission, Resource::Transaction(id.as_str()))?;
         let topic = topic::existing(self, ctx).await?;
-        ask(self, ctx, topic::partition_of_id(&topic, id), operation).await
+        ask(self, ctx, topic::partition_of_id(&topic, id), request).await
     }
 }

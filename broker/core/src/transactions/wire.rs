@@ -12,7 +12,7 @@ use crate::{
     error::RequestError,
 };
 
-/// Each variant names the type of its response.
+/// `calls.rs` and `operations.rs` have a type for each variant, which names the type of its response.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum Request {
     /// For the transaction coordinator in a partition of the transactions topic.

@@ -119,7 +119,8 @@ async fn read(
         ..FetchRequest::default()
     };
     let ctx = ctx.with_deadline(Deadline::within(TIMEOUT));
-    let found = match messages.reads.fetch_from(&ctx, target, request).await {
+    // This needs no guard against a change of owner: the stream fetches from the new one regardless.
+    let found = match messages.router.call(&ctx, target, request, &messages.reads).await {
         Ok(found) => found,
         Err(e) if e.code().retryable() => return Ok((Vec::new(), wanted.iter().map(|w| w.0).collect())),
         Err(e) => return Err(e),

@@ -19,7 +19,7 @@ use crate::{
     },
     error::RequestError,
     messages::Messages,
-    routing::BACKOFF,
+    routing::RetryPolicy,
 };
 
 /// Atomic requests that a broker runs at the same time. Each needs its own transactional id.
@@ -102,7 +102,9 @@ async fn transact(
                 timeout_ms: Some(TIMEOUT_MS),
                 current: None,
             };
-            retried(messages, &ctx, || messages.transactions.init_transactions(&ctx, init.clone()))
+            let attempt = |_: bool| messages.transactions.init_transactions(&ctx, init.clone());
+            RetryPolicy::IDEMPOTENT
+                .run(ctx.deadline, messages.node.stopping(), attempt)
                 .await
                 .map_err(not_written)?
         }
@@ -124,7 +126,8 @@ async fn transact(
         wait_for_markers: true,
         flow: Flow::Implicit,
     };
-    match retried(messages, &ctx, || messages.transactions.end_transaction(&ctx, end.clone())).await {
+    let attempt = |_: bool| messages.transactions.end_transaction(&ctx, end.clone());
+    match RetryPolicy::IDEMPOTENT.run(ctx.deadline, messages.node.stopping(), attempt).await {
         Ok(next) => {
             slot.next = Some((next, Instant::now()));
             Ok(results)
@@ -134,28 +137,6 @@ async fn transact(
             "either all records are written or none: {e} ({})",
             e.code()
         ))),
-    }
-}
-
-/// Repeats a request to the coordinator until shortly before the deadline.
-async fn retried<F: Future<Output = Result<Producer, RequestError>>>(
-    messages: &Messages,
-    ctx: &RequestContext,
-    request: impl Fn() -> F,
-) -> Result<Producer, RequestError> {
-    let mut retry = BACKOFF.start();
-    loop {
-        let delay = retry.next_delay();
-        match request().await {
-            Err(e)
-                if e.code().retryable()
-                    && !messages.node.stopping().is_cancelled()
-                    && ctx.deadline.remaining().is_none_or(|left| left > delay) =>
-            {
-                tokio::time::sleep(delay).await;
-            }
-            done => return done,
-        }
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
         submission::{Batch, Submission},
     },
     metadata::Topic,
-    routing::BACKOFF,
+    routing::{Attempt, Doubt, FullDisks, RetryPolicy},
 };
 
 /// An idle sender ends after this time. Its successor needs a new producer id, which the partition remembers for a day.
@@ -25,6 +25,14 @@ const IDLE: Duration = Duration::from_secs(600);
 const ATTEMPT: Duration = Duration::from_secs(10);
 /// The highest epoch that a producer id may use.
 const LAST_EPOCH: i16 = i16::MAX - 1;
+const RETRIES: RetryPolicy = RetryPolicy {
+    // The owner has waited for space already.
+    full_disks: FullDisks::StopUnlessInDoubt,
+    doubt: Doubt::Unknown(|last| {
+        RequestError::outcome_unknown(format!("the record may have been written: {last} ({})", last.code()))
+    }),
+    ..RetryPolicy::IDEMPOTENT
+};
 
 /// Queues records for a partition, and starts its sender if necessary. The request must be authorized.
 pub(super) fn submit(messages: &Arc<Messages>, id: PartitionId, submission: Arc<Submission>) {
@@ -109,41 +117,11 @@ impl Sender {
 
     /// Sends the same batch until it is written, is refused for good, or nobody waits for it.
     async fn write(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
-        let mut retry = BACKOFF.start();
-        let mut in_doubt = false;
-        loop {
-            let error = match self.attempt(batch).await {
-                Ok(base) => return Ok(base),
-                Err(error) => error,
-            };
-            in_doubt |= matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
-            // The partition has lost this producer's state. Starting over is safe only if no attempt can have been written.
-            let forgotten =
-                matches!(error.code(), ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence);
-            let restart = forgotten && !in_doubt;
-            // The owner has waited for space already. Retrying until the deadline would turn its refusal into an unknown outcome.
-            let full = error.code() == ErrorCode::DiskFull && !in_doubt;
-            if !(restart || error.code().retryable())
-                || full
-                || batch.is_abandoned()
-                || self.messages.node.stopping().is_cancelled()
-            {
-                let unknown = || format!("the record may have been written: {error} ({})", error.code());
-                return Err(if in_doubt { RequestError::outcome_unknown(unknown()) } else { error });
-            }
-            if restart {
-                self.next_epoch();
-            }
-            self.receive();
-            // Requests that gave up must not hold their memory for as long as the partition is unavailable.
-            self.queue.retain(|s| !s.is_withdrawn());
-            self.queue.iter().for_each(|s| s.note(&error));
-            batch.note(&error);
-            tokio::time::sleep(retry.next_delay()).await;
-        }
+        let stopping = self.messages.node.stopping().clone();
+        RETRIES.run(Deadline::NONE, &stopping, BatchWrite { sender: self, batch }).await
     }
 
-    async fn attempt(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
+    async fn send(&mut self, batch: &Batch) -> Result<Option<Offset>, RequestError> {
         let topic = self.topic()?;
         // A batch holds the records of many callers.
         let ctx = RequestContext::system(Deadline::within(ATTEMPT));
@@ -174,6 +152,48 @@ impl Sender {
         let usable = self.producer.filter(|p| p.epoch < LAST_EPOCH);
         self.producer = usable.map(|p| ProducerFields { id: p.id, epoch: p.epoch + 1, base_sequence: 0 });
     }
+}
+
+/// The attempts to write one batch.
+struct BatchWrite<'a> {
+    sender: &'a mut Sender,
+    batch: &'a Batch,
+}
+
+impl Attempt for BatchWrite<'_> {
+    type Output = Option<Offset>;
+
+    fn attempt(
+        &mut self,
+        _in_doubt: bool,
+    ) -> impl Future<Output = Result<Option<Offset>, RequestError>> + Send {
+        self.sender.send(self.batch)
+    }
+
+    fn can_retry(&self, error: &RequestError, in_doubt: bool) -> bool {
+        // Starting over is safe only if no attempt can have been written.
+        error.code().retryable() || (is_forgotten(error) && !in_doubt)
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.batch.is_abandoned()
+    }
+
+    fn prepare_retry(&mut self, error: &RequestError) {
+        if is_forgotten(error) {
+            self.sender.next_epoch();
+        }
+        self.sender.receive();
+        // Requests that gave up must not hold their memory for as long as the partition is unavailable.
+        self.sender.queue.retain(|s| !s.is_withdrawn());
+        self.sender.queue.iter().for_each(|s| s.note(error));
+        self.batch.note(error);
+    }
+}
+
+/// Whether the partition has lost this producer's state.
+fn is_forgotten(error: &RequestError) -> bool {
+    matches!(error.code(), ErrorCode::UnknownProducer | ErrorCode::OutOfOrderSequence)
 }
 
 /// An error before the batch was sent. Its own code could suggest that the outcome is unknown.

@@ -22,7 +22,7 @@ use crate::{
         submission::{Batch, Submission},
     },
     metadata::Topic,
-    routing::BACKOFF,
+    routing::RetryPolicy,
 };
 
 /// Partitions that one request writes to at the same time.
@@ -135,7 +135,8 @@ async fn write_partition(
         let bytes = batch
             .encode_with(&options)
             .map_err(|e| RequestError::internal("encode a batch", &e.to_string()))?;
-        let base = write_batch(messages, ctx, &topic.name, id, bytes).await?;
+        let attempt = |in_doubt: bool| write_batch(messages, ctx, &topic.name, id, bytes.clone(), in_doubt);
+        let base = RetryPolicy::IDEMPOTENT.run(ctx.deadline, messages.node.stopping(), attempt).await?;
         producer.base_sequence =
             producer.next_sequence(i32::try_from(batch.records() - 1).unwrap_or(i32::MAX));
         batch.succeed(base);
@@ -143,38 +144,26 @@ async fn write_partition(
     Ok((id, producer.base_sequence))
 }
 
-/// Sends the same batch until it is written or refused, or the deadline is near.
+/// Sends a batch once. `in_doubt` says whether an earlier attempt may have written it.
 async fn write_batch(
     messages: &Messages,
     ctx: &RequestContext,
     topic: &str,
     id: PartitionId,
     batch: Bytes,
+    in_doubt: bool,
 ) -> Result<Option<Offset>, RequestError> {
-    let mut retry = BACKOFF.start();
-    let mut in_doubt = false;
-    loop {
-        let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
-        // A duplicate is ours only if an earlier attempt may have arrived. Otherwise the partition would silently drop new
-        // records because the client reused old sequence numbers.
-        let error = match messages.writes.append_at_owner(&attempt, topic, id, batch.clone()).await {
-            Ok(written) if written.duplicate && !in_doubt => return Err(reused()),
-            Ok(written) => return Ok((written.base_offset.0 >= 0).then_some(written.base_offset)),
-            Err(e) if e.code() == ErrorCode::DuplicateSequence && in_doubt => return Ok(None),
-            Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
-                return Err(reused());
-            }
-            Err(e) => e,
-        };
-        in_doubt |= matches!(error.code(), ErrorCode::OutcomeUnknown | ErrorCode::DeadlineExceeded);
-        let delay = retry.next_delay();
-        if !error.code().retryable()
-            || messages.node.stopping().is_cancelled()
-            || ctx.deadline.remaining().is_some_and(|left| left <= delay)
-        {
-            return Err(error);
+    let attempt = ctx.with_deadline(ctx.deadline.at_most(ATTEMPT));
+    // A duplicate is ours only if an earlier attempt may have arrived. Otherwise the partition would silently drop new
+    // records because the client reused old sequence numbers.
+    match messages.writes.append_at_owner(&attempt, topic, id, batch).await {
+        Ok(written) if written.duplicate && !in_doubt => Err(reused()),
+        Ok(written) => Ok((written.base_offset.0 >= 0).then_some(written.base_offset)),
+        Err(e) if e.code() == ErrorCode::DuplicateSequence && in_doubt => Ok(None),
+        Err(e) if matches!(e.code(), ErrorCode::DuplicateSequence | ErrorCode::OutOfOrderSequence) => {
+            Err(reused())
         }
-        tokio::time::sleep(delay).await;
+        Err(e) => Err(e),
     }
 }
 

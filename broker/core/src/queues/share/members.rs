@@ -11,12 +11,16 @@ use parking_lot::MutexGuard;
 use tidemill_types::{Epoch, ErrorCode, GroupName, TopicName};
 use tokio::time::Instant;
 
-use super::{Roster, ShareOperation};
+use super::Roster;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
     error::RequestError,
-    queues::{Queues, receive::check_id, wire::QueueOperation},
+    queues::{
+        Queues,
+        receive::check_id,
+        requests::{Forget, OpenShare},
+    },
 };
 
 /// Longest wait for a coordinator to be assigned or loaded.
@@ -90,7 +94,7 @@ impl Queues {
             let added = self.add_share_topics(ctx, group, &existing).await?;
             // With a start at the latest offset, a member that has its assignment must see every later record.
             if added || (known.is_none() && !existing.is_empty()) {
-                self.call_share(ctx, group, ShareOperation::Open).await?;
+                self.call_queue(ctx, group, OpenShare).await?;
             }
             let mut topics = self.share_topics(group).unwrap_or_default();
             topics.retain(|topic| existing.iter().any(|name| name.as_str() == topic.name));
@@ -185,7 +189,7 @@ impl Queues {
 
     /// Drops the state of topics that the queue no longer reads, so that adding them again starts afresh.
     pub(super) async fn forget_share_state(self: &Arc<Self>, ctx: &RequestContext, group: &GroupName) {
-        if let Err(error) = self.call_queue(ctx, group, QueueOperation::Forget).await {
+        if let Err(error) = self.call_queue(ctx, group, Forget).await {
             tracing::warn!(%group, %error, "the deleted state of a share group is removed when its coordinator is back");
         }
     }

@@ -15,22 +15,11 @@ mod offsets;
 mod records;
 mod roster;
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 use tidemill_queue::SettleError;
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_types::PartitionId;
 
-use super::{
-    Queues,
-    activity::Activity,
-    wire::{self, QueueOperation, Response},
-};
-use crate::{
-    access::RequestContext,
-    api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareOffset, ShareSettlements},
-    error::RequestError,
-};
+use crate::api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareOffset, ShareSettlements};
 
 pub(super) use self::roster::Roster;
 
@@ -53,36 +42,4 @@ pub(super) enum ShareResponse {
     Acquired(Vec<AcquiredBatch>),
     Settled(Vec<Result<(), SettleError>>),
     Offsets(Vec<ShareOffset>),
-}
-
-impl Queues {
-    async fn call_share(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        group: &GroupName,
-        operation: ShareOperation,
-    ) -> Result<ShareResponse, RequestError> {
-        match self.call_queue(ctx, group, QueueOperation::Share(operation)).await? {
-            Response::Share(response) => Ok(response),
-            _ => Err(wire::unexpected()),
-        }
-    }
-
-    /// Runs an operation at the queue's coordinator.
-    pub(super) async fn execute_share(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-        operation: ShareOperation,
-    ) -> Result<Response, RequestError> {
-        let response = match operation {
-            ShareOperation::Open => self.open_partitions(ctx, activity).await,
-            ShareOperation::Acquire(request) => self.lease_records(ctx, activity, request).await,
-            ShareOperation::Settle(holder, items) => self.settle_records(ctx, activity, holder, items).await,
-            ShareOperation::Release(holder) => self.release_records(ctx, activity, holder).await,
-            ShareOperation::Offsets => self.read_progress(ctx, activity).await,
-            ShareOperation::Reset(starts) => self.reopen_partitions(ctx, activity, starts).await,
-        };
-        response.map(Response::Share)
-    }
 }

@@ -6,7 +6,6 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
-use super::{ShareOperation, ShareResponse};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::ShareOffset,
@@ -18,7 +17,7 @@ use crate::{
         bodies::{signed, unsigned},
         feed::FAR_BEHIND,
         machine::{Changes, queue_time},
-        wire,
+        requests::{ReadShare, ResetShare},
     },
 };
 
@@ -41,13 +40,9 @@ impl Queues {
             if self.definition(group).is_err() {
                 return Ok(Vec::new());
             }
-            match self.call_share(ctx, group, ShareOperation::Offsets).await? {
-                ShareResponse::Offsets(mut offsets) => {
-                    offsets.retain(|o| self.metadata.shows_topic(ctx, o.partition.topic));
-                    Ok(offsets)
-                }
-                _ => Err(wire::unexpected()),
-            }
+            let mut offsets = self.call_queue(ctx, group, ReadShare).await?;
+            offsets.retain(|o| self.metadata.shows_topic(ctx, o.partition.topic));
+            Ok(offsets)
         })
     }
 
@@ -76,7 +71,7 @@ impl Queues {
             }
             self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
             let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
-            self.call_share(ctx, group, ShareOperation::Reset(starts)).await.map(drop)
+            self.call_queue(ctx, group, ResetShare(starts)).await
         })
     }
 
@@ -107,23 +102,23 @@ impl Queues {
         })
     }
 
-    pub(super) async fn open_partitions(
+    pub(in crate::queues) async fn open_partitions(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<(), RequestError> {
         let deadline = ctx.deadline.at_most(OPEN_TIMEOUT);
         for mut cursor in self.follow(activity, &self.definition(&activity.name)?) {
             let _opened = deadline.bound(async { cursor.wait_for(Option::is_some).await.is_ok() }).await;
         }
-        Ok(ShareResponse::Done)
+        Ok(())
     }
 
-    pub(super) async fn read_progress(
+    pub(in crate::queues) async fn read_progress(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<Vec<ShareOffset>, RequestError> {
         let queue = self.definition(&activity.name)?;
         let ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
         let ends: Vec<_> =
@@ -138,15 +133,15 @@ impl Queues {
             };
             ends.into_iter().filter_map(progress).collect()
         });
-        read.await.map(ShareResponse::Offsets)
+        read.await
     }
 
-    pub(super) async fn reopen_partitions(
+    pub(in crate::queues) async fn reopen_partitions(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         mut starts: Vec<(PartitionId, u64)>,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<(), RequestError> {
         // Otherwise the other partitions of a new topic would count as added later, and start at their first record.
         self.open_partitions(ctx, activity).await?;
         let queue = self.definition(&activity.name)?;
@@ -163,7 +158,7 @@ impl Queues {
                 machine.store.open(&name, id, fifo, (start, revision), queue_time(now));
             }
             machine.reconciled = None;
-            (Changes { records: machine.store.drain(&name), touched: vec![name] }, ShareResponse::Done)
+            (Changes { records: machine.store.drain(&name), touched: vec![name] }, ())
         });
         reopened.await
     }

@@ -12,7 +12,6 @@ use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits,
 use tidemill_types::{GroupName, PartitionId};
 use tokio::time::Instant;
 
-use super::{ShareOperation, ShareResponse};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareSettlements},
@@ -25,7 +24,7 @@ use crate::{
         definition::Definition,
         deliver::Undelivered,
         machine::QueueMachine,
-        wire::{self, Operation, QueueOperation, Response},
+        requests::{ReleaseShare, SettleShare, ToQueue},
     },
 };
 
@@ -100,14 +99,11 @@ impl Queues {
                     wait: until.saturating_duration_since(Instant::now()),
                     ..request.clone()
                 };
-                Operation::Queue(group.clone(), QueueOperation::Share(ShareOperation::Acquire(request)))
+                ToQueue(group.clone(), request)
             };
             tokio::select! {
                 biased;
-                response = self.call_responsible(ctx, attempt) => match response? {
-                    Response::Share(ShareResponse::Acquired(batches)) => Ok(batches),
-                    _ => Err(wire::unexpected()),
-                },
+                response = self.call_responsible(ctx, attempt) => response,
                 () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
             }
         })
@@ -130,10 +126,7 @@ impl Queues {
             RequestError::check_count("partitions", items.len(), 1, MAX_FETCH_PARTITIONS)?;
             self.metadata.authorize_partitions(ctx, items.iter().map(|(id, _)| *id))?;
             self.find_queue(ctx, group.as_str()).await?;
-            match self.call_share(ctx, group, ShareOperation::Settle(holder, items)).await? {
-                ShareResponse::Settled(results) => Ok(results),
-                _ => Err(wire::unexpected()),
-            }
+            self.call_queue(ctx, group, SettleShare(holder, items)).await
         })
     }
 
@@ -150,7 +143,7 @@ impl Queues {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
             self.definition(group)?;
-            self.call_share(ctx, group, ShareOperation::Release(holder)).await.map(drop)
+            self.call_queue(ctx, group, ReleaseShare(holder)).await
         })
     }
 
@@ -160,12 +153,12 @@ impl Queues {
         Some(self.definition(group).ok().filter(|_| ctx.is_authenticated())?.options.lease_ms)
     }
 
-    pub(super) async fn lease_records(
+    pub(in crate::queues) async fn lease_records(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
         request: AcquireRequest,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<Vec<AcquiredBatch>, RequestError> {
         let wait = ctx.deadline.at_most(request.wait.min(MAX_WAIT));
         let (max_bytes, attempt) =
             (request.max_bytes.min(MAX_BYTES) as usize, request.holder.attempt(request.number));
@@ -189,7 +182,7 @@ impl Queues {
             });
             let batches = self.read_leased(ctx, &queue, granted.await?, max_bytes).await?;
             if !batches.is_empty() || wait.passed() {
-                return Ok(ShareResponse::Acquired(batches));
+                return Ok(batches);
             }
             let (name, options) = (activity.name.clone(), queue.options.clone());
             let is_ready = move |machine: &QueueMachine| {
@@ -197,7 +190,7 @@ impl Queues {
             };
             match wait.bound(activity.handle.park(activity.name.clone(), is_ready)).await {
                 Ok(ready) => ready?,
-                Err(_) => return Ok(ShareResponse::Acquired(Vec::new())),
+                Err(_) => return Ok(Vec::new()),
             };
         }
     }
@@ -248,13 +241,13 @@ impl Queues {
         Ok(batches)
     }
 
-    pub(super) async fn settle_records(
+    pub(in crate::queues) async fn settle_records(
         &self,
         ctx: &RequestContext,
         activity: &Activity,
         holder: ShareHolder,
         items: Vec<ShareSettlements>,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let options = self.definition(&activity.name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
             let settle = |(id, ranges): ShareSettlements| {
@@ -264,22 +257,21 @@ impl Queues {
             };
             items.into_iter().map(settle).collect()
         });
-        settled.await.map(ShareResponse::Settled)
+        settled.await
     }
 
-    pub(super) async fn release_records(
+    pub(in crate::queues) async fn release_records(
         &self,
         ctx: &RequestContext,
         activity: &Activity,
         holder: ShareHolder,
-    ) -> Result<ShareResponse, RequestError> {
+    ) -> Result<(), RequestError> {
         let options = self.definition(&activity.name)?.options;
         let released = activity.update(ctx.deadline, move |store, name, now| {
             for partition in store.queue_mut(name).into_iter().flat_map(|state| state.partitions.values_mut())
             {
                 partition.release_held(&holder.attempts_of_session(), &options, now);
             }
-            ShareResponse::Done
         });
         released.await
     }

@@ -1,0 +1,148 @@
+//! The requests about groups that one broker sends to another.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, stream::BoxStream};
+use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_types::{GroupName, Offset, restore::GroupOffsets};
+
+use super::Groups;
+use crate::{
+    access::RequestContext,
+    api::{
+        CommitRequest, GroupList, GroupOverview, PartitionRef, ResetRequest, ResetResult, SubscribeRequest,
+    },
+    error::RequestError,
+    peers::Forwarded,
+    routing::{Call, Remote, Serve},
+};
+
+/// The groups that a broker coordinates.
+pub(super) struct ListGroups;
+
+impl Call for ListGroups {
+    type Response = GroupList;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.list_groups(to.ctx, to.address)
+    }
+}
+
+/// All committed offsets in a partition of the offsets topic.
+pub(super) struct ExportOffsets(pub(super) u32);
+
+impl Call for ExportOffsets {
+    type Response = Vec<GroupOffsets>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.export_offsets(to.ctx, to.address, self.0)
+    }
+}
+
+/// A group's members and lag.
+pub(super) struct Overview(pub(super) GroupName);
+
+impl Call for Overview {
+    type Response = GroupOverview;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move { to.peers.group_overview(to.ctx, to.address, &self.0).await })
+    }
+}
+
+impl Serve for Overview {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        Box::pin(async move { groups.describe_group(ctx, &self.0).await.map(GroupOverview::from) })
+    }
+}
+
+impl Call for ResetRequest {
+    type Response = ResetResult;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.reset_offsets(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for ResetRequest {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        groups.reset_offsets(ctx, self)
+    }
+}
+
+impl Call for Leave {
+    type Response = ();
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.leave_group(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for Leave {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        groups.leave_group(ctx, self)
+    }
+}
+
+impl Call for CommitRequest {
+    type Response = Vec<Result<CommitDone, RequestError>>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.commit_offsets(to.ctx, to.address, self)
+    }
+}
+
+impl Serve for CommitRequest {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        groups.commit_offsets(ctx, self)
+    }
+}
+
+/// A group's stable committed offset for each partition.
+pub(crate) struct StableOffsets(pub(crate) GroupName, pub(crate) Vec<PartitionRef>);
+
+impl Call for StableOffsets {
+    type Response = Vec<Result<Option<Offset>, RequestError>>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        Box::pin(async move { to.peers.fetch_offsets(to.ctx, to.address, &self.0, self.1).await })
+    }
+}
+
+impl Serve for StableOffsets {
+    type Part = Groups;
+
+    fn serve<'a>(self, groups: &'a Groups, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        Box::pin(async move {
+            let found = groups.fetch_stable_offsets(ctx, &self.0, None, self.1).await?;
+            Ok(found.into_iter().map(|f| f.result.map(|(_, c)| c.map(|c| Offset(c.offset)))).collect())
+        })
+    }
+}
+
+/// Opens a membership stream.
+pub(crate) struct Subscribe(pub(crate) BoxStream<'static, SubscribeRequest>);
+
+impl Call for Subscribe {
+    type Response = BoxStream<'static, Result<Assignment, RequestError>>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.subscribe(to.ctx, to.address, self.0)
+    }
+}
+
+impl Serve for Subscribe {
+    type Part = Arc<Groups>;
+
+    fn serve<'a>(self, groups: &'a Arc<Groups>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        Box::pin(async move { Ok(groups.subscribe(ctx, self.0.map(Ok).boxed()).boxed()) })
+    }
+}

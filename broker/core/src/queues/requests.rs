@@ -1,0 +1,217 @@
+//! The typed requests about queues, and the variants in which they and their responses travel. `serve.rs` runs them.
+
+use std::sync::Arc;
+
+use tidemill_queue::{Action, Runs, SettleError};
+use tidemill_types::{GroupName, PartitionId};
+
+use super::{
+    Queues,
+    receipt::Receipt,
+    serve::QueueRequest,
+    share::{ShareOperation as S, ShareResponse},
+    wire::{Operation, QueueOperation as Q, Receive, Response},
+};
+use crate::{
+    access::RequestContext,
+    api::{
+        AcquireRequest, AcquiredBatch, QueueStats, Received, Record, ShareHolder, ShareOffset,
+        ShareSettlements,
+    },
+    peers::Forwarded,
+};
+
+/// A request for the coordinator of a queue.
+#[derive(Clone)]
+pub(super) struct ToQueue<R>(pub(super) GroupName, pub(super) R);
+
+/// Settles messages, and returns a result for each.
+#[derive(Clone)]
+pub(super) struct Settle {
+    pub(super) items: Vec<(Receipt, Action)>,
+    pub(super) visibility_rules: bool,
+}
+
+/// Counts the queue's messages.
+#[derive(Clone)]
+pub(super) struct Describe;
+
+/// Removes all messages, and returns how many there were.
+#[derive(Clone)]
+pub(super) struct Purge;
+
+/// Moves messages out of a dead-letter queue, and returns how many.
+#[derive(Clone)]
+pub(super) struct Redrive {
+    pub(super) destination: Option<GroupName>,
+    pub(super) max: u64,
+}
+
+/// Asks which records of a partition the queue still needs: some runs, and all from an offset on.
+#[derive(Clone)]
+pub(super) struct Needed(pub(super) PartitionId);
+
+/// Drops the state of a deleted queue now.
+#[derive(Clone)]
+pub(super) struct Forget;
+
+/// Reads at most this many messages without leasing them.
+#[derive(Clone)]
+pub(super) struct Peek(pub(super) u32);
+
+/// Fixes where a share group starts in each partition.
+#[derive(Clone)]
+pub(super) struct OpenShare;
+
+/// Settles records that a member holds, and returns a result for each partition.
+#[derive(Clone)]
+pub(super) struct SettleShare(pub(super) ShareHolder, pub(super) Vec<ShareSettlements>);
+
+/// Releases all records of a share session.
+#[derive(Clone)]
+pub(super) struct ReleaseShare(pub(super) ShareHolder);
+
+/// Asks where a share group is in its partitions.
+#[derive(Clone)]
+pub(super) struct ReadShare;
+
+/// Starts a share group again at these offsets.
+#[derive(Clone)]
+pub(super) struct ResetShare(pub(super) Vec<(PartitionId, u64)>);
+
+/// For the owner of a partition: appends the records whose deduplication keys are new within the window. Returns the
+/// offset of each record, and whether it was a duplicate.
+#[derive(Clone)]
+pub(super) struct Append {
+    pub(super) partition: PartitionId,
+    pub(super) window_ms: u64,
+    pub(super) records: Vec<Record>,
+}
+
+/// For the coordinator of a consumer group: asks whether the group is claimed, and whether it has members or offsets.
+#[derive(Clone)]
+pub(super) struct GroupUsage(pub(super) GroupName);
+
+/// How a request and its response are written for another broker.
+pub(super) trait WireForm: Send + 'static {
+    type Response: Send + 'static;
+
+    fn into_wire(self) -> Operation;
+
+    /// `None` if the other broker responded with a variant that belongs to another request.
+    fn read_response(response: Response) -> Option<Self::Response>;
+}
+
+/// Defines both directions from one table, so that they cannot disagree. An entry has the types of the request and its
+/// response, the request and its variant, and the response and its variant. Each bracket is both a pattern and an expression.
+macro_rules! wire_forms {
+    ($(
+        $request:ty => $response:ty,
+        [$($typed:tt)+] = [$($operation:tt)+],
+        [$($value:tt)+] = [$($variant:tt)+];
+    )+) => {
+        $(impl WireForm for $request {
+            type Response = $response;
+
+            fn into_wire(self) -> Operation {
+                let $($typed)+ = self;
+                $($operation)+
+            }
+
+            fn read_response(response: Response) -> Option<$response> {
+                if let $($variant)+ = response { Some($($value)+) } else { None }
+            }
+        })+
+
+        /// Runs an operation that another broker has sent.
+        pub(super) fn respond<'a>(
+            queues: &'a Arc<Queues>,
+            ctx: &'a RequestContext,
+            operation: Operation,
+        ) -> Forwarded<'a, Response> {
+            match operation {
+                $($($operation)+ => {
+                    let response = <$request as QueueRequest>::run($($typed)+, queues, ctx);
+                    Box::pin(async move { response.await.map(|$($value)+| $($variant)+) })
+                })+
+            }
+        }
+    };
+}
+
+wire_forms! {
+    ToQueue<Receive> => Received,
+        [ToQueue(queue, receive)] = [Operation::Queue(queue, Q::Receive(receive))],
+        [received] = [Response::Received(received)];
+    ToQueue<Settle> => Vec<Result<(), SettleError>>,
+        [ToQueue(queue, Settle { items, visibility_rules })]
+            = [Operation::Queue(queue, Q::Settle { items, visibility_rules })],
+        [results] = [Response::Settled(results)];
+    ToQueue<Describe> => QueueStats,
+        [ToQueue(queue, Describe)] = [Operation::Queue(queue, Q::Describe)],
+        [stats] = [Response::Stats(stats)];
+    ToQueue<Purge> => u64,
+        [ToQueue(queue, Purge)] = [Operation::Queue(queue, Q::Purge)],
+        [count] = [Response::Count(count)];
+    ToQueue<Redrive> => u64,
+        [ToQueue(queue, Redrive { destination, max })]
+            = [Operation::Queue(queue, Q::Redrive { destination, max })],
+        [count] = [Response::Count(count)];
+    ToQueue<Needed> => (Runs, u64),
+        [ToQueue(queue, Needed(id))] = [Operation::Queue(queue, Q::Needed(id))],
+        [(runs, from)] = [Response::Needed(runs, from)];
+    ToQueue<Forget> => (),
+        [ToQueue(queue, Forget)] = [Operation::Queue(queue, Q::Forget)],
+        [()] = [Response::Done];
+    ToQueue<Peek> => Received,
+        [ToQueue(queue, Peek(max))] = [Operation::Queue(queue, Q::Peek(max))],
+        [received] = [Response::Received(received)];
+    ToQueue<OpenShare> => (),
+        [ToQueue(queue, OpenShare)] = [Operation::Queue(queue, Q::Share(S::Open))],
+        [()] = [Response::Share(ShareResponse::Done)];
+    ToQueue<AcquireRequest> => Vec<AcquiredBatch>,
+        [ToQueue(queue, request)] = [Operation::Queue(queue, Q::Share(S::Acquire(request)))],
+        [batches] = [Response::Share(ShareResponse::Acquired(batches))];
+    ToQueue<SettleShare> => Vec<Result<(), SettleError>>,
+        [ToQueue(queue, SettleShare(holder, items))]
+            = [Operation::Queue(queue, Q::Share(S::Settle(holder, items)))],
+        [results] = [Response::Share(ShareResponse::Settled(results))];
+    ToQueue<ReleaseShare> => (),
+        [ToQueue(queue, ReleaseShare(holder))] = [Operation::Queue(queue, Q::Share(S::Release(holder)))],
+        [()] = [Response::Share(ShareResponse::Done)];
+    ToQueue<ReadShare> => Vec<ShareOffset>,
+        [ToQueue(queue, ReadShare)] = [Operation::Queue(queue, Q::Share(S::Offsets))],
+        [offsets] = [Response::Share(ShareResponse::Offsets(offsets))];
+    ToQueue<ResetShare> => (),
+        [ToQueue(queue, ResetShare(starts))] = [Operation::Queue(queue, Q::Share(S::Reset(starts)))],
+        [()] = [Response::Share(ShareResponse::Done)];
+    Append => Vec<(u64, bool)>,
+        [Append { partition, window_ms, records }] = [Operation::Append { partition, window_ms, records }],
+        [placed] = [Response::Appended(placed)];
+    GroupUsage => (bool, bool),
+        [GroupUsage(group)] = [Operation::GroupUsage(group)],
+        [(claimed, consumed)] = [Response::GroupUsage { claimed, consumed }];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::queues::wire::{decode, encode};
+
+    #[test]
+    fn requests_keep_the_bytes_that_released_brokers_read() {
+        let queue = GroupName::new("q").unwrap();
+        let bytes = |operation: Operation| encode(&operation).unwrap().to_vec();
+        assert_eq!(bytes(ToQueue(queue.clone(), Purge).into_wire()), [1, 0, 1, b'q', 3]);
+        assert_eq!(bytes(ToQueue(queue.clone(), Peek(5)).into_wire()), [1, 0, 1, b'q', 7, 5]);
+        assert_eq!(bytes(ToQueue(queue.clone(), ReadShare).into_wire()), [1, 0, 1, b'q', 8, 4]);
+        assert_eq!(bytes(GroupUsage(queue).into_wire()), [1, 2, 1, b'q']);
+    }
+
+    #[test]
+    fn a_request_accepts_only_its_own_variant_of_the_response() {
+        let count = || decode::<Response>(&[1, 4, 9]).unwrap();
+        assert_eq!(ToQueue::<Purge>::read_response(count()), Some(9));
+        assert_eq!(ToQueue::<Forget>::read_response(count()), None);
+    }
+}

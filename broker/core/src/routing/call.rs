@@ -1,0 +1,30 @@
+//! Typed requests between brokers. Each request type names the type of its response.
+
+use crate::{
+    access::RequestContext,
+    peers::{Forwarded, Peers},
+};
+
+/// A request that the [`Router`](super::Router) can send to another broker.
+pub(crate) trait Call: Send + 'static {
+    type Response: Send + 'static;
+
+    /// Puts the request on the wire. Only the router calls this.
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response>;
+}
+
+/// A request whose target may also be this broker, which then runs it without encoding anything.
+pub(crate) trait Serve: Call {
+    /// The part that runs it.
+    type Part: Sync;
+
+    fn serve<'a>(self, part: &'a Self::Part, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response>;
+}
+
+/// The other broker, for one request.
+#[derive(Clone, Copy)]
+pub(crate) struct Remote<'a> {
+    pub(crate) peers: &'a dyn Peers,
+    pub(crate) ctx: &'a RequestContext,
+    pub(crate) address: &'a str,
+}

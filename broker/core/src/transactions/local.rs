@@ -1,0 +1,111 @@
+//! A request at a transaction coordinator of this broker.
+
+use tidemill_transaction::{Coordinator, Entry, Now, TransactionError};
+use tidemill_types::{PartitionId, user::ResourceKind};
+
+use super::{
+    Transactions,
+    machine::{TransactionMachine, now_of},
+    serve::bounded_wait,
+};
+use crate::{
+    access::{Permission, RequestContext, Resource, deny, permits},
+    api::TransactionalId,
+    coordinator::handle::Handle,
+    error::{RequestError, quoted},
+    metadata::Topic,
+};
+
+/// The transactional id of an operation, or the producer id that leads to it.
+type Subject = Result<TransactionalId, i64>;
+
+fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
+    let error = RequestError::new(e.code(), format!("transactional id {}: {e}", quoted(id.as_str())));
+    match e {
+        TransactionError::Invalid { field, allowed } => error.with_field(field, allowed),
+        _ => error,
+    }
+}
+
+/// A request at a coordinator of this broker.
+pub(super) struct Local<'a> {
+    pub(super) transactions: &'a Transactions,
+    pub(super) ctx: &'a RequestContext,
+    topic: Topic,
+    pub(super) partition: PartitionId,
+    pub(super) handle: Handle<TransactionMachine>,
+}
+
+impl<'a> Local<'a> {
+    /// Waits for a short while until the coordinator in `partition` has loaded.
+    pub(super) async fn open(
+        transactions: &'a Transactions,
+        ctx: &'a RequestContext,
+        partition: PartitionId,
+    ) -> Result<Self, RequestError> {
+        let (topic, handle) = transactions.transaction_coordinator(partition, bounded_wait(ctx)).await?;
+        Ok(Self { transactions, ctx, topic, partition, handle })
+    }
+
+    /// A batch names only its producer id, so the grant on its transactional id is checked here.
+    pub(super) async fn authorize_producer_id(&self, producer_id: i64) -> Result<(), RequestError> {
+        if permits(self.ctx, Permission::Manage, Resource::Cluster) {
+            return Ok(());
+        }
+        let id = self.run(Err(producer_id), |_, id, _, _| Ok(id.clone())).await?;
+        if permits(self.ctx, Permission::Write, Resource::Transaction(id.as_str())) {
+            return Ok(());
+        }
+        let what = format!("the transactional id of producer {producer_id}");
+        Err(deny(self.ctx, Permission::Write, ResourceKind::Transaction, &what))
+    }
+
+    /// Applies an operation. Repeats it with a new producer id if it needs one, and after the previous transaction's markers.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        subject: Subject,
+        operation: impl Fn(&mut Coordinator, &TransactionalId, Option<i64>, Now) -> Result<T, TransactionError>
+        + Clone
+        + Send
+        + Sync
+        + 'static,
+    ) -> Result<T, RequestError> {
+        let mut fresh = None;
+        loop {
+            let (subject, operation) = (subject.clone(), operation.clone());
+            let applied = self.handle.apply(self.ctx.deadline, move |machine, now| {
+                let state = &mut machine.state;
+                let id = subject.or_else(|producer_id| state.id_of(producer_id).map_err(|_| producer_id));
+                let result = id.map(|id| (operation(state, &id, fresh, now_of(now)), id));
+                (state.take_effects(), result)
+            });
+            let (result, id) = applied.await?.map_err(|producer_id| {
+                let why = format!(
+                    "producer id {producer_id} belongs to no transactional id; initialise the producer again"
+                );
+                RequestError::new(TransactionError::Unknown.code(), why)
+            })?;
+            match result {
+                Err(TransactionError::NeedsProducerId) if fresh.is_none() => {
+                    let next = self.transactions.producer_ids.next_of(self.partition.index, self.topic.count);
+                    fresh = Some(self.ctx.deadline.bound(next).await.map_err(|_| RequestError::deadline())??);
+                }
+                Err(e @ TransactionError::Completing) => {
+                    if !self.markers_confirmed(&id).await {
+                        return Err(rejected(&id, &e));
+                    }
+                }
+                result => return result.map_err(|e| rejected(&id, &e)),
+            }
+        }
+    }
+
+    /// Waits for a short while until the id has no decided transaction left.
+    pub(super) async fn markers_confirmed(&self, id: &TransactionalId) -> bool {
+        let key = id.clone();
+        let confirmed = move |m: &TransactionMachine| {
+            m.state.entry(&key).ok().and_then(Entry::marker).is_none().then_some(())
+        };
+        matches!(bounded_wait(self.ctx).bound(self.handle.park(id.clone(), confirmed)).await, Ok(Ok(())))
+    }
+}
