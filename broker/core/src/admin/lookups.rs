@@ -18,6 +18,11 @@ use crate::{
 /// How long a lookup waits for this broker's mirror to have what the quorum returned.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// A topic, with its claim and desired state if it has any.
+type ControlledTopic = (TopicRecord, Option<TopicControl>);
+/// A topic's name, the index of one of its partitions, and that partition's size in bytes.
+type PartitionSize = (String, u32, u64);
+
 impl Admin {
     /// The named topics that exist, with their claims and tombstones. The read is linearizable, and briefly waits until
     /// this broker knows the topics too.
@@ -28,7 +33,7 @@ impl Admin {
         &'a self,
         ctx: &'a RequestContext,
         names: &'a [TopicName],
-    ) -> BoxFuture<'a, Result<Vec<(TopicRecord, Option<TopicControl>)>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Vec<ControlledTopic>, RequestError>> {
         Box::pin(async move {
             require_caller(ctx)?;
             let names: Vec<_> = names
@@ -105,7 +110,7 @@ impl Admin {
     pub fn partition_sizes<'a>(
         &'a self,
         ctx: &'a RequestContext,
-    ) -> BoxFuture<'a, Result<Vec<(String, u32, u64)>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Vec<PartitionSize>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let mut sizes = Vec::new();

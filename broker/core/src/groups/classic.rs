@@ -64,6 +64,9 @@ async fn apply<T: Send + 'static>(
     coordinator.apply(ctx.deadline, apply).await
 }
 
+/// A group's status and its members.
+type GroupMembers = (GroupStatus, Vec<(MemberId, Member)>);
+
 impl Groups {
     async fn classic_coordinator(
         &self,
@@ -235,15 +238,14 @@ impl Groups {
         &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
-    ) -> BoxFuture<'a, Result<Option<(GroupStatus, Vec<(MemberId, Member)>)>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Option<GroupMembers>, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(group.as_str()))?;
             let read = |c: &Coordinator, name: &GroupName| {
                 c.describe(name)
                     .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
             };
-            let mut found: Option<(GroupStatus, Vec<(MemberId, Member)>)> =
-                self.query_group(ctx, group, read).await?;
+            let mut found: Option<GroupMembers> = self.query_group(ctx, group, read).await?;
             for (_, member) in found.iter_mut().flat_map(|(_, members)| members) {
                 self.redact_member(ctx, member);
             }
