@@ -1,6 +1,6 @@
 //! Compiles the .proto files with a compiler in Rust: no protoc on the machine is needed.
 
-use std::{env, error::Error, fs, path::PathBuf};
+use std::{collections::BTreeSet, env, error::Error, fs, path::PathBuf};
 
 use prost::Message;
 
@@ -57,6 +57,44 @@ fn main() -> Result<(), Box<dyn Error>> {
     for path in BYTES {
         config = config.bytes(path);
     }
+    let services = fds.file.iter().filter(|file| !file.service.is_empty());
+    let generated: BTreeSet<_> = services.map(|file| out.join(format!("{}.rs", file.package()))).collect();
+    let methods = fds.file.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
+    let unary = methods.filter(|method| !method.client_streaming() && !method.server_streaming()).count();
     config.compile_fds(fds)?;
+    let mut erased = 0;
+    for file in generated {
+        let (code, calls) = erase_unary_calls(&fs::read_to_string(&file)?);
+        fs::write(&file, code)?;
+        erased += calls;
+    }
+    if erased != 2 * unary {
+        let found = format!("found {erased} stubs for the clients and servers of {unary} unary methods");
+        return Err(format!("{found}: adapt erase_unary_calls to the code that tonic generates").into());
+    }
     Ok(())
+}
+
+/// Routes the unary stubs in `code` through `src/unary.rs`. Returns the new code and the number of stubs changed.
+fn erase_unary_calls(code: &str) -> (String, usize) {
+    // Every stub has this line once, before its call.
+    const CODEC: &str = "let codec = tonic_prost::ProstCodec::default();";
+    const CLIENT: &str = "self.inner.unary(req, path, codec)";
+    const SERVER: &str = "grpc.unary(method, req)";
+    let mut stubs = code.split(CODEC);
+    let (mut code, mut changed) = (stubs.next().unwrap_or_default().to_owned(), 0);
+    for stub in stubs {
+        if stub.contains(CLIENT) {
+            code += &stub.replace(CLIENT, "crate::unary::call(&mut self.inner, req, path)");
+            changed += 1;
+        } else if stub.contains(SERVER) {
+            code += "let codec = crate::unary::ErasedCodec::serving(&method);";
+            code += &stub.replace(SERVER, "grpc.unary(crate::unary::ErasedMethod::new(method), req)");
+            changed += 1;
+        } else {
+            code += CODEC;
+            code += stub;
+        }
+    }
+    (code, changed)
 }

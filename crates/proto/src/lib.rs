@@ -4,6 +4,7 @@
 pub mod convert;
 pub mod direct;
 pub mod publish;
+mod unary;
 pub mod users;
 
 /// gRPC metadata with the id of the cluster that a request is meant for. A broker of another cluster refuses the request.
