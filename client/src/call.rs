@@ -1,8 +1,8 @@
 //! Unary calls to any broker, with retries until the deadline.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{any::Any, future::Future, sync::Arc, time::Duration};
 
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use tidemill_proto::{
     direct::{self, Sending},
     v1::{
@@ -14,7 +14,7 @@ use tidemill_proto::{
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::{Request, Response, Status};
 
-use crate::{Client, ClientError, connection::Connection};
+use crate::{Client, ClientError, ErrorCode, connection::Connection};
 
 /// A question that is not answered for so long goes to another broker as well.
 const IMPATIENCE: Duration = Duration::from_millis(500);
@@ -87,6 +87,30 @@ impl Call {
     }
 }
 
+/// A response whose type is hidden, so that the retry loops are compiled once and not for every method.
+struct Answer(Box<dyn Any + Send>);
+
+/// Starts one attempt.
+type Make<'a> = dyn Fn(Call) -> BoxFuture<'a, Result<Answer, Status>> + Sync + 'a;
+
+impl Answer {
+    fn of<'a, T: Send + 'static>(
+        attempt: impl Future<Output = Result<Response<T>, Status>> + Send + 'a,
+    ) -> BoxFuture<'a, Result<Self, Status>> {
+        Box::pin(async move { Ok(Self(Box::new(attempt.await?.into_inner()))) })
+    }
+
+    fn into_message<T: 'static>(self) -> Result<T, ClientError> {
+        match self.0.downcast() {
+            Ok(message) => Ok(*message),
+            Err(_) => Err(ClientError::new(
+                ErrorCode::Internal,
+                "a response has another type than its method returns",
+            )),
+        }
+    }
+}
+
 impl Client {
     /// A call to one address with a time-out of its own.
     pub(crate) fn call_to(&self, address: &str, timeout: Duration) -> Result<Call, ClientError> {
@@ -97,10 +121,14 @@ impl Client {
     /// Tries one broker after the other until one answers, the failure is not retryable, or the deadline passes.
     pub(crate) async fn call_any<T, F, A>(&self, what: &str, make: F) -> Result<T, ClientError>
     where
-        F: Fn(Call) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Fn(Call) -> A + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        self.call_any_until(what, self.deadline(), self.inner.config.attempt_timeout, make).await
+        let timeout = self.inner.config.attempt_timeout;
+        self.call_any_until(what, self.deadline(), timeout, &|call| Answer::of(make(call)))
+            .await?
+            .into_message()
     }
 
     /// As [`Self::call_any`] for a request that the broker retries itself and may hold for `wait`. One attempt can take all the time;
@@ -112,133 +140,141 @@ impl Client {
         make: F,
     ) -> Result<T, ClientError>
     where
-        F: Fn(Call) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Fn(Call) -> A + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        self.call_any_until(what, self.deadline() + wait, Duration::MAX, make).await
+        let deadline = self.deadline() + wait;
+        self.call_any_until(what, deadline, Duration::MAX, &|call| Answer::of(make(call)))
+            .await?
+            .into_message()
     }
 
-    async fn call_any_until<T, F, A>(
-        &self,
-        what: &str,
+    fn call_any_until<'a>(
+        &'a self,
+        what: &'a str,
         deadline: Instant,
         attempt_timeout: Duration,
-        make: F,
-    ) -> Result<T, ClientError>
-    where
-        F: Fn(Call) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
-    {
-        let mut last: Option<ClientError> = None;
-        let mut repeated = false;
-        let mut attempt = 0u32;
-        loop {
-            let servers = self.inner.topology.servers();
-            for server in &servers {
-                let left = deadline.saturating_duration_since(Instant::now());
-                if left.is_zero() {
-                    return Err(ClientError::deadline(what, last.as_ref()));
-                }
-                let timeout = left.min(attempt_timeout);
-                let mut call = match self.call_to(server, timeout) {
-                    Ok(call) => call,
-                    Err(e) => {
-                        last = Some(e);
-                        continue;
+        make: &'a Make<'a>,
+    ) -> BoxFuture<'a, Result<Answer, ClientError>> {
+        Box::pin(async move {
+            let mut last: Option<ClientError> = None;
+            let mut repeated = false;
+            let mut attempt = 0u32;
+            loop {
+                let servers = self.inner.topology.servers();
+                for server in &servers {
+                    let left = deadline.saturating_duration_since(Instant::now());
+                    if left.is_zero() {
+                        return Err(ClientError::deadline(what, last.as_ref()));
                     }
-                };
-                call.repeated = repeated;
-                let error = match self.once(what, server, call, &make).await {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) => error,
-                };
-                if !error.retryable {
-                    return Err(error);
+                    let timeout = left.min(attempt_timeout);
+                    let mut call = match self.call_to(server, timeout) {
+                        Ok(call) => call,
+                        Err(e) => {
+                            last = Some(e);
+                            continue;
+                        }
+                    };
+                    call.repeated = repeated;
+                    let error = match self.once(what, server, call, make).await {
+                        Ok(answer) => return Ok(answer),
+                        Err(error) => error,
+                    };
+                    if !error.retryable {
+                        return Err(error);
+                    }
+                    repeated |= error.outcome_unknown();
+                    let pause = error.retry_after;
+                    note(&mut last, error, deadline);
+                    if let Some(pause) = pause {
+                        tokio::time::sleep(pause.min(left)).await;
+                    }
                 }
-                repeated |= error.outcome_unknown();
-                let pause = error.retry_after;
-                note(&mut last, error, deadline);
-                if let Some(pause) = pause {
-                    tokio::time::sleep(pause.min(left)).await;
-                }
+                let pause = self.backoff().delay(attempt);
+                attempt += 1;
+                tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
             }
-            let pause = self.backoff().delay(attempt);
-            attempt += 1;
-            tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
-        }
+        })
     }
 
     /// As [`Self::call_any`] for a question that changes nothing: when a broker takes long the next one is asked too, and the first
     /// answer counts. A frozen broker, or an address that leads nowhere any more, then holds nobody up.
     pub(crate) async fn ask_any<T, F, A>(&self, what: &str, make: F) -> Result<T, ClientError>
     where
-        F: Fn(Call) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
+        T: Send + 'static,
+        F: Fn(Call) -> A + Sync,
+        A: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        let deadline = self.deadline();
-        let mut last: Option<ClientError> = None;
-        let mut attempt = 0u32;
-        loop {
-            let mut servers = self.inner.topology.servers().into_iter();
-            let mut asked = FuturesUnordered::new();
-            let mut next = Instant::now();
+        self.ask_each(what, &|call| Answer::of(make(call))).await?.into_message()
+    }
+
+    fn ask_each<'a>(
+        &'a self,
+        what: &'a str,
+        make: &'a Make<'a>,
+    ) -> BoxFuture<'a, Result<Answer, ClientError>> {
+        Box::pin(async move {
+            let deadline = self.deadline();
+            let mut last: Option<ClientError> = None;
+            let mut attempt = 0u32;
             loop {
-                tokio::select! {
-                    biased;
-                    Some::<Result<T, ClientError>>(answer) = asked.next() => match answer {
-                        Ok(answer) => return Ok(answer),
-                        Err(error) if !error.retryable => return Err(error),
-                        Err(error) => {
-                            next = Instant::now() + error.retry_after.unwrap_or_default();
-                            note(&mut last, error, deadline);
-                        }
-                    },
-                    () = sleep_until(next.min(deadline)), if servers.len() > 0 => {
-                        next = Instant::now() + IMPATIENCE;
-                        let left = deadline.saturating_duration_since(Instant::now());
-                        if left.is_zero() {
-                            return Err(ClientError::deadline(what, last.as_ref()));
-                        }
-                        let Some(server) = servers.next() else { continue };
-                        match self.call_to(&server, left.min(self.inner.config.attempt_timeout)) {
-                            Ok(call) => {
-                                let make = &make;
-                                asked.push(async move { self.once(what, &server, call, make).await });
-                            }
+                let mut servers = self.inner.topology.servers().into_iter();
+                let mut asked = FuturesUnordered::new();
+                let mut next = Instant::now();
+                loop {
+                    tokio::select! {
+                        biased;
+                        Some::<Result<Answer, ClientError>>(answer) = asked.next() => match answer {
+                            Ok(answer) => return Ok(answer),
+                            Err(error) if !error.retryable => return Err(error),
                             Err(error) => {
-                                last = Some(error);
-                                next = Instant::now();
+                                next = Instant::now() + error.retry_after.unwrap_or_default();
+                                note(&mut last, error, deadline);
+                            }
+                        },
+                        () = sleep_until(next.min(deadline)), if servers.len() > 0 => {
+                            next = Instant::now() + IMPATIENCE;
+                            let left = deadline.saturating_duration_since(Instant::now());
+                            if left.is_zero() {
+                                return Err(ClientError::deadline(what, last.as_ref()));
+                            }
+                            let Some(server) = servers.next() else { continue };
+                            match self.call_to(&server, left.min(self.inner.config.attempt_timeout)) {
+                                Ok(call) => {
+                                                                    asked.push(async move { self.once(what, &server, call, make).await });
+                                }
+                                Err(error) => {
+                                    last = Some(error);
+                                    next = Instant::now();
+                                }
                             }
                         }
+                        else => break,
                     }
-                    else => break,
                 }
+                let left = deadline.saturating_duration_since(Instant::now());
+                if left.is_zero() {
+                    return Err(ClientError::deadline(what, last.as_ref()));
+                }
+                tokio::time::sleep(self.backoff().delay(attempt).min(left)).await;
+                attempt += 1;
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return Err(ClientError::deadline(what, last.as_ref()));
-            }
-            tokio::time::sleep(self.backoff().delay(attempt).min(left)).await;
-            attempt += 1;
-        }
+        })
     }
 
     /// One try.
-    async fn once<T, F, A>(
+    async fn once(
         &self,
         what: &str,
         server: &Arc<str>,
         call: Call,
-        make: &F,
-    ) -> Result<T, ClientError>
-    where
-        F: Fn(Call) -> A,
-        A: Future<Output = Result<Response<T>, Status>>,
-    {
+        make: &Make<'_>,
+    ) -> Result<Answer, ClientError> {
         match timeout_at(Instant::now() + call.timeout, make(call)).await {
-            Ok(Ok(response)) => {
+            Ok(Ok(answer)) => {
                 self.inner.topology.answered(server);
-                Ok(response.into_inner())
+                Ok(answer)
             }
             Ok(Err(status)) => Err(ClientError::from_status(what, &status)),
             Err(_) => Err(ClientError::deadline(what, None)),

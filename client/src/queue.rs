@@ -295,12 +295,16 @@ impl Queues {
         })
     }
 
-    async fn call<Q: Clone, R, A: Future<Output = Result<Response<R>, Status>>>(
+    async fn call<
+        Q: Clone + Sync,
+        R: Send + 'static,
+        A: Future<Output = Result<Response<R>, Status>> + Send,
+    >(
         &self,
         action: &str,
         queue: &str,
         request: Q,
-        method: impl Fn(QueuesClient<Connection>, Request<Q>) -> A,
+        method: impl Fn(QueuesClient<Connection>, Request<Q>) -> A + Sync,
     ) -> Result<R, ClientError> {
         let what = format!("{action} queue {queue}");
         self.client
