@@ -2,6 +2,7 @@
 
 use std::{future::Future, sync::Arc};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -68,6 +69,11 @@ impl Supervisor {
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.spawn_boxed(name, Box::pin(task));
+    }
+
+    /// Not generic, because tokio's task code is large and would be compiled again for every task.
+    fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let this = self.clone();
         let handle = self.tracker.spawn(task);
         self.tracker.spawn(async move {
@@ -84,6 +90,10 @@ impl Supervisor {
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.spawn_boxed_until_stop(name, Box::pin(task));
+    }
+
+    fn spawn_boxed_until_stop(&self, name: &'static str, task: BoxFuture<'static, ()>) {
         let token = self.token.clone();
         self.spawn(name, async move {
             tokio::select! {
