@@ -6,5 +6,6 @@ mod fuzz;
 mod generated;
 mod links;
 mod messages;
+mod profiles;
 mod safety;
 mod version;
