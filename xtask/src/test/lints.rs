@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::job::Job;
 use crate::tree;
 
-/// Selects the packages of the binaries that are released.
-const SHIPPED: [&str; 2] = ["--package=tidemill", "--package=tidemill-operator"];
+/// The packages of the binaries that are released.
+const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];
 
 /// The Python and Go files that predate their linters. No file is ever added here.
 const NOT_LINTED: [&str; 9] = [
@@ -37,18 +37,23 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
     ])
 }
 
+/// Checks each binary alone: the operator enables features that `cargo install` does not.
 pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
-    job.exec(job.workspace.cargo(&["check", "--locked"]).args(SHIPPED))
+    SHIPPED.iter().try_for_each(|binary| job.cargo(&["check", "--locked", "--package", binary]))
 }
 
 /// Selects the same features as [`release_features`], so that no library is type-checked again.
 pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
-    let shipped = tree::resolve(job.workspace, &SHIPPED, "normal")?;
-    let mut members = job.workspace.metadata()?.packages;
-    members.retain(|member| shipped.iter().any(|node| node.name == member.name.as_str()));
-    let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
-    command.args(members.iter().map(|member| format!("--package={}", member.name)));
-    job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))
+    let mut undocumented = job.workspace.metadata()?.packages;
+    for binary in SHIPPED {
+        let used = tree::resolve(job.workspace, &["--package", binary], "normal")?;
+        let members =
+            undocumented.extract_if(.., |member| used.iter().any(|node| node.name == member.name.as_str()));
+        let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
+        command.args(members.map(|member| format!("--package={}", member.name)));
+        job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))?;
+    }
+    Ok(())
 }
 
 pub(super) fn scripts(job: &Job<'_>) -> anyhow::Result<()> {

@@ -6,6 +6,7 @@ mod lanes;
 mod lints;
 mod needs;
 mod output;
+mod release_files;
 mod steps;
 mod suites;
 mod summary;

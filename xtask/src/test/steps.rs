@@ -7,7 +7,7 @@ use super::needs::{
     RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{lints, suites};
+use super::{lints, release_files, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -317,6 +317,14 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| job.examples(&["docs"]),
     },
     Step {
+        name: "release-files",
+        about: "the files of a release, and the README's quickstart from the unpacked archive",
+        lane: Lane::Clusters,
+        needs: &[&BASH, &PYTHON, &KCAT, &NODE_TOOLS, &MICROMAMBA],
+        after: &["build", "venv"],
+        run: release_files::run,
+    },
+    Step {
         name: "sqs-clients",
         about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
         lane: Lane::Clusters,
@@ -342,7 +350,7 @@ pub(super) static STEPS: &[Step] = &[
         name: "kubernetes",
         about: "the image, the charts and the operator on a Kubernetes cluster",
         lane: Lane::Pods,
-        needs: &[&ROOT, &NETWORK_TOOLS, &NODE_TOOLS, &MICROMAMBA, &GO, &LUA],
+        needs: &[&ROOT, &NETWORK_TOOLS, &NODE_TOOLS, &MICROMAMBA, &GO, &LUA, &super::needs::MINIO],
         after: &["build"],
         run: suites::kubernetes,
     },

@@ -1,0 +1,21 @@
+//! Tries `cargo xtask dist` on the development build, and uses its files as someone without a checkout would.
+
+use std::env::consts::ARCH;
+
+use anyhow::Context;
+
+use super::job::Job;
+use crate::image;
+
+pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let dir = folder.path().to_str().context("the path of the temporary folder is not UTF-8")?;
+    job.xtask(&["dist", "--debug-binaries", "--prebuilt", "--output", dir])?;
+    job.exec(&job.workspace.program("sha256sum", &["--check", "--strict", "SHA256SUMS"], dir))?;
+    let name = format!("tidemill-{}-linux-{ARCH}", image::version(job.workspace)?);
+    job.exec(&job.workspace.program("tar", &["-xzf", &format!("{name}.tar.gz")], dir))?;
+    let mut quickstart = job.workspace.program("examples/run.sh", &["docs", "README.md"], ".");
+    job.exec(
+        quickstart.env("TIDEMILL_BIN", folder.path().join(name).join("tidemill")).env_remove("TIDEMILL_FULL"),
+    )
+}
