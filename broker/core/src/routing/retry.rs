@@ -134,7 +134,7 @@ impl RetryPolicy {
                 || stopping.is_cancelled())
             {
                 request.prepare_retry(&error);
-                if self.pause(deadline, backoff.next_delay()).await {
+                if self.pause(deadline, backoff.next_delay()).await && !stopping.is_cancelled() {
                     continue;
                 }
             }
@@ -265,6 +265,15 @@ mod tests {
         stopping.cancel();
         assert_eq!(run(ALWAYS, &stopping, [NoOwner]).await, (Err(NoOwner), vec![false]));
         assert_eq!(run(ALWAYS, &stopping, [DeadlineExceeded]).await, (Err(OutcomeUnknown), vec![false]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_that_stops_during_a_pause_makes_no_further_attempt() {
+        let stopping = CancellationToken::new();
+        // `join!` polls in order, so the first attempt has failed and its pause has begun.
+        let (outcome, ()) =
+            tokio::join!(biased; run(ALWAYS, &stopping, [NoOwner]), async { stopping.cancel() });
+        assert_eq!(outcome, (Err(NoOwner), vec![false]));
     }
 
     #[tokio::test(start_paused = true)]
