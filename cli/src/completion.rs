@@ -14,7 +14,7 @@ use tidemill_client::{Client, ClientError};
 
 use crate::args::CompletionArgs;
 
-/// A shell waits no longer for names.
+/// A shell waits no longer for names, unless the line that it completes has `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 const BASH: &str = r#"
@@ -55,7 +55,9 @@ pub(super) fn run(global: &Global, args: &CompletionArgs) -> Result<(), CliError
     }
     let words = rejoin(&args.words);
     let Some(names) = expected(&words) else { return Ok(()) };
-    let mut global = Global { timeout: TIMEOUT, ..global.clone() };
+    let timeout =
+        value_of("--timeout", &words).and_then(|text| tidemill_types::units::parse_duration(text).ok());
+    let mut global = Global { timeout: timeout.unwrap_or(TIMEOUT), ..global.clone() };
     if let Some(servers) = value_of("--server", &words) {
         global.server = servers
             .split(',')

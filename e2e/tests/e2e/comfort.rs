@@ -35,14 +35,14 @@ fn a_context_names_the_cluster_and_the_shell_completes_its_topics() -> Result<()
     assert_eq!(with_contexts(&home, "context use nowhere")?.code, Some(2));
     assert_eq!(with_contexts(&home, "context add other --server ftp://127.0.0.2")?.code, Some(2));
     ok("--context here topic create orders -p 2 --replicas 2")?;
-    assert_eq!(ok("completion bash -- --context here get topic")?, "orders\n");
+    assert_eq!(ok("completion bash -- --context here --timeout 60s get topic")?, "orders\n");
     ok("context use here")?;
     assert!(ok("context ls")?.contains("there  127.0.0.2:7450"));
     assert_eq!(ok("topic ls --no-headers")?.split_whitespace().take(2).collect::<Vec<_>>(), ["orders", "2"]);
     ok("get groups")?;
     assert!(ok("version")?.contains("\ncluster: feature level "));
 
-    let script = r#"source <("$0" completion bash); COMP_WORDS=("$0" consume or); COMP_CWORD=2
+    let script = r#"source <("$0" completion bash); COMP_WORDS=("$0" --timeout 60s consume or); COMP_CWORD=4
                     _tidemill_names "$0" or consume; echo "${COMPREPLY[@]}""#;
     let mut bash = std::process::Command::new("bash");
     bash.args(["-c", script]).arg(binary()?).env("XDG_CONFIG_HOME", &home).env_remove("TIDEMILL_SERVER");

@@ -107,7 +107,7 @@ fn wrong_tls_settings_are_explained_and_contexts_keep_the_right_ones() -> Result
     assert_eq!(serde_json::from_slice::<Value>(&fs::read(&file)?)?["contexts"]["old"]["later"], 1);
     typed(&dir, &[], "context use local")?.ok()?;
     assert_eq!(typed(&dir, &[], "auth whoami -o name")?.ok()?.stdout, "admin\n");
-    assert_eq!(typed(&dir, &[], "completion bash -- user describe")?.ok()?.stdout, "ann\n");
+    assert_eq!(typed(&dir, &[], "completion bash -- --timeout 60s user describe")?.ok()?.stdout, "ann\n");
     let listed = typed(&dir, &[], "context list -o json")?.ok()?.stdout;
     assert!(listed.contains("\"token\"") && !listed.contains(&secure.admin), "{listed}");
     assert_refused(&whoami("--context local --ca-file tls/ca.crt")?, &["requires a token"]);
