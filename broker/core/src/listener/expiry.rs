@@ -30,7 +30,7 @@ impl Principal {
 
 impl Session {
     /// Cancels `reading` when the connection's latest login ends, and resolves a grace period later. The connection must then
-    /// be closed.
+    /// be closed. Only for [`Authentication::PerConnection`](super::Authentication::PerConnection): otherwise it never resolves.
     pub async fn cut_off(&self, reading: &CancellationToken) -> RequestError {
         let mut logins = self.login.subscribe();
         let error = loop {

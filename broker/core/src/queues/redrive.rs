@@ -142,11 +142,11 @@ impl Job {
         tokio::select! {
             biased;
             reason = self.ctx.principal.ended() => {
-                tracing::info!(%reason, queue = self.source.name, "an SQS move task stopped with its user's access");
+                tracing::info!(%reason, queue = self.source.name, "a redrive task stopped with its user's access");
             }
             ended = self.tokens.stopped.run_until_cancelled(work) => {
                 if let Some(Err(Failure(error))) = ended {
-                    tracing::warn!(%error, queue = self.source.name, "cannot record the end of an SQS move task");
+                    tracing::warn!(%error, queue = self.source.name, "cannot record the end of a redrive task");
                 }
             }
         }
