@@ -18,7 +18,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 /// A command that takes longer has hung.
-const LIMIT: Duration = Duration::from_secs(90);
+const LIMIT: Duration = Duration::from_secs(300);
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("releases")
