@@ -1,34 +1,38 @@
 //! Schedules steps, so that those that mostly wait overlap with those that keep the CPUs busy.
 
-use std::sync::Mutex;
-use std::sync::PoisonError;
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::thread;
 
 use super::steps::Step;
 use super::summary::Outcome;
 
-/// The steps of one lane run in order. The first lane runs alone, and then the others run in parallel.
+/// The steps of one lane run in order.
+///
+/// ```text
+/// First ─┬─ Code ───────────────────
+///        └─ Pods ─┬─ Clusters ──────
+///                 └─ Clients ───────
+/// ```
+///
+/// Tests with timeouts do not run beside Kubernetes, which leaves them too little CPU time on a small machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
     /// Quick checks, and what the other lanes depend on.
     First,
-    /// CPU-bound. Only this lane compiles after the first, because cargo locks the target folder meanwhile.
+    /// CPU-bound and without timeouts, so it can use whatever CPU time the other lanes leave.
     Code,
-    /// Mostly waits for local processes.
-    Clusters,
     /// Mostly waits for pods.
     Pods,
+    /// Rust tests that wait for servers.
+    Clusters,
+    /// Other programs, against local clusters.
+    Clients,
 }
 
 impl Lane {
-    /// The niceness of the lane's steps while other lanes run. Kubernetes has priority: without CPU time it loses
-    /// leases and nodes.
+    /// The niceness of the lane's steps while other lanes run.
     pub(super) fn niceness(self) -> u8 {
-        match self {
-            Self::Code => 15,
-            Self::Clusters => 5,
-            Self::First | Self::Pods => 0,
-        }
+        if self == Self::Code { 15 } else { 0 }
     }
 }
 
@@ -43,9 +47,17 @@ pub(super) fn run(
 ) -> Vec<Outcome> {
     let finished = Mutex::new(Vec::<Outcome>::new());
     let outcomes = || finished.lock().unwrap_or_else(PoisonError::into_inner);
+    let step_ended = Condvar::new();
+    let is_pending = |done: &[Outcome], name: &str| {
+        steps.iter().any(|step| step.name == name) && done.iter().all(|outcome| outcome.step != name)
+    };
     let run_in_order = |steps: &[&'static Step], shared: bool| {
         for step in steps {
-            let failed: Vec<&str> = outcomes().iter().filter(|o| o.failed()).map(|o| o.step).collect();
+            let done = step_ended
+                .wait_while(outcomes(), |done| step.after.iter().any(|name| is_pending(done, name)))
+                .unwrap_or_else(PoisonError::into_inner);
+            let failed: Vec<&str> = done.iter().filter(|o| o.failed()).map(|o| o.step).collect();
+            drop(done);
             if fail_fast && !failed.is_empty() {
                 return;
             }
@@ -54,17 +66,20 @@ pub(super) fn run(
                 None => run(step, shared),
             };
             outcomes().push(outcome);
+            step_ended.notify_all();
         }
     };
     if parallel {
         let of = |lane| steps.iter().copied().filter(|step| step.lane == lane).collect::<Vec<_>>();
         run_in_order(&of(Lane::First), false);
-        let lanes = [Lane::Code, Lane::Clusters, Lane::Pods].map(of);
+        let lanes = [Lane::Code, Lane::Pods, Lane::Clusters, Lane::Clients].map(of);
         let shared = lanes.iter().filter(|lane| !lane.is_empty()).count() > 1;
+        let [code, pods, clusters, clients] = &lanes;
         thread::scope(|scope| {
-            for lane in &lanes {
-                scope.spawn(move || run_in_order(lane, shared));
-            }
+            scope.spawn(|| run_in_order(code, shared));
+            run_in_order(pods, shared);
+            scope.spawn(|| run_in_order(clients, shared));
+            run_in_order(clusters, shared);
         });
     } else {
         run_in_order(steps, false);
@@ -101,12 +116,27 @@ mod tests {
         let barrier = Barrier::new(3);
         let outcomes = run(&all(), true, false, |step, shared| {
             assert_eq!(shared, step.lane != Lane::First);
-            if ["clippy", "e2e", "kubernetes"].contains(&step.name) {
+            if ["clippy", "e2e", "console"].contains(&step.name) {
                 barrier.wait();
             }
             outcome(step, "")
         });
         assert!(outcomes.iter().map(|outcome| outcome.step).eq(STEPS.iter().map(|step| step.name)));
+    }
+
+    #[test]
+    fn tests_with_timeouts_start_after_kubernetes_and_after_their_build() {
+        let ended = Mutex::new(Vec::new());
+        run(&all(), true, false, |step, _| {
+            let mut ended = ended.lock().unwrap();
+            if matches!(step.lane, Lane::Clusters | Lane::Clients) {
+                assert!(ended.contains(&"kubernetes"), "{}", step.name);
+            }
+            assert!(step.after.iter().all(|name| ended.contains(name)), "{}", step.name);
+            ended.push(step.name);
+            outcome(step, "")
+        });
+        assert_eq!(ended.into_inner().unwrap().len(), STEPS.len());
     }
 
     #[test]

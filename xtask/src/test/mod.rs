@@ -131,7 +131,7 @@ mod tests {
         let plan = Plan::new(&select(&Args::default()).unwrap(), |_| Vec::new());
         assert_eq!(
             names(&plan.runnable).join(" "),
-            "fmt layers features sizes build build-tests build-size clippy doctests workspace simulation e2e"
+            "fmt layers features sizes build build-tests build-size clippy doctests simulation e2e workspace"
         );
     }
 

@@ -19,7 +19,7 @@ pub(super) struct Step {
     pub(super) lane: Lane,
     /// The step is skipped if one of these is missing.
     pub(super) needs: &'static [&'static Need],
-    /// Steps that must pass first: earlier ones, of the first lane or of this step's lane.
+    /// Steps that must pass first: earlier ones, of the first lane, of the code lane or of this step's lane.
     pub(super) after: &'static [&'static str],
     pub(super) run: fn(&Job<'_>) -> anyhow::Result<()>,
 }
@@ -34,7 +34,9 @@ impl Step {
 
     /// Whether `--quick` includes the step.
     pub(super) fn is_quick(&self) -> bool {
-        matches!(self.lane, Lane::First | Lane::Code) && !["build", "simulation"].contains(&self.name)
+        let is_check = matches!(self.lane, Lane::First | Lane::Code);
+        (is_check && !["build", "simulation"].contains(&self.name))
+            || ["workspace", "ruff", "mypy"].contains(&self.name)
     }
 }
 
@@ -107,7 +109,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "ruff",
         about: "Python code passes ruff",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::ruff,
@@ -115,12 +117,11 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "mypy",
         about: "Python code other than tests passes mypy",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON],
         after: &["venv"],
         run: lints::mypy,
     },
-    // Compiling comes first in this lane: it has no deadlines, so it can use whatever CPU time the clusters leave.
     Step {
         name: "build-tests",
         about: "all other tests compile",
@@ -171,14 +172,6 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[],
         after: &[],
         run: suites::doctests,
-    },
-    Step {
-        name: "workspace",
-        about: "the unit and integration tests of all crates, and the model checks",
-        lane: Lane::Code,
-        needs: &[],
-        after: &["build-tests"],
-        run: suites::workspace,
     },
     Step {
         name: "instructions",
@@ -239,7 +232,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "console",
         about: "the web console in a browser",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &NODE, &super::needs::CHROMIUM],
         after: &["build"],
         run: |job| job.examples(&["console"]),
@@ -247,7 +240,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "monitoring",
         about: "the dashboards and alerts in Prometheus",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &super::needs::PROMETHEUS],
         after: &["build"],
         run: |job| job.examples(&["monitoring"]),
@@ -261,9 +254,17 @@ pub(super) static STEPS: &[Step] = &[
         run: |job| BUCKET.run(job),
     },
     Step {
+        name: "workspace",
+        about: "the unit and integration tests of all crates, and the model checks",
+        lane: Lane::Clusters,
+        needs: &[],
+        after: &["build-tests"],
+        run: suites::workspace,
+    },
+    Step {
         name: "examples-rust",
         about: "the Rust examples against a cluster",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON],
         after: &["build", "venv"],
         run: |job| job.examples(&["rust"]),
@@ -271,7 +272,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "examples-python",
         about: "the Python examples against a cluster",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON],
         after: &["build", "venv"],
         run: |job| job.examples(&["python"]),
@@ -279,7 +280,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "examples-go",
         about: "the Go examples against a cluster",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["build", "venv"],
         run: |job| job.examples(&["go"]),
@@ -287,7 +288,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "go-vet",
         about: "Go code passes go vet",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["venv"],
         run: lints::go_vet,
@@ -295,7 +296,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "examples-java",
         about: "the Java examples against a cluster",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &JAVA],
         after: &["build", "venv"],
         run: |job| job.examples(&["java"]),
@@ -303,7 +304,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "examples-node",
         about: "the Node.js examples against a cluster",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &NODE],
         after: &["build", "venv"],
         run: |job| job.examples(&["node"]),
@@ -311,7 +312,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "examples-docs",
         about: "the code blocks of the README and the guides",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &KCAT],
         after: &["build", "venv"],
         run: |job| job.examples(&["docs"]),
@@ -319,7 +320,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "release-files",
         about: "the files of a release, and the README's quickstart from the unpacked archive",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &KCAT, &NODE_TOOLS, &MICROMAMBA],
         after: &["build", "venv"],
         run: release_files::run,
@@ -327,7 +328,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "sqs-clients",
         about: "the SQS listener with the AWS SDKs for Python, Java and JavaScript, Celery and kombu",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &JAVA, &NODE],
         after: &["build"],
         run: |job| {
@@ -338,7 +339,7 @@ pub(super) static STEPS: &[Step] = &[
     Step {
         name: "kafka-clients",
         about: "the Kafka listener with kcat, confluent-kafka and kafkajs; --full adds Java and Go suites",
-        lane: Lane::Clusters,
+        lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &NODE, &KCAT],
         after: &["build"],
         run: |job| {
@@ -367,7 +368,11 @@ mod tests {
             assert!(earlier(step.name).is_none(), "two steps are called {}", step.name);
             for name in step.after {
                 let before = earlier(name).unwrap_or_else(|| panic!("{name} is not before {}", step.name));
-                assert!([Lane::First, step.lane].contains(&before.lane), "{} after {name}", step.name);
+                assert!(
+                    [Lane::First, Lane::Code, step.lane].contains(&before.lane),
+                    "{} after {name}",
+                    step.name
+                );
                 assert!(before.after.is_empty(), "dependencies are not followed transitively");
                 let shared = |need: &&Need| step.needs.iter().any(|own| std::ptr::eq(*own, *need));
                 assert!(before.needs.iter().all(shared), "{} lacks a need of {name}", step.name);
