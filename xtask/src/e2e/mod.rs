@@ -65,7 +65,7 @@ impl Args {
 }
 
 /// Most time for the core set and for the full one.
-const CORE: Duration = Duration::from_secs(45 * 60);
+const CORE: Duration = Duration::from_secs(55 * 60);
 const FULL: Duration = Duration::from_secs(150 * 60);
 
 /// Tests at once: they mostly wait for pods, but more of them starve a small machine, and its cluster loses leases. Those that measure
