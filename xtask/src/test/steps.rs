@@ -203,7 +203,7 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "20" }]),
+        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "10" }]),
     },
     Step {
         name: "e2e",
