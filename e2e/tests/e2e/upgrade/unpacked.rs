@@ -39,7 +39,8 @@ impl Unpacked {
         let bucket = self.path("bucket");
         let offload = bucket.is_dir().then(|| format!("broker.offload={}", bucket.display()));
         // Taking over 200 partitions on a busy machine can outlast the default session, and would then start again and again.
-        let set = offload.into_iter().chain(["meta.session-ttl-ms=600000".to_owned()]).collect();
+        // The start waits this long for the session of the recorded broker to expire.
+        let set = offload.into_iter().chain(["meta.session-ttl-ms=12000".to_owned()]).collect();
         let link = |own: &Path| Ok(symlink(self.path("data"), own.join("data"))?);
         Cluster::with_data_and_args(Options { set, ..data::options() }, args, link)
     }
