@@ -142,7 +142,7 @@ impl Job {
         tokio::select! {
             biased;
             reason = self.ctx.principal.ended() => {
-                tracing::info!(%reason, queue = self.source.name, "a redrive task stopped with its user's access");
+                tracing::info!(%reason, queue = self.source.name, "a move task stopped with its user's access");
             }
             ended = self.tokens.stopped.run_until_cancelled(work) => {
                 if let Some(Err(Failure(error))) = ended {
