@@ -156,3 +156,51 @@ impl Directory {
         (addresses, is_complete)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::{ErrorCode, SessionId};
+
+    use super::*;
+    use crate::{
+        config::BrokerConfig,
+        node::test_support::{node, system, unreachable_quorum},
+    };
+
+    fn directory() -> Arc<Directory> {
+        let node = node(BrokerConfig::default());
+        Arc::new(Directory::new(node.clone(), Arc::new(Metadata::new(node, unreachable_quorum()))))
+    }
+
+    fn addresses() -> BTreeMap<String, Endpoint> {
+        let endpoint = Endpoint { host: "broker-0.example".to_owned(), port: 9092 };
+        BTreeMap::from([(ListenerName::ADVERTISED.0.to_owned(), endpoint)])
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_broker_without_a_session_keeps_trying_and_is_not_ready() {
+        let directory = directory();
+        let advertising = tokio::spawn(advertise(directory.clone(), addresses()));
+        let error = directory.listeners_advertised(Deadline::within(3 * RETRY_DELAY)).await.unwrap_err();
+        assert_eq!(error.code(), ErrorCode::NotReady);
+        assert_eq!(error.to_string(), "this broker is not ready: it has not advertised its listeners");
+        assert!(!advertising.is_finished());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_cached_address_of_a_broker_that_is_gone_is_not_listed() {
+        let directory = directory();
+        let member = directory.node.member();
+        let record = BrokerListeners { member, broker_id: 1, session: SessionId(7), addresses: addresses() };
+        directory.cache.lock().await.records.insert(member, record);
+
+        let (ctx, start) =
+            (RequestContext { listener: ListenerName::ADVERTISED, ..system() }, Instant::now());
+        assert_eq!(directory.listener_addresses(&ctx).await, Vec::<ListenerAddress>::new());
+        assert_eq!(
+            start.elapsed(),
+            Duration::ZERO,
+            "no live broker lacks a record, so the quorum is not asked"
+        );
+    }
+}

@@ -77,3 +77,70 @@ impl Memory {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tidemill_types::ErrorCode;
+    use tokio::time::Instant;
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::{
+        config::BrokerConfig,
+        deadline::Deadline,
+        node::test_support::{node, system},
+    };
+
+    /// 100 bytes each for requests and responses, and a wait of at most 10 seconds.
+    fn memory() -> Memory {
+        Memory::new(node(BrokerConfig {
+            memory_bytes: 800,
+            produce_wait_ms: 10_000,
+            ..BrokerConfig::default()
+        }))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_and_responses_each_get_an_eighth_of_the_memory() {
+        let (memory, ctx) = (memory(), system());
+        let request = memory.reserve_request(&ctx, 60).await.unwrap();
+        let _other_request = memory.reserve_request(&ctx, 40).await.unwrap();
+        assert_eq!(memory.reserve_request(&ctx, 1).await.unwrap_err().code(), ErrorCode::Overloaded);
+
+        let _response = memory.reserve_response(&ctx, 60).await.unwrap();
+        let _other_response = memory.reserve_response(&ctx, 40).await.unwrap();
+        assert_eq!(memory.reserve_response(&ctx, 1).await.unwrap_err().code(), ErrorCode::Overloaded);
+
+        drop(request);
+        assert!(memory.reserve_request(&ctx, 60).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reservation_waits_until_the_configured_limit_or_an_earlier_deadline() {
+        let memory = memory();
+        let _all = memory.reserve_request(&system(), 100).await.unwrap();
+        for (deadline_secs, waited_secs) in [(60, 10), (2, 2)] {
+            let ctx = RequestContext::system(Deadline::within(Duration::from_secs(deadline_secs)));
+            let start = Instant::now();
+            assert_eq!(memory.reserve_request(&ctx, 1).await.unwrap_err().code(), ErrorCode::Overloaded);
+            assert_eq!(start.elapsed().as_secs(), waited_secs);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_client_with_an_incomplete_request_is_disconnected_when_memory_runs_out() {
+        let memory = memory();
+        let client =
+            |closed: &CancellationToken| RequestContext { disconnect: Some(closed.clone()), ..system() };
+        let (stalled, finished) = (CancellationToken::new(), CancellationToken::new());
+        let _incomplete = memory.reserve_request(&client(&stalled), 50).await.unwrap();
+        let mut complete = memory.reserve_request(&client(&finished), 50).await.unwrap();
+        complete.received();
+
+        assert_eq!(memory.reserve_request(&system(), 1).await.unwrap_err().code(), ErrorCode::Overloaded);
+        assert!(stalled.is_cancelled());
+        assert!(!finished.is_cancelled());
+    }
+}

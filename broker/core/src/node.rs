@@ -1,5 +1,8 @@
 //! What every part of a broker knows about the broker itself.
 
+#[cfg(test)]
+pub(crate) mod test_support;
+
 use std::sync::Arc;
 
 use tidemill_runtime::Clock;
@@ -77,5 +80,42 @@ impl Node {
     /// Cancelled once all partitions are handed over. Long polls and streams then end.
     pub(crate) fn stopping(&self) -> &CancellationToken {
         &self.stopping
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        test_support::{CLUSTER, node},
+        *,
+    };
+
+    #[test]
+    fn the_member_id_depends_on_the_name_and_not_on_other_settings() {
+        let member = |name: &str, zone: &str| {
+            let config = BrokerConfig { name: name.into(), zone: zone.into(), ..BrokerConfig::default() };
+            node(config).member()
+        };
+        assert_eq!(member("broker-0", "a").to_string(), "093c0681-274e-85d9-9219-c19cb8447d00");
+        assert_eq!(member("broker-0", "a"), member("broker-0", "b"));
+        assert_ne!(member("broker-0", "a"), member("broker-1", "a"));
+    }
+
+    #[test]
+    fn its_own_cluster_id_is_accepted_in_either_case() {
+        let node = node(BrokerConfig::default());
+        assert_eq!(node.check_cluster(CLUSTER), Ok(()));
+        assert_eq!(node.check_cluster(&CLUSTER.to_uppercase()), Ok(()));
+    }
+
+    #[test]
+    fn another_cluster_id_is_rejected_with_both_ids() {
+        let other = "6ba7b811-9dad-41d1-80b4-00c04fd430c8";
+        let error = node(BrokerConfig::default()).check_cluster(other).unwrap_err();
+        assert_eq!(error.code(), ErrorCode::WrongCluster);
+        assert_eq!(
+            error.to_string(),
+            format!("the request is for cluster \"{other}\", but this broker belongs to {CLUSTER}")
+        );
     }
 }

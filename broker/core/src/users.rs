@@ -287,3 +287,66 @@ impl Users {
 fn overtaken(name: &UserName) -> RequestError {
     RequestError::new(ErrorCode::Conflict, format!("other requests keep changing user \"{name}\""))
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::user::Quotas;
+
+    use super::*;
+    use crate::{
+        access::metrics::AccessMetrics,
+        config::BrokerConfig,
+        node::test_support::{TempPath, node, system, unreachable_quorum, without_grants},
+    };
+
+    /// Has the built-in user `admin`, and cannot reach the quorum.
+    fn users() -> Users {
+        let file = TempPath::unused();
+        std::fs::write(file.as_str(), "t".repeat(32)).unwrap();
+        let config =
+            BrokerConfig { auth_admin_token_file: Some(file.as_str().into()), ..BrokerConfig::default() };
+        let access = Arc::new(Access::new(&config, &AccessMetrics::default()).unwrap());
+        let node = node(config);
+        Users::new(node.clone(), Arc::new(Metadata::new(node, unreachable_quorum())), access)
+    }
+
+    fn spec(name: &str) -> UserSpec {
+        let name = UserName::new(name).unwrap();
+        UserSpec { name, identities: Vec::new(), grants: Vec::new(), quotas: Quotas::default(), claim: None }
+    }
+
+    /// The errors of applying, editing and deleting a user.
+    async fn change_errors(users: &Users, ctx: &RequestContext, spec: &UserSpec) -> [ErrorCode; 3] {
+        [
+            users.apply_user(ctx, spec, CredentialAction::Keep, Precondition::None).await.unwrap_err().code(),
+            users.edit_grants(ctx, &spec.name, Vec::clear).await.unwrap_err().code(),
+            users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
+        ]
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_built_in_administrator_can_be_described_but_not_changed() {
+        let (users, ctx, admin) = (users(), system(), spec("admin"));
+        let described = users.describe_user(&ctx, &admin.name).await.unwrap();
+        assert_eq!(described.spec.grants, [Grant::cluster(Permission::Manage)]);
+        assert_eq!(change_errors(&users, &ctx, &admin).await, [ErrorCode::UserClaimed; 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_user_without_grants_can_neither_read_others_nor_change_itself() {
+        let (users, ctx) = (users(), without_grants().await);
+        let error = users.describe_user(&ctx, &spec("admin").name).await.unwrap_err();
+        assert_eq!(error.to_string(), "user \"app\" lacks the grant describe:cluster");
+        assert_eq!(users.list_users(&ctx, None).await.unwrap_err().code(), ErrorCode::PermissionDenied);
+        assert_eq!(change_errors(&users, &ctx, &spec("app")).await, [ErrorCode::PermissionDenied; 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unreachable_quorum_does_not_make_a_user_look_deleted() {
+        let (users, ctx, app) = (users(), system(), spec("app"));
+        let error = users.describe_user(&ctx, &app.name).await.unwrap_err();
+        assert_eq!(error.code(), ErrorCode::QuorumUnavailable);
+        assert_eq!(users.list_users(&ctx, None).await.unwrap_err().code(), ErrorCode::QuorumUnavailable);
+        assert_eq!(change_errors(&users, &ctx, &app).await, [ErrorCode::QuorumUnavailable; 3]);
+    }
+}

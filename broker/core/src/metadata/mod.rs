@@ -3,6 +3,8 @@
 mod brokers;
 mod internal;
 mod requests;
+#[cfg(test)]
+mod tests;
 mod topic_ids;
 mod topics;
 
