@@ -7,6 +7,8 @@ mod guard;
 pub(crate) mod monitor;
 pub(crate) mod open;
 pub(crate) mod restore;
+#[cfg(test)]
+mod tests;
 mod tiers;
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -19,6 +19,8 @@ mod reset;
 mod routed;
 mod staging;
 mod subscribe;
+#[cfg(test)]
+pub(crate) mod test_support;
 mod usage;
 mod view;
 

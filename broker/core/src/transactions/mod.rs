@@ -15,8 +15,12 @@ mod orphans;
 mod requests;
 mod route;
 mod serve;
+#[cfg(test)]
+mod tests;
 mod topic;
 mod wire;
+#[cfg(test)]
+mod wire_tests;
 
 use std::sync::Arc;
 

@@ -1,0 +1,104 @@
+//! [`Groups`] and the parts below it, for the tests of the parts that use them.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use tidemill_group::{Assignment, CommitDone, Leave};
+use tidemill_ledger::{LedgerClient, LedgerConfig};
+use tidemill_partition_log::{LogContext, PartitionLogConfig, ProduceOutcome};
+use tidemill_runtime::{Health, Supervisor};
+use tidemill_types::{ClusterId, GroupName, Offset, PartitionId, restore::GroupOffsets};
+
+use super::Groups;
+use crate::{
+    access::RequestContext,
+    api::{
+        CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
+        OwnerStatus, PartitionRef, PartitionTiers, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+    },
+    config::BrokerConfig,
+    error::RequestError,
+    fetch::Reads,
+    listeners::Directory,
+    memory::Memory,
+    metadata::Metadata,
+    node::{
+        Node,
+        test_support::{node, unreachable_quorum},
+    },
+    ownership::Ownership,
+    peers::{Forwarded, Peers},
+    quorum::{CurrentSession, QuorumAccess},
+    routing::Router,
+};
+
+/// The parts of a broker that owns no partition and cannot reach the quorum.
+pub(crate) struct Parts {
+    pub(crate) node: Arc<Node>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) ownership: Arc<Ownership>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) groups: Arc<Groups>,
+}
+
+pub(crate) fn parts() -> Parts {
+    let (node, client) = (node(BrokerConfig::default()), unreachable_quorum());
+    let quorum = QuorumAccess::start(&client, &Supervisor::new(Health::new()));
+    let ledgers = LedgerClient::new(quorum.clone(), LedgerConfig::new(node.cluster_id()));
+    let session = Arc::new(CurrentSession(client.clone()));
+    let logs = LogContext::new(ledgers, quorum, client.clock(), session, PartitionLogConfig::default());
+
+    let memory = Arc::new(Memory::new(node.clone()));
+    let metadata = Arc::new(Metadata::new(node.clone(), client));
+    let directory = Arc::new(Directory::new(node.clone(), metadata.clone()));
+    let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
+    let router = Arc::new(Router::new(node.clone(), metadata.clone(), Arc::new(NoPeers)));
+    let reads =
+        Arc::new(Reads::new(node.clone(), memory, metadata.clone(), ownership.clone(), router.clone()));
+    let groups = Arc::new(Groups::new(
+        node.clone(),
+        metadata.clone(),
+        directory,
+        ownership.clone(),
+        router.clone(),
+        reads,
+        BTreeSet::new(),
+    ));
+    Parts { node, metadata, ownership, router, groups }
+}
+
+/// Fails the test if a request is sent to another broker.
+struct NoPeers;
+
+macro_rules! unexpected {
+    ($a:lifetime; $($method:ident($($argument:ty),*) -> $response:ty;)*) => {$(
+        fn $method<$a>(&$a self, _: &$a RequestContext, address: &$a str $(, _: $argument)*) -> Forwarded<$a, $response> {
+            unreachable!("unexpected request {} to {}", stringify!($method), address)
+        }
+    )*};
+}
+
+impl Peers for NoPeers {
+    fn set_cluster(&self, _: ClusterId) {}
+
+    unexpected! {
+        'a;
+        list_offsets(Vec<OffsetQuery>) -> Vec<Result<FoundOffset, RequestError>>;
+        list_groups() -> GroupList;
+        group_overview(&'a GroupName) -> GroupOverview;
+        reset_offsets(ResetRequest) -> ResetResult;
+        owner_status(&'a str, u32) -> OwnerStatus;
+        delete_records(&'a str, u32, Option<Offset>) -> Truncated;
+        produce(&'a str, PartitionId, Bytes) -> ProduceOutcome;
+        queue(Bytes) -> Bytes;
+        fetch(FetchRequest) -> Vec<FetchedPartition>;
+        subscribe(BoxStream<'static, SubscribeRequest>) -> BoxStream<'static, Result<Assignment, RequestError>>;
+        leave_group(Leave) -> ();
+        commit_offsets(CommitRequest) -> Vec<Result<CommitDone, RequestError>>;
+        transaction(Bytes) -> Bytes;
+        fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
+        export_offsets(u32) -> Vec<GroupOffsets>;
+        partition_tiers(&'a str, u32, bool) -> PartitionTiers;
+    }
+}
