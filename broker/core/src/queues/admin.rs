@@ -3,11 +3,8 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_queue::{Options, keys};
-use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, OFFSETS_TOPIC, SETTINGS_LEVEL, Settings,
-    Version, meta::Rejection,
-};
+use tidemill_queue::keys;
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, OFFSETS_TOPIC, Settings, Version};
 
 use super::{
     Queues,
@@ -356,73 +353,10 @@ impl Queues {
     }
 
     /// Whether the queue's topic is deleted with it, unless a resource manages that.
-    fn has_own_topic(&self, queue: &Definition) -> bool {
+    pub(super) fn has_own_topic(&self, queue: &Definition) -> bool {
         queue.options.topics.is_empty()
             && queue.topics.first().is_some_and(|topic| self.deletes_on_ack(topic.id))
             && self.queues_of_topic(queue.name().as_str()).len() == 1
-    }
-
-    /// Refuses to delete a queue as a consumer group if that would leave its own topic behind.
-    pub(super) fn check_group_deletion(&self, record: GroupRecord) -> Result<(), RequestError> {
-        let name = record.name.clone();
-        if is_queue(&record) && self.has_own_topic(&Definition::of(self, Arc::new(record))) {
-            let why =
-                format!("group {name} is a queue with its own topic: use `tidemill queue delete {name}`");
-            return Err(RequestError::new(ErrorCode::Unsupported, why));
-        }
-        Ok(())
-    }
-
-    /// Validates a group's configuration before it is stored.
-    pub(super) async fn check_group_config(
-        &self,
-        ctx: &RequestContext,
-        name: &GroupName,
-        config: &GroupConfig,
-    ) -> Result<(), RequestError> {
-        definition::validate(name, config)?;
-        let old = self.metadata.mirror().table().group(name).cloned();
-        authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
-        let old = old.map(|group| group.config.mode);
-        if old.is_some_and(|mode| mode != config.mode)
-            && self
-                .groups
-                .group_config(ctx, name)
-                .await?
-                .is_some_and(|group| group.config.mode != config.mode)
-        {
-            let why = format!("group {name} exists with another mode");
-            return Err(RequestError::field(ErrorCode::InvalidArgument, "mode", &why, "its current mode"));
-        }
-        if old == Some(config.mode) { Ok(()) } else { self.check_queue_level(ctx, config).await }
-    }
-
-    async fn check_queue_level(
-        &self,
-        ctx: &RequestContext,
-        config: &GroupConfig,
-    ) -> Result<(), RequestError> {
-        if config.mode == GroupMode::Stream {
-            return Ok(());
-        }
-        match self.admin.feature_level(&ctx.elevated()).await?.level {
-            SETTINGS_LEVEL.. => Ok(()),
-            level => Err(RequestError::rejected(
-                "create a queue",
-                &Rejection::FeatureLevel { needed: SETTINGS_LEVEL, level },
-            )),
-        }
-    }
-
-    fn check_topic(&self, field: &str, topic: &str) -> Result<(), RequestError> {
-        self.metadata.topic(topic).map(drop).map_err(|e| e.with_field(field, "an existing topic"))
-    }
-
-    fn check_dead_letter_topic(&self, options: &Options) -> Result<(), RequestError> {
-        options
-            .dead_letter_topic
-            .iter()
-            .try_for_each(|dead| self.check_topic(keys::DEAD_LETTER_TOPIC, dead.as_str()))
     }
 
     /// Whether a resource claims the group with this name, and whether it has members or committed offsets.

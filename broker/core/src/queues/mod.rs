@@ -13,6 +13,7 @@ mod activity;
 mod admin;
 mod bodies;
 mod call;
+mod checks;
 mod dedup;
 mod definition;
 mod deliver;
