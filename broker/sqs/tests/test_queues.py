@@ -170,6 +170,8 @@ def test_a_move_task_can_be_cancelled(sqs, create):
     with fails("ResourceNotFoundException"):
         sqs.start_message_move_task(SourceArn=dead.arn + "x")
     create(RedrivePolicy=redrive_policy(dead, 1))
+    with fails("InvalidParameterValue", "another queue of the same type"):
+        sqs.start_message_move_task(SourceArn=dead.arn, DestinationArn=dead.arn)
     for _ in range(20):
         dead.send_message_batch(Entries=[{"Id": str(n), "MessageBody": "x"} for n in range(10)])
     request = {"SourceArn": dead.arn, "DestinationArn": destination.arn, "MaxNumberOfMessagesPerSecond": 1}

@@ -49,6 +49,15 @@ pub struct QueueInfo {
     pub created_ms: i64,
 }
 
+impl QueueInfo {
+    /// Whether this queue moves its dead letters to `target`.
+    #[must_use]
+    pub fn sends_dead_letters_to(&self, target: &Self) -> bool {
+        let topic = self.options.dead_letter_topic.as_ref();
+        topic.is_some_and(|topic| target.topics.iter().any(|own| own.name == topic.as_str()))
+    }
+}
+
 /// A topic that a queue reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueTopic {

@@ -2,14 +2,38 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::QueueInfo;
+use crate::error::RequestError;
+
 /// How many redrive tasks are kept for each queue.
 pub const MAX_REDRIVE_TASKS: u32 = 10;
+
+/// A queue that `Queues::redrive_source` has accepted as the source of a redrive task.
+#[derive(Clone, Copy, Debug)]
+pub struct RedriveSource<'a>(pub(crate) &'a QueueInfo);
+
+/// Why a redrive task was not started.
+#[derive(Debug, thiserror::Error)]
+pub enum RedriveError {
+    /// No queue that the caller may describe moves its dead letters to the source.
+    #[error("the source is not a dead-letter queue")]
+    NotDeadLetterQueue,
+    /// The destination is the source, or only one of the two is a FIFO queue.
+    #[error("the destination is not another queue of the same type")]
+    InvalidDestination,
+    /// The source already has an active task.
+    #[error("the source already has an active redrive task")]
+    AlreadyRunning,
+    /// The request was denied or failed.
+    #[error(transparent)]
+    Request(#[from] RequestError),
+}
 
 /// Where a redrive task moves messages.
 #[derive(Clone, Debug)]
 pub struct RedriveDestination {
-    /// The queue's name.
-    pub queue: String,
+    /// The queue.
+    pub queue: QueueInfo,
     /// The queue as the client named it. It is stored as [`RedriveTask::destination`].
     pub label: String,
 }

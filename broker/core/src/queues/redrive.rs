@@ -14,8 +14,11 @@ use tokio::time::Instant;
 
 use super::{Queues, redrive_task::CANCEL};
 use crate::{
-    access::RequestContext,
-    api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveStatus, RedriveTask},
+    access::{RequestContext, Resource, authorize_or_manage},
+    api::{
+        MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveError, RedriveSource, RedriveStatus,
+        RedriveTask,
+    },
     deadline::Deadline,
     error::RequestError,
     stop::StopTokens,
@@ -31,27 +34,49 @@ const BROKER_STOPPED: &str =
 const NO_QUEUE: &str = "The specified queue does not exist.";
 
 impl Queues {
-    /// Starts a task that moves the waiting messages of the queue `source`, at most `rate` per second. Without a
-    /// `destination`, each returns to the queue that gave it up. Returns `None` if the queue already has an active task.
+    /// Checks that `queue` is a dead-letter queue that the caller may redrive.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
+    /// [`RedriveError::NotDeadLetterQueue`] or `PERMISSION_DENIED`.
+    pub fn redrive_source<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        queue: &'a QueueInfo,
+    ) -> BoxFuture<'a, Result<RedriveSource<'a>, RedriveError>> {
+        Box::pin(async move {
+            ctx.require(Permission::Manage, ResourceKind::Group, &queue.name)?;
+            let queues = self.list_queues(ctx).await?;
+            if !queues.iter().any(|other| other.sends_dead_letters_to(queue)) {
+                return Err(RedriveError::NotDeadLetterQueue);
+            }
+            Ok(RedriveSource(queue))
+        })
+    }
+
+    /// Starts a task that moves the waiting messages of `source`, at most `rate` per second. Without a `destination`, each
+    /// returns to the queue that gave it up.
+    ///
+    /// # Errors
+    /// [`RedriveError::InvalidDestination`], [`RedriveError::AlreadyRunning`], `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
     pub fn start_redrive_task<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
-        source: &'a str,
+        source: RedriveSource<'a>,
         destination: Option<RedriveDestination>,
         rate: Option<u32>,
         tokens: StopTokens,
-    ) -> BoxFuture<'a, Result<Option<RedriveTask>, RequestError>> {
+    ) -> BoxFuture<'a, Result<RedriveTask, RedriveError>> {
         Box::pin(async move {
-            let (source, stats) = self.describe_queue(ctx, source).await?;
+            if let Some(destination) = &destination {
+                check_destination(ctx, source.0, &destination.queue)?;
+            }
+            let (source, stats) = self.describe_queue(ctx, &source.0.name).await?;
             let now_ms = self.node.clock().realtime_ms();
             let earlier = RedriveTask::all(&source.settings, now_ms);
             if earlier.iter().any(|task| task.status.is_active()) {
-                return Ok(None);
+                return Err(RedriveError::AlreadyRunning);
             }
-            let (destination, label) = destination.map(|to| (to.queue, to.label)).unzip();
+            let (destination, label) = destination.map(|to| (to.queue.name, to.label)).unzip();
             let total = stats.available + stats.unread;
             let task = RedriveTask::new(earlier.first(), label, rate, total, now_ms).started_by(ctx);
             let forgotten = earlier.iter().skip(MAX_REDRIVE_TASKS as usize - 1).map(|old| (old.key(), None));
@@ -62,7 +87,7 @@ impl Queues {
             ctx.disconnect = None;
             let job = Job { queues: self.clone(), ctx, source, destination, tokens };
             tokio::spawn(job.run(task.clone()));
-            Ok(Some(task))
+            Ok(task)
         })
     }
 
@@ -94,6 +119,21 @@ impl Queues {
             Ok(Some(task))
         })
     }
+}
+
+fn check_destination(
+    ctx: &RequestContext,
+    source: &QueueInfo,
+    destination: &QueueInfo,
+) -> Result<(), RedriveError> {
+    if destination.fifo != source.fifo || destination.name == source.name {
+        return Err(RedriveError::InvalidDestination);
+    }
+    // The task would be denied too, but only after the request that starts it has succeeded.
+    if let Some(topic) = destination.topics.first() {
+        authorize_or_manage(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+    }
+    Ok(())
 }
 
 /// What a running task works with.

@@ -19,14 +19,8 @@ pub(super) async fn queues(call: &Call, params: &mut Params) -> Result<Value> {
 
 pub(super) async fn dead_letter_sources(call: &Call, params: &mut Params) -> Result<Value> {
     let target = call.queue(params).await?;
-    let (urls, next) = page(call, params, |queue| is_source(queue, &target)).await?;
+    let (urls, next) = page(call, params, |queue| queue.sends_dead_letters_to(&target)).await?;
     Ok(object([("queueUrls", urls.into()), ("NextToken", next.into())]))
-}
-
-/// Whether `queue` moves its dead letters to `target`.
-pub(super) fn is_source(queue: &QueueInfo, target: &QueueInfo) -> bool {
-    let topic = queue.options.dead_letter_topic.as_ref();
-    topic.is_some_and(|topic| target.topics.iter().any(|own| own.name == topic.as_str()))
 }
 
 /// The URLs of one page, and the token of the next. The token is the last name, so it works on any broker.

@@ -3,12 +3,11 @@
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
 use tidemill_broker_core::{
-    api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveStatus, RedriveTask},
+    api::{MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveError, RedriveStatus, RedriveTask},
     quoted,
 };
-use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Call, list::is_source, object};
+use super::{Call, object};
 use crate::{
     address::name_in_arn,
     error::{Kind, Result, SqsError},
@@ -22,41 +21,35 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
     let destination = params.string("DestinationArn")?.filter(|arn| !arn.is_empty());
     let rate = params.number("MaxNumberOfMessagesPerSecond", 1..=MAX_RATE)?;
     let source = queue(call, "SourceArn", &source_arn).await?;
-    // The task would be denied too, but only after this request has succeeded.
-    call.ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
-    if !call.broker.queues().list_queues(&call.ctx).await?.iter().any(|queue| is_source(queue, &source)) {
-        let reason = "Source queue must be configured as a Dead Letter Queue";
-        return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
+    let translate = |error| start_error(error, &source_arn, destination.as_deref().unwrap_or_default());
+    let queues = call.broker.queues();
+    let from = queues.redrive_source(&call.ctx, &source).await.map_err(translate)?;
+    let mut to = None;
+    if let Some(arn) = &destination {
+        let target = queue(call, "DestinationArn", arn).await?;
+        to = Some(RedriveDestination { queue: target, label: arn.clone() });
     }
-    let mut redrive_to = None;
-    if let Some(arn) = destination {
-        let target = queue(call, "DestinationArn", &arn).await?;
-        if target.fifo != source.fifo || target.name == source.name {
-            return Err(SqsError::invalid(
-                "DestinationArn",
-                quoted(&arn),
-                "Must be another queue of the same type",
-            ));
-        }
-        if let Some(topic) = target.topics.first()
-            && !call.ctx.permits(Permission::Manage, ResourceKind::Topic, &topic.name)
-        {
-            call.ctx.require(Permission::Write, ResourceKind::Topic, &topic.name)?;
-        }
-        redrive_to = Some(RedriveDestination { queue: target.name, label: arn });
-    }
-    let started = call.broker.queues().start_redrive_task(
-        &call.ctx,
-        &source.name,
-        redrive_to,
-        rate,
-        call.tokens.clone(),
-    );
-    let Some(task) = started.await? else {
-        let reason = "There is already a task running. Only one active task is allowed for each source queue";
-        return Err(SqsError::invalid("SourceArn", quoted(&source_arn), reason));
-    };
+    let task =
+        queues.start_redrive_task(&call.ctx, from, to, rate, call.tokens.clone()).await.map_err(translate)?;
     Ok(json!({ "TaskHandle": handle(&source, &task) }))
+}
+
+fn start_error(error: RedriveError, source_arn: &str, destination_arn: &str) -> SqsError {
+    let (parameter, arn, reason) = match error {
+        RedriveError::NotDeadLetterQueue => {
+            ("SourceArn", source_arn, "Source queue must be configured as a Dead Letter Queue")
+        }
+        RedriveError::InvalidDestination => {
+            ("DestinationArn", destination_arn, "Must be another queue of the same type")
+        }
+        RedriveError::AlreadyRunning => (
+            "SourceArn",
+            source_arn,
+            "There is already a task running. Only one active task is allowed for each source queue",
+        ),
+        RedriveError::Request(error) => return error.into(),
+    };
+    SqsError::invalid(parameter, quoted(arn), reason)
 }
 
 pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
