@@ -1,6 +1,6 @@
 //! The HTTP port of a role: `/metrics`, `/livez`, `/readyz`, `/`.
 
-use std::{net::SocketAddr, pin::pin, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, pin::pin, time::Duration};
 
 use axum::{
     Router,
@@ -12,6 +12,7 @@ use axum::{
 use futures::{StreamExt, future::BoxFuture};
 use hyper::{server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::task::AbortHandle;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tower::ServiceExt;
 
@@ -26,6 +27,8 @@ use crate::{
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The read buffer of a connection, which also limits a request's headers.
 const BUFFER_BYTES: usize = 64 << 10;
+/// Open connections. Far more than probes, scrapers and browsers need, since an idle one is closed within seconds.
+const MAX_CONNECTIONS: usize = 10_000;
 
 #[derive(Clone)]
 struct Pages {
@@ -70,17 +73,30 @@ pub fn serve_with<'a>(
             .route("/metrics", get(scrape))
             .with_state(Pages { health, metrics, title: title.to_owned() })
             .merge(routes);
-        sup.spawn("http", accept(listener, app, sup.token().clone()));
+        sup.spawn("http", accept(listener, app, MAX_CONNECTIONS, sup.token().clone()));
         Ok(addr)
     })
 }
 
 /// Serves until `stop`, then finishes the requests in progress. `axum::serve` would not bound the time for a request's headers.
-async fn accept(listener: net::Listener, app: Router, stop: CancellationToken) {
+///
+/// At the `limit`, a new connection replaces the oldest one. If it had to wait, console users could make health probes fail.
+async fn accept(listener: net::Listener, app: Router, limit: usize, stop: CancellationToken) {
     let (mut incoming, open) = (listener.incoming(), TaskTracker::new());
+    let mut oldest_first: VecDeque<AbortHandle> = VecDeque::new();
     while let Some(Some(accepted)) = stop.run_until_cancelled(incoming.next()).await {
         match accepted {
-            Ok(socket) => drop(open.spawn(connection(socket, app.clone(), stop.clone()))),
+            Ok(socket) => {
+                oldest_first.retain(|task| !task.is_finished());
+                if oldest_first.len() >= limit
+                    && let Some(oldest) = oldest_first.pop_front()
+                {
+                    tracing::debug!(limit, "closing the oldest HTTP connection at the connection limit");
+                    oldest.abort();
+                }
+                let task = open.spawn(connection(socket, app.clone(), stop.clone()));
+                oldest_first.push_back(task.abort_handle());
+            }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
@@ -180,5 +196,30 @@ mod tests {
         health.die("disk");
         assert!(get_page(addr, "/livez").await.contains("dead: disk"));
         sup.stop().await;
+    }
+
+    #[tokio::test]
+    async fn at_the_limit_a_probe_replaces_the_oldest_connection() {
+        let (started, mut running) = tokio::sync::mpsc::unbounded_channel();
+        let finish = CancellationToken::new();
+        let finished = finish.clone();
+        let slow = move || async move {
+            started.send(()).unwrap();
+            finished.cancelled().await;
+            "done"
+        };
+        let app = Router::new().route("/slow", get(slow)).route("/probe", get(async || "ok"));
+        let listener = net::bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
+        let addr = listener.local_addr();
+        tokio::spawn(accept(listener, app, 2, CancellationToken::new()));
+
+        let oldest = tokio::spawn(get_page(addr, "/slow"));
+        running.recv().await.unwrap();
+        let newer = tokio::spawn(get_page(addr, "/slow"));
+        running.recv().await.unwrap();
+        assert!(get_page(addr, "/probe").await.starts_with("HTTP/1.1 200"));
+        finish.cancel();
+        assert_eq!(oldest.await.unwrap(), "");
+        assert!(newer.await.unwrap().ends_with("done"));
     }
 }
