@@ -4,6 +4,7 @@ use std::{error::Error, time::Duration};
 
 use parking_lot::Mutex;
 use tidemill_proto::convert::{Details, status};
+use tidemill_runtime::net::tls::Rejection;
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 use tonic::Status;
@@ -37,33 +38,23 @@ impl Trust {
 
     /// The status for a transport error that is a TLS rejection.
     pub(crate) fn explain(&self, error: &(dyn Error + 'static)) -> Option<Status> {
-        let (code, why) =
-            std::iter::successors(Some(error), |&e| e.source()).find_map(|e| classify(&e.to_string()))?;
+        let rejection = Rejection::find(error)?;
+        let (code, advice) = match rejection {
+            Rejection::NoTls => {
+                (ErrorCode::InvalidArgument, "; connect without https://, a CA, a certificate or a token")
+            }
+            Rejection::ServerCertificate(_) | Rejection::ClientCertificate(_) => {
+                (ErrorCode::Unauthenticated, "")
+            }
+        };
         let mut state = self.state.lock();
         if matches!(*state, State::Responded) {
             *state = State::RejectedSince(Instant::now());
         }
         let may_be_stale = matches!(*state, State::RejectedSince(since) if since.elapsed() < STALE_ADDRESS);
         let code = if may_be_stale { ErrorCode::NotReady } else { code };
-        Some(status(code, &format!("{}: {why}", self.address), Details::default()))
+        Some(status(code, &format!("{}: {rejection}{advice}", self.address), Details::default()))
     }
-}
-
-/// Matches text, because no typed error gets here. The dialer reports a failed handshake as an I/O error with a message. With
-/// TLS 1.3 the server's alert arrives after the handshake, and the `h2` crate keeps only the text of an I/O error.
-fn classify(text: &str) -> Option<(ErrorCode, String)> {
-    if let Some(at) = text.find("the server's certificate was rejected") {
-        return Some((ErrorCode::Unauthenticated, text[at..].to_owned()));
-    }
-    if text.contains("the server does not use TLS") {
-        let why = "the server does not use TLS; connect without https://, a CA, a certificate or a token";
-        return Some((ErrorCode::InvalidArgument, why.to_owned()));
-    }
-    let (_, alert) = text.split_once("received fatal alert: ")?;
-    let is_about_certificate =
-        ["Certificate", "UnknownCA", "DecryptError", "AccessDenied"].iter().any(|word| alert.contains(word));
-    is_about_certificate
-        .then(|| (ErrorCode::Unauthenticated, format!("the server rejected the client certificate: {alert}")))
 }
 
 #[cfg(test)]
@@ -76,7 +67,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_rejection_is_retried_only_while_a_known_address_may_be_stale() {
         let trust = Trust::new("h:1");
-        let rejected = io::Error::other("the server's certificate was rejected: it has expired");
+        let rejected = io::Error::other(Rejection::ServerCertificate("it has expired".to_owned()));
         let is_retried = || ClientError::from_status("x", &trust.explain(&rejected).unwrap()).retryable;
         assert!(trust.explain(&io::Error::other("connection refused")).is_none());
         assert!(!is_retried());

@@ -7,7 +7,7 @@ use tokio::io::BufReader;
 use tokio_rustls::TlsConnector;
 
 use super::{
-    READ_BUFFER, WRITE_BUFFER,
+    READ_BUFFER, Rejection, WRITE_BUFFER,
     pem::{Contents, Pem, Reloading, TlsError},
     provider,
 };
@@ -61,17 +61,14 @@ impl Connector {
 fn explain(error: io::Error) -> io::Error {
     use io::ErrorKind::{ConnectionReset, UnexpectedEof, Unsupported};
     match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
-        Some(rustls::Error::InvalidMessage(_)) => io::Error::new(Unsupported, "the server does not use TLS"),
+        Some(rustls::Error::InvalidMessage(_)) => io::Error::new(Unsupported, Rejection::NoTls),
         Some(rustls::Error::InvalidCertificate(why)) => {
             use rustls::CertificateError::{BadSignature, UnknownIssuer};
             let why = match why {
                 UnknownIssuer | BadSignature => "it is not signed by a trusted CA".to_owned(),
                 other => other.to_string(),
             };
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("the server's certificate was rejected: {why}"),
-            )
+            io::Error::new(io::ErrorKind::InvalidData, Rejection::ServerCertificate(why))
         }
         None if matches!(error.kind(), UnexpectedEof | ConnectionReset) => {
             io::Error::new(Unsupported, "the server closed the connection during the TLS handshake")

@@ -11,6 +11,7 @@ mod handshakes;
 #[cfg(feature = "server")]
 mod peer;
 mod pem;
+mod rejection;
 mod role;
 #[cfg(test)]
 #[cfg(feature = "server")]
@@ -31,6 +32,7 @@ pub use self::{
 pub use self::{
     client::ClientTls,
     pem::{Pem, RELOAD_INTERVAL, TlsError},
+    rejection::Rejection,
     role::{Mode, RoleTls},
 };
 

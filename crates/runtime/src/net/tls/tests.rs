@@ -108,6 +108,19 @@ async fn a_server_must_have_the_expected_name_and_ca() {
 }
 
 #[tokio::test]
+async fn a_rejection_keeps_its_type_through_a_channel() {
+    let ca = authority();
+    let dialer = Dialer::with_tls(&settings(&authority(), None)).unwrap();
+    let untrusted = Rejection::ServerCertificate("it is not signed by a trusted CA".to_owned());
+    for (mode, expected) in [(Mode::Required, untrusted), (Mode::Off, Rejection::NoTls)] {
+        let (address, _dir) = serve(&ca, Role::Bookie, Protocol::Internal, mode).await;
+        let endpoint = crate::net::endpoint(&address.to_string()).unwrap();
+        let error = dialer.connect(&endpoint).await.unwrap_err();
+        assert_eq!(Rejection::find(&error), Some(expected), "{error:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_brokers_port_tells_its_peers_apart() {
     let ca = authority();
     let (address, _dir) = serve(&ca, Role::Broker, Protocol::Broker, Mode::Required).await;
