@@ -42,3 +42,73 @@ fn message(error: &Error, text: &str) -> String {
     };
     full.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_MESSAGE_CHARS).collect()
 }
+
+/// The library's own errors, from a mock on loopback, so that a change of their text is noticed.
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use futures::StreamExt;
+    use tokio::{
+        io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+        net::TcpListener,
+    };
+
+    use crate::{
+        CredentialSource, StoreConfig, StoreError,
+        backend::{Backend, connect},
+    };
+
+    /// A bucket whose server responds with `body`, and with the status that `status` returns for the head of the request.
+    async fn bucket(status: impl Fn(&str) -> u16 + Send + 'static, body: &'static str) -> Arc<dyn Backend> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Some(format!("http://{}", listener.local_addr().unwrap()));
+        tokio::spawn(async move {
+            loop {
+                let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+                let mut head = String::new();
+                while stream.read_line(&mut head).await.unwrap() > 2 {}
+                let (code, length) = (status(&head), body.len());
+                let response = format!(
+                    "HTTP/1.1 {code} Mock\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+                );
+                stream.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+        let env = keys.into_iter().map(|name| (name.to_owned(), "test".to_owned())).collect();
+        let config =
+            StoreConfig { endpoint, credentials: CredentialSource::Env, env, ..StoreConfig::default() };
+        connect(&"s3://bucket/prefix".parse().unwrap(), &config, false).unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_missing_bucket_is_not_a_missing_object() {
+        for body in ["<Code>NoSuchBucket</Code>", "<Code>ContainerNotFound</Code>"] {
+            let error = bucket(|_| 404, body).await.get("key", None).await.err();
+            assert!(matches!(error, Some(StoreError::NoBucket(_))), "{error:?}");
+        }
+        let error = bucket(|_| 404, "<Code>NoSuchKey</Code>").await.get("key", None).await.err();
+        assert!(matches!(error, Some(StoreError::NotFound(_))), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn a_denied_listing_is_recognised() {
+        for (code, body, is_denied) in
+            [(401, "", true), (403, "", true), (400, "<Code>AccessDenied</Code>", true), (400, "", false)]
+        {
+            let backend = bucket(move |_| code, body).await;
+            let error = backend.list("folder").next().await.unwrap().err().unwrap();
+            assert_eq!(matches!(error, StoreError::Denied(_)), is_denied, "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_condition_that_is_not_implemented_is_left_out() {
+        let backend = bucket(|head| if head.contains("if-none-match") { 501 } else { 403 }, "").await;
+        // Only a second request, without the condition, is denied.
+        let error = backend.create("key", Bytes::new()).await.unwrap_err();
+        assert!(matches!(error, StoreError::Denied(_)), "{error}");
+    }
+}
