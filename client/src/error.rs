@@ -7,6 +7,8 @@ use tidemill_types::{ErrorCode, Subcode};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
+use crate::subcode;
+
 /// A failed operation. Displayed as `<what failed>: <why> (<code>)`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientError {
@@ -38,7 +40,7 @@ impl ClientError {
         Self {
             code: Some(code),
             retryable: code.retryable(),
-            message: message.into(),
+            message: subcode::attach(message.into(), None),
             retry_after: None,
             owner: None,
         }
@@ -67,6 +69,8 @@ impl ClientError {
         if let Some((code, metadata)) = code_of(status) {
             // Services for plain gRPC clients end their text with the code, which `Display` adds as well.
             let message = message.strip_suffix(&format!(" ({code})")).unwrap_or(&message).to_owned();
+            let sent = metadata.get(Subcode::METADATA_KEY).and_then(|name| Subcode::from_wire(name));
+            let message = subcode::attach(message, sent);
             let owner = metadata.get("owner").filter(|o| !o.is_empty()).map(|o| OwnerHint {
                 address: o.clone(),
                 epoch: metadata.get("epoch").and_then(|e| e.parse().ok()).unwrap_or(0),
@@ -85,7 +89,7 @@ impl ClientError {
             Code::Internal => (None, is_transport(status)),
             _ => (None, false),
         };
-        Self { code, retryable, message, retry_after, owner: None }
+        Self { code, retryable, message: subcode::attach(message, None), retry_after, owner: None }
     }
 
     /// From the error of one item of an answer.
@@ -96,7 +100,7 @@ impl ClientError {
             code,
             // A code that this version does not know: the server says whether to retry.
             retryable: e.retryable || code.is_some_and(ErrorCode::retryable),
-            message: said(what, &e.message),
+            message: subcode::attach(said(what, &e.message), None),
             retry_after: (e.retry_after_ms > 0).then(|| Duration::from_millis(u64::from(e.retry_after_ms))),
             owner,
         }
@@ -110,7 +114,7 @@ impl ClientError {
     /// The subcode that narrows [`code`](Self::code), if the server sent one. It may be newer than this client.
     #[must_use]
     pub fn subcode(&self) -> Option<Subcode<'_>> {
-        Subcode::in_message(&self.message)
+        subcode::read(&self.message)
     }
 
     /// Whether the operation may have taken effect although it failed.
@@ -226,6 +230,11 @@ impl std::error::Error for ClientError {}
 #[cfg(test)]
 mod tests {
     use tidemill_proto::convert::{Details, status};
+    use tidemill_runtime::net;
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
 
     use super::*;
 
@@ -255,13 +264,29 @@ mod tests {
 
     #[test]
     fn a_subcode_of_a_newer_server_arrives_with_its_code() {
-        let subcode = Subcode::from_wire("TOPIC_PAUSED").unwrap();
-        let message = subcode.append_to("the topic is paused");
-        let call = status(ErrorCode::WrongState, &message, Details::default());
-        let item = v1::Error { code: "WRONG_STATE".into(), message, ..Default::default() };
-        for e in [ClientError::from_status("produce", &call), ClientError::from_item("produce", &item)] {
-            assert_eq!((e.code, e.subcode()), (Some(ErrorCode::WrongState), Some(subcode)));
-            assert!(!e.retryable && !e.outcome_unknown());
+        let metadata = vec![("subcode".into(), "TOPIC_PAUSED".into())];
+        let s =
+            status(ErrorCode::WrongState, "a [subcode OTHER]", Details { metadata, ..Details::default() });
+        let e = ClientError::from_status("produce", &s);
+        assert_eq!((e.code, e.subcode()), (Some(ErrorCode::WrongState), Subcode::from_wire("TOPIC_PAUSED")));
+        assert!(!e.retryable && !e.outcome_unknown());
+    }
+
+    #[test]
+    fn text_is_never_read_as_a_subcode() {
+        for text in
+            ["a [subcode FAKE]", "a [subcode FAKE] b", "a [subcode FAKE] (WRONG_STATE)", "[subcode FAKE]"]
+        {
+            let item = v1::Error { code: "WRONG_STATE".into(), message: text.into(), ..Default::default() };
+            for e in [
+                ClientError::new(ErrorCode::WrongState, text),
+                ClientError::from_status("x", &status(ErrorCode::WrongState, text, Details::default())),
+                ClientError::from_status("x", &Status::unavailable(text)),
+                ClientError::from_item("x", &item),
+            ] {
+                assert_eq!(e.subcode(), None, "{e}");
+                assert_eq!(ClientError::deadline("x", Some(&e)).subcode(), None, "{e}");
+            }
         }
     }
 
@@ -283,5 +308,36 @@ mod tests {
         ] {
             assert_eq!(ClientError::from_status("x", &Status::new(code, "y")).retryable, retryable, "{code}");
         }
+    }
+
+    /// An HTTP/2 server for one connection, which resets every stream with `INTERNAL_ERROR`.
+    async fn reset_streams(listener: TcpListener) {
+        const HEADERS: u8 = 1;
+        const RST_STREAM: u8 = 3;
+        const SETTINGS: u8 = 4;
+        let (mut socket, _) = listener.accept().await.unwrap();
+        let (mut preface, mut head) = ([0_u8; 24], [0_u8; 9]);
+        socket.read_exact(&mut preface).await.unwrap();
+        socket.write_all(&[0, 0, 0, SETTINGS, 0, 0, 0, 0, 0]).await.unwrap();
+        while socket.read_exact(&mut head).await.is_ok() {
+            let [_, high, low, kind, _, a, b, c, d] = head;
+            let mut payload = vec![0_u8; usize::from(u16::from_be_bytes([high, low]))];
+            socket.read_exact(&mut payload).await.unwrap();
+            if kind == HEADERS {
+                socket.write_all(&[0, 0, 4, RST_STREAM, 0, a, b, c, d, 0, 0, 0, 2]).await.unwrap();
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_broken_stream_is_retried_even_if_only_the_text_of_tonic_is_left() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = net::endpoint(&listener.local_addr().unwrap().to_string()).unwrap();
+        tokio::spawn(reset_streams(listener));
+        let mut admin = v1::admin_client::AdminClient::new(net::lazy(&endpoint));
+        let broken = admin.cluster_status(v1::ClusterStatusRequest::default()).await.unwrap_err();
+        assert_eq!(broken.code(), Code::Internal, "{broken:?}");
+        assert!(ClientError::from_status("x", &broken).retryable, "{broken:?}");
+        assert!(ClientError::from_status("x", &Status::internal(broken.message())).retryable, "{broken:?}");
     }
 }

@@ -53,6 +53,7 @@ mod producer;
 mod queue;
 pub mod quorum;
 mod security;
+mod subcode;
 #[cfg(test)]
 mod testing;
 mod topology;

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use tidemill_meta_client::MetaError;
 use tidemill_record::BatchError;
-use tidemill_types::{Claim, Epoch, ErrorCode, Offset, meta::Rejection};
+use tidemill_types::{Claim, Epoch, ErrorCode, Offset, Subcode, meta::Rejection};
 
 /// Suggested wait before a retry when nothing better is known, ms.
 const RETRY_MS: u32 = 100;
@@ -222,6 +222,13 @@ impl RequestError {
 
     pub(crate) fn with(mut self, key: &str, value: impl Into<String>) -> Self {
         self.0.extra.push((key.to_owned(), value.into()));
+        self
+    }
+
+    /// Narrows the error's code with a subcode.
+    #[must_use]
+    pub fn with_subcode(mut self, subcode: Subcode<'_>) -> Self {
+        self.0.extra.push((Subcode::METADATA_KEY.to_owned(), subcode.wire().to_owned()));
         self
     }
 

@@ -5,17 +5,17 @@
 
 use std::fmt;
 
-const MARKER: &str = " [subcode ";
-
 /// A stable name that narrows an [`ErrorCode`](crate::ErrorCode). The set is open: a server may send one that this version does not know.
 ///
-/// It travels in the error's message as `[subcode NAME]`, so it passes unchanged through every protocol and through older brokers.
+/// A server sends it in the metadata of `google.rpc.ErrorInfo`, never in the message, which can repeat text from a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Subcode<'a>(&'a str);
 
 impl Subcode<'static> {
     /// The subcodes that this version sends. Declare each one as a constant in this block, and list it here.
     pub const ALL: &'static [Self] = &[];
+    /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
+    pub const METADATA_KEY: &'static str = "subcode";
 }
 
 impl<'a> Subcode<'a> {
@@ -26,23 +26,10 @@ impl<'a> Subcode<'a> {
         (!name.is_empty() && name.bytes().all(allowed)).then_some(Self(name))
     }
 
-    /// The last subcode in an error's message, if it has one.
-    #[must_use]
-    pub fn in_message(message: &'a str) -> Option<Self> {
-        let (_, rest) = message.rsplit_once(MARKER)?;
-        Self::from_wire(rest.split_once(']')?.0)
-    }
-
     /// The name, which never changes its meaning.
     #[must_use]
     pub fn wire(self) -> &'a str {
         self.0
-    }
-
-    /// Returns `message` with this subcode appended.
-    #[must_use]
-    pub fn append_to(self, message: &str) -> String {
-        format!("{message}{MARKER}{}]", self.0)
     }
 }
 
@@ -57,17 +44,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subcode_is_found_in_a_message_that_was_wrapped() {
-        let subcode = Subcode::from_wire("TOPIC_PAUSED").unwrap();
-        let message = subcode.append_to("the topic is paused");
-        assert_eq!(message, "the topic is paused [subcode TOPIC_PAUSED]");
-        assert_eq!(Subcode::in_message(&format!("produce: {message} (WRONG_STATE)")), Some(subcode));
-    }
-
-    #[test]
-    fn other_text_is_not_a_subcode() {
-        for message in ["", "no [TOPIC]", "a [subcode ]", "a [subcode lower]", "a [subcode OPEN"] {
-            assert_eq!(Subcode::in_message(message), None, "{message}");
+    fn a_name_has_only_capital_letters_digits_and_underscores() {
+        assert_eq!(Subcode::from_wire("TOPIC_PAUSED_2").map(Subcode::wire), Some("TOPIC_PAUSED_2"));
+        for name in ["", "lower", "TWO WORDS", "OPEN]"] {
+            assert_eq!(Subcode::from_wire(name), None, "{name}");
         }
     }
 }

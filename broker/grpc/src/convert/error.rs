@@ -170,4 +170,14 @@ mod tests {
         assert_eq!(from_item(item(&not_owner())), not_owner());
         assert_eq!(from_status(&Status::unavailable("connection refused")), None);
     }
+
+    #[test]
+    fn a_subcode_travels_in_the_metadata_and_not_in_the_message() {
+        let subcode = tidemill_types::Subcode::from_wire("TOPIC_PAUSED").unwrap();
+        let error = RequestError::new(ErrorCode::WrongState, "paused").with_subcode(subcode);
+        let s = status(error.clone());
+        let (_, metadata) = convert::code_of(&s).unwrap();
+        assert_eq!((s.message(), metadata["subcode"].as_str()), ("paused", "TOPIC_PAUSED"));
+        assert_eq!(from_status(&s), Some(error));
+    }
 }
