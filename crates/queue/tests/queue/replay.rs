@@ -29,7 +29,8 @@ fn step(w: &mut World, held: &mut Vec<Grant>, (kind, n): (u8, u8)) {
                 10 => Action::Reject { error: None },
                 _ => Action::Extend { lease_ms: Some(number % 3 * 5_000) },
             };
-            let _outcome = if n & 4 == 0 { w.settle(grant, action) } else { w.settle_as_sqs(grant, action) };
+            let _outcome =
+                if n & 4 == 0 { w.settle(grant, action) } else { w.settle_leniently(grant, action) };
         }
         (12, _) => w.run(|queue, _, now| match queue.current_move().cloned() {
             Some(begun) => queue.end_move(&begun, n % 4 != 0, now),

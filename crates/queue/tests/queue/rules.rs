@@ -25,20 +25,20 @@ fn a_new_coordinator_gives_a_lease_its_full_duration() {
 }
 
 #[test]
-fn only_the_rules_of_sqs_accept_an_older_receipt_and_never_in_a_fifo_queue() {
+fn only_lenient_settling_accepts_an_older_receipt_and_never_in_a_fifo_queue() {
     for fifo in [false, true] {
         let mut w = World::new(fifo, &[]);
         w.send_plain(1);
         let old = w.receive(1)[0];
         w.pass(LEASE_MS);
         let lenient = if fifo { Err(SettleError::Expired) } else { Ok(()) };
-        assert_eq!(w.settle_as_sqs(old, extend(10)), lenient);
+        assert_eq!(w.settle_leniently(old, extend(10)), lenient);
         w.pass(10);
         let new = w.receive(1)[0];
         assert_eq!(w.settle(old, Action::Acknowledge), Err(SettleError::Expired));
         w.pass(1_000);
-        assert_eq!(w.settle_as_sqs(new, extend(MAX_LEASE_MS)), Err(SettleError::TooLong));
-        assert_eq!(w.settle_as_sqs(old, Action::Acknowledge), lenient);
+        assert_eq!(w.settle_leniently(new, extend(MAX_LEASE_MS)), Err(SettleError::TooLong));
+        assert_eq!(w.settle_leniently(old, Action::Acknowledge), lenient);
         assert_eq!(w.settle(new, extend(MAX_LEASE_MS)), if fifo { Ok(()) } else { Err(SettleError::Gone) });
     }
 }

@@ -95,7 +95,7 @@ impl World {
         self.run(|queue, options, now| queue.settle((grant.offset, grant.token), action, false, options, now))
     }
 
-    pub(crate) fn settle_as_sqs(&mut self, grant: Grant, action: Action) -> Result<(), SettleError> {
+    pub(crate) fn settle_leniently(&mut self, grant: Grant, action: Action) -> Result<(), SettleError> {
         self.run(|queue, options, now| queue.settle((grant.offset, grant.token), action, true, options, now))
     }
 
