@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tidemill_proto::v1;
-use tidemill_runtime::retry::Backoff;
+use tidemill_runtime::{Opaque, retry::Backoff};
 use tidemill_types::ErrorCode;
 use tokio::time::Instant;
 
@@ -16,7 +16,7 @@ use crate::{
 /// A connection to a cluster. Clones are cheap and share connections and the topology cache.
 #[derive(Clone, Debug)]
 pub struct Client {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<Opaque<Inner>>,
     pub(crate) isolation: Isolation,
 }
 
@@ -61,12 +61,12 @@ impl Client {
             }
             let topology = Topology::new(&config.servers);
             let client = Self {
-                inner: Arc::new(Inner {
+                inner: Arc::new(Opaque::new(Inner {
                     config,
                     pool,
                     topology,
                     coordinators: crate::group::Coordinators::default(),
-                }),
+                })),
                 isolation: Isolation::default(),
             };
             // A name that hardly exists keeps the answer small: only brokers and cluster id come.

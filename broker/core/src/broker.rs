@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use tidemill_meta_client::MetaClient;
 use tidemill_partition_log::LogContext;
+use tidemill_runtime::Opaque;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -30,7 +31,9 @@ use crate::{
 };
 
 /// A broker that has found its metadata quorum. It only holds its parts, whose methods are the operations that fronts call.
-pub struct Broker {
+pub struct Broker(Opaque<Parts>);
+
+struct Parts {
     node: Arc<Node>,
     memory: Arc<Memory>,
     metadata: Arc<Metadata>,
@@ -129,7 +132,7 @@ impl Broker {
             groups.clone(),
             bucket,
         ));
-        Self {
+        Self(Opaque::new(Parts {
             node,
             memory,
             metadata,
@@ -145,95 +148,95 @@ impl Broker {
             control,
             queues,
             offload,
-        }
+        }))
     }
 
     /// The broker's identity, configuration, clock and metrics.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {
-        &self.node
+        &self.0.node
     }
 
     /// The budgets for request bodies and for responses.
     #[must_use]
     pub fn memory(&self) -> &Arc<Memory> {
-        &self.memory
+        &self.0.memory
     }
 
     /// Looks up topics and brokers, and sends queries and commands to the metadata quorum.
     #[must_use]
     pub fn metadata(&self) -> &Arc<Metadata> {
-        &self.metadata
+        &self.0.metadata
     }
 
     /// Manages users, and starts their password authentication.
     #[must_use]
     pub fn users(&self) -> &Arc<Users> {
-        &self.users
+        &self.0.users
     }
 
     /// The addresses of all brokers' named listeners.
     #[must_use]
     pub fn listeners(&self) -> &Arc<Directory> {
-        &self.listeners
+        &self.0.listeners
     }
 
     pub(crate) fn ownership(&self) -> &Arc<Ownership> {
-        &self.ownership
+        &self.0.ownership
     }
 
     /// Reads records and looks up offsets.
     #[must_use]
     pub fn reads(&self) -> &Arc<Reads> {
-        &self.reads
+        &self.0.reads
     }
 
     /// Consumer groups: their members, their committed offsets and their coordinators on this broker.
     #[must_use]
     pub fn groups(&self) -> &Arc<Groups> {
-        &self.groups
+        &self.0.groups
     }
 
     /// Transactions, and their coordinators on this broker.
     #[must_use]
     pub fn transactions(&self) -> &Arc<Transactions> {
-        &self.transactions
+        &self.0.transactions
     }
 
     /// Writes records to partitions.
     #[must_use]
     pub fn writes(&self) -> &Arc<Writes> {
-        &self.writes
+        &self.0.writes
     }
 
     /// The Messages service: publishes and consumes on behalf of a client.
     #[must_use]
     pub fn messages(&self) -> &Arc<Messages> {
-        &self.messages
+        &self.0.messages
     }
 
     /// Inspects and changes topics, bookies, ledgers and the quorum.
     #[must_use]
     pub fn admin(&self) -> &Arc<Admin> {
-        &self.admin
+        &self.0.admin
     }
 
     /// Applies desired state, and tells the operator what it may do.
     #[must_use]
     pub fn control(&self) -> &Arc<Control> {
-        &self.control
+        &self.0.control
     }
 
     /// Queues and share groups, and their coordinators on this broker.
     #[must_use]
     pub fn queues(&self) -> &Arc<Queues> {
-        &self.queues
+        &self.0.queues
     }
 
     /// Watches the cluster's bucket, writes its catalog and reports where records are stored.
     #[must_use]
     pub fn offload(&self) -> &Arc<Offload> {
-        &self.offload
+        &self.0.offload
     }
 }
 

@@ -5,7 +5,7 @@ pub(crate) mod test_support;
 
 use std::sync::Arc;
 
-use tidemill_runtime::Clock;
+use tidemill_runtime::{Clock, Opaque};
 use tidemill_types::{ClusterId, ErrorCode, MemberId};
 use tokio_util::sync::CancellationToken;
 
@@ -18,11 +18,11 @@ use crate::{
 
 /// The broker's identity, configuration, clock and metrics. It refers to no other part.
 pub struct Node {
-    config: BrokerConfig,
+    config: Opaque<BrokerConfig>,
     cluster: ClusterId,
     member: MemberId,
     clock: Arc<dyn Clock>,
-    metrics: BrokerMetrics,
+    metrics: Opaque<BrokerMetrics>,
     stopping: CancellationToken,
 }
 
@@ -34,7 +34,8 @@ impl Node {
         metrics: BrokerMetrics,
         stopping: CancellationToken,
     ) -> Self {
-        Self { member: member_id(cluster, &config.name), config, cluster, clock, metrics, stopping }
+        let member = member_id(cluster, &config.name);
+        Self { config: Opaque::new(config), cluster, member, clock, metrics: Opaque::new(metrics), stopping }
     }
 
     /// The id of the cluster.

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemill_runtime::{Clock, Supervisor};
+use tidemill_runtime::{Clock, Opaque, Supervisor};
 use tidemill_types::{
     ClusterId, Revision,
     meta::{Answer, Command, Query, Rejection, Reply, Request},
@@ -15,7 +15,7 @@ use crate::{MetaClientConfig, MetaError, MetaMirror, Session, propose, quorum::Q
 /// Access to the quorum. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct MetaClient {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<Opaque<Inner>>,
 }
 
 #[derive(Debug)]
@@ -39,14 +39,14 @@ impl MetaClient {
         }
         let quorum = Quorum::new(config.addresses.clone(), config.attempt_timeout, config.dialer.clone());
         Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(Opaque::new(Inner {
                 config,
                 quorum,
                 supervisor: supervisor.clone(),
                 cluster,
                 session: Mutex::new(None),
                 mirror: OnceLock::new(),
-            }),
+            })),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | feature | adds |
 //! | --- | --- |
-//! | none | [`defaults`], [`retry`] and dialling in [`net`]: what the client library needs |
+//! | none | [`defaults`], [`retry`], [`Opaque`] and dialling in [`net`]: what the client library needs |
 //! | `server` (default) | everything else that the roles need |
 //! | `test-util` | the simulated disk and tokio's paused clock; never in a release binary |
 
@@ -24,6 +24,7 @@ pub mod io;
 #[cfg(feature = "server")]
 pub mod memory;
 pub mod net;
+mod opaque;
 #[cfg(feature = "server")]
 mod pace;
 pub mod retry;
@@ -35,6 +36,7 @@ pub mod telemetry;
 pub mod work;
 pub mod world;
 
+pub use self::opaque::Opaque;
 #[cfg(feature = "server")]
 pub use self::{
     clock::{Clock, ManualClock, SystemClock},

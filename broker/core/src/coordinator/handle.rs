@@ -5,6 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use parking_lot::RwLock;
 use tidemill_group::Now;
 use tidemill_partition_log::PartitionLog;
+use tidemill_runtime::Opaque;
 use tidemill_types::{Epoch, ErrorCode, PartitionId};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -149,13 +150,13 @@ impl<M, T: Send + 'static, F: FnMut(&M) -> Option<T> + Send> Waiter<M> for Parke
 
 /// All coordinators of one kind on this broker.
 pub(crate) struct Coordinators<M: StateMachine> {
-    handles: RwLock<HashMap<PartitionId, Handle<M>>>,
+    handles: Opaque<RwLock<HashMap<PartitionId, Handle<M>>>>,
     changed: watch::Sender<()>,
 }
 
 impl<M: StateMachine> Default for Coordinators<M> {
     fn default() -> Self {
-        Self { handles: RwLock::default(), changed: watch::Sender::new(()) }
+        Self { handles: Opaque::new(RwLock::default()), changed: watch::Sender::new(()) }
     }
 }
 

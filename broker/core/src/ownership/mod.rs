@@ -11,6 +11,7 @@ mod upkeep;
 use std::sync::{Arc, atomic::AtomicU32};
 
 use tidemill_partition_log::LogContext;
+use tidemill_runtime::Opaque;
 
 use self::table::OwnedTable;
 use crate::{deadline::Deadline, metadata::Metadata, node::Node};
@@ -19,14 +20,20 @@ use crate::{deadline::Deadline, metadata::Metadata, node::Node};
 pub(crate) struct Ownership {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
-    logs: Arc<LogContext>,
-    owned: OwnedTable,
+    logs: Opaque<Arc<LogContext>>,
+    owned: Opaque<OwnedTable>,
     degraded: Arc<AtomicU32>,
 }
 
 impl Ownership {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, logs: Arc<LogContext>) -> Self {
-        Self { logs, owned: OwnedTable::new(), degraded: Arc::default(), node, metadata }
+        Self {
+            logs: Opaque::new(logs),
+            owned: Opaque::new(OwnedTable::new()),
+            degraded: Arc::default(),
+            node,
+            metadata,
+        }
     }
 
     pub(crate) fn owned(&self) -> &OwnedTable {

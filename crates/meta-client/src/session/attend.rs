@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use futures::{StreamExt, future, stream};
 use tidemill_proto::meta::{AttendRequest, attend_response::Outcome};
+use tidemill_runtime::Opaque;
 
 use super::Session;
 use crate::{client::Inner, retry::BACKOFF};
 
 /// Attends until the session is lost: at each leader in turn, and again after a broken connection.
-pub(super) async fn keep(client: Arc<Inner>, session: Session) {
+pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
     let mut backoff = BACKOFF.start();
     while session.is_lost().is_none() {
         let (attended, why) = attend(&client, &session).await;

@@ -18,6 +18,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use tidemill_runtime::Opaque;
 use tidemill_types::{
     BookieState, ClusterId, LanePosition, LedgerId, MemberId, RequestId, SessionId,
     meta::{Command, Rejection, Reply, Request},
@@ -64,7 +65,7 @@ pub struct Session {
 }
 
 struct Shared {
-    client: std::sync::Weak<crate::client::Inner>,
+    client: std::sync::Weak<Opaque<crate::client::Inner>>,
     clock: Arc<dyn tidemill_runtime::Clock>,
     opened: Opened,
     requests: Arc<AtomicU64>,

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tidemill_proto::meta::{RenewRequest, renew_response::Outcome};
+use tidemill_runtime::Opaque;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Lost, QuorumTime, Session};
@@ -29,7 +30,7 @@ pub(super) async fn first(client: &Inner, session: &Session) -> Result<(), MetaE
 }
 
 /// Renews until the session is lost.
-pub(super) async fn keep(client: Arc<Inner>, session: Session) {
+pub(super) async fn keep(client: Arc<Opaque<Inner>>, session: Session) {
     loop {
         let next = Instant::now() + client.config.session_renewal;
         tokio::select! {

@@ -3,6 +3,7 @@
 use std::{sync::Arc, sync::Weak, time::Duration};
 
 use tidemill_proto::meta::{WatchEvent, WatchRequest, watch_event::Event};
+use tidemill_runtime::Opaque;
 use tidemill_types::{Revision, TopicControl, meta::MetaView};
 
 use super::{MetaMirror, ViewEvent, table::MetaTable};
@@ -21,7 +22,7 @@ pub(crate) fn follow(client: &MetaClient) -> MetaMirror {
     mirror
 }
 
-async fn keep(client: Weak<Inner>, mirror: MetaMirror) {
+async fn keep(client: Weak<Opaque<Inner>>, mirror: MetaMirror) {
     loop {
         // Pauses start short again after each stream that delivered something.
         let mut backoff = BACKOFF.start();

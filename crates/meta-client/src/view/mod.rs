@@ -8,6 +8,7 @@ mod topics;
 use std::sync::Arc;
 
 use parking_lot::{RwLock, RwLockReadGuard};
+use tidemill_runtime::Opaque;
 use tidemill_types::Revision;
 use tokio::sync::{broadcast, watch};
 
@@ -22,7 +23,7 @@ pub use self::{
 /// cannot be reached: a hint, never a proof.
 #[derive(Clone, Debug)]
 pub struct MetaMirror {
-    inner: Arc<Shared>,
+    inner: Arc<Opaque<Shared>>,
 }
 
 #[derive(Debug)]
@@ -39,11 +40,11 @@ const EVENTS_KEPT: usize = 4_096;
 impl MetaMirror {
     fn new() -> Self {
         Self {
-            inner: Arc::new(Shared {
+            inner: Arc::new(Opaque::new(Shared {
                 table: RwLock::new(MetaTable::default()),
                 revision: watch::Sender::new(None),
                 events: broadcast::Sender::new(EVENTS_KEPT),
-            }),
+            })),
         }
     }
 
