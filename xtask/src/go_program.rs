@@ -8,6 +8,9 @@ use anyhow::Context;
 use crate::kube::{output, run_command};
 use crate::workspace::Workspace;
 
+/// Turns off optimisation, inlining and debug information. These programs compile hundreds of Kubernetes packages, and then mostly wait.
+pub(crate) const QUICK: &str = "-gcflags=all=-N -l -dwarf=false";
+
 /// Where the program lies.
 pub(crate) fn place(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf> {
     Ok(workspace.target()?.join("go").join(name))
@@ -22,7 +25,7 @@ pub(crate) fn build(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf
     let dir = format!("e2e/kube/{name}");
     fetch(workspace, &dir, ".")
         .with_context(|| format!("cannot download the modules of {name} (Go 1.26)"))?;
-    let mut command = workspace.program("go", &["build", "-mod=readonly", "-buildvcs=false"], &dir);
+    let mut command = workspace.program("go", &["build", "-mod=readonly", "-buildvcs=false", QUICK], &dir);
     run_command(command.arg("-o").arg(&place).arg("."))
         .with_context(|| format!("cannot build {name} (Go 1.26)"))?;
     Ok(place)

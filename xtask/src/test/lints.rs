@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::job::Job;
-use crate::tree;
+use crate::{go_program, tree};
 
 /// The packages of the binaries that are released.
 const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];
@@ -81,8 +81,8 @@ pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
     let packages: BTreeSet<&str> =
         others.map(|file| file.rsplit_once('/').map_or(".", |(dir, _)| dir)).collect();
     packages.into_iter().try_for_each(|dir| {
-        crate::go_program::fetch(job.workspace, dir, ".")?;
-        job.exec(&job.workspace.program("go", &["vet", "."], dir))
+        go_program::fetch(job.workspace, dir, ".")?;
+        job.exec(&job.workspace.program("go", &["vet", go_program::QUICK, "."], dir))
     })
 }
 
