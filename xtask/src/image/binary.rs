@@ -11,14 +11,16 @@ use crate::kube;
 use crate::workspace::Workspace;
 
 /// The files of the checkout that go into the archive beside the binary.
-const FILES: [&str; 6] = [
+const FILES: [&str; 5] = [
     "CHANGELOG.md",
     "LICENSE",
-    "README.md",
     "examples/quickstart/cluster.yaml",
     "examples/quickstart/group.yaml",
     "examples/quickstart/topic.yaml",
 ];
+
+/// The archive's own README. That of the checkout needs the sources.
+const README: &str = include_str!("archive-readme.md");
 
 /// Returns a `.tar.gz` archive with everything in `folder`. The binary must be built, from the workspace's version.
 pub(crate) fn binary_archive(
@@ -34,6 +36,7 @@ pub(crate) fn binary_archive(
         binary.display()
     );
     let mut entries = vec![Entry::program(&format!("{folder}/tidemill"), stripped(&binary)?)];
+    entries.push(Entry::file(&format!("{folder}/README.md"), README.as_bytes().to_vec()));
     for file in FILES {
         entries.push(Entry::file(&format!("{folder}/{file}"), read(&workspace.root().join(file))?));
     }

@@ -14,8 +14,7 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     job.exec(&job.workspace.program("sha256sum", &["--check", "--strict", "SHA256SUMS"], dir))?;
     let name = format!("tidemill-{}-linux-{ARCH}", image::version(job.workspace)?);
     job.exec(&job.workspace.program("tar", &["-xzf", &format!("{name}.tar.gz")], dir))?;
-    let mut quickstart = job.workspace.program("examples/run.sh", &["docs", "README.md"], ".");
-    job.exec(
-        quickstart.env("TIDEMILL_BIN", folder.path().join(name).join("tidemill")).env_remove("TIDEMILL_FULL"),
-    )
+    let readme = format!("{dir}/{name}/README.md");
+    let mut quickstart = job.workspace.program("examples/run.sh", &["docs", &readme], ".");
+    job.exec(quickstart.env("TIDEMILL_BIN", format!("{dir}/{name}/tidemill")).env_remove("TIDEMILL_FULL"))
 }

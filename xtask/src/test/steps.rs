@@ -319,7 +319,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "release-files",
-        about: "the files of a release, and the README's quickstart from the unpacked archive",
+        about: "the files of a release, and the quickstart in the unpacked archive",
         lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &KCAT, &NODE_TOOLS, &MICROMAMBA],
         after: &["build", "venv"],
