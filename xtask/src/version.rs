@@ -28,7 +28,13 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let manifest = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     fs::write(&path, with_version(&manifest, &args.version)?).with_context(|| path.display().to_string())?;
     // This build also updates Cargo.lock.
-    pages::write(workspace, "version")
+    let updated = pages::write(workspace, "version")?;
+    if !updated {
+        println!(
+            "Cargo.toml has the new version, but other files may not: fix the error and run the command again"
+        );
+    }
+    Ok(updated)
 }
 
 /// Returns the top-level `Cargo.toml` with another version.
