@@ -81,7 +81,7 @@ fn install<'a>(namespace: &'a Namespace, minio: &Minio, image: &str) -> Result<C
         secret("keys", &json!({ "accesskey": USER, "secretkey": PASSWORD })),
         merged(&cluster(Size::SAFE), &json!({ "spec": spec })),
         merged(&topic("orders", 2), &json!({ "spec": { "offload": offload } })),
-        user(APP, &["all:topic:*", "all:group:*", "all:transaction:*", "describe:cluster"]),
+        user(APP, &["all:topic:*", "all:group:*", "all:transaction:*", "describe:cluster", "manage:cluster"]),
         user(READER, &["read:topic:orders"]),
     ]);
     apply(ns, &objects.to_string())?;
