@@ -47,6 +47,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("version", ""),
     ("group list", ""),
     ("group describe", "billing"),
+    ("group alter", "billing --offsets-retention 30d"),
     ("group reset", "billing --to 2026-01-31 --execute"),
     ("group delete", "billing"),
     ("group delete-offsets", "billing --topic orders"),

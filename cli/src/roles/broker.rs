@@ -81,6 +81,10 @@ impl Role for Broker {
         ),
         ("retention-ms", "Default retention time of a topic (retention.ms)"),
         (
+            "offsets-retention-ms",
+            "How long a group without members keeps its offsets, unless it is declared or sets its own retention",
+        ),
+        (
             "group-lag-series",
             "Maximum number of per-partition series in the consumer lag metric; 0 disables them",
         ),

@@ -51,7 +51,7 @@ pub struct Settings {
     pub rebalance: Duration,
     /// How long a member whose stream broke has to reconnect. Short enough for its partitions to move within 3 seconds.
     pub disconnect_grace: Duration,
-    /// Offsets of an empty group are forgotten after, unless the group says otherwise.
+    /// Offsets of an empty group are forgotten after, unless the group is declared or configures its own retention.
     pub offsets_retention: Duration,
     /// Members of one group.
     pub max_members: usize,
@@ -194,6 +194,14 @@ pub struct Declaration {
     pub topics: BTreeSet<TopicName>,
     /// Declared resets that were executed, oldest first. Only the latest 32 ([`MAX_RESETS`]) are kept.
     pub resets: Vec<ResetDone>,
+}
+
+impl Declaration {
+    /// Whether offsets are kept indefinitely unless the group's configuration sets a retention. The topics stay when a claim is
+    /// released, so this also holds for a group whose object was deleted with `Retain`.
+    pub(crate) fn keeps_offsets(&self) -> bool {
+        self.claim.is_some() || !self.topics.is_empty()
+    }
 }
 
 /// Declared resets that a group remembers.

@@ -13,6 +13,15 @@ pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The internal topic that holds the state of all queues.
 pub const QUEUE_STATE_TOPIC: &str = "__queue_state";
 
+/// The value of [`GroupConfig::offsets_retention_ms`] with which offsets never expire. It is the largest one that the quorum accepts.
+pub const UNLIMITED_OFFSETS_RETENTION_MS: u64 = u64::MAX >> 1;
+
+/// Returns a retention of offsets, or `None` if it counts as unlimited: 100 years or more.
+#[must_use]
+pub fn offsets_retention_limit(ms: u64) -> Option<u64> {
+    (ms < 100 * 365 * 86_400_000).then_some(ms)
+}
+
 /// A valid group name: 1 to 249 printable ASCII characters without a space.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]

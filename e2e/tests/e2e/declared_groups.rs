@@ -105,6 +105,29 @@ fn a_group_is_claimed_configured_and_reset_once() -> Result<()> {
     ensure!(diff.code == Some(1) && diff.stdout == differences, "{diff:?}");
     says(&apply(&cluster, &moved)?, "consumergroup.tidemill.dev/billing configured\n")?;
 
+    // The manifest decides the retention of offsets, also when it omits the field.
+    let retention = |group: &str| -> Result<Value> {
+        let shown = at(&cluster, &["group", "describe", group, "-o=json"], b"")?.ok()?.stdout;
+        Ok(serde_json::from_str::<Value>(&shown)?["offsetsRetentionMs"].clone())
+    };
+    let month = moved.clone() + "  offsetsRetention: 30 days\n";
+    says(&apply(&cluster, &month)?, "consumergroup.tidemill.dev/billing configured\n")?;
+    ensure!(object(&cluster, "billing")?["spec"]["offsetsRetention"] == "30d");
+    let altered = at(&cluster, &["group", "alter", "billing", "--offsets-retention=1h"], b"")?.ok()?;
+    ensure!(altered.stderr.contains("will restore its spec.offsetsRetention"), "{altered:?}");
+    ensure!(retention("billing")? == 3_600_000);
+    let diff = at(&cluster, &["diff", "-f", "-"], moved.as_bytes())?;
+    let differences = "consumergroup.tidemill.dev/billing\n  offsetsRetention: 1h -> Unlimited\n";
+    ensure!(diff.stdout == differences, "{diff:?}");
+    apply(&cluster, &moved)?.ok()?;
+    ensure!(retention("billing")? == -1);
+    let alter_plain = ["group", "alter", "plain", "--offsets-retention=unlimited"];
+    refused(&at(&cluster, &alter_plain, b"")?, 3, &["UNKNOWN_GROUP"])?;
+    at(&cluster, &["group", "reset", "plain", "--topic=orders", "--to=latest", "--execute"], b"")?.ok()?;
+    ensure!(retention("plain")?.is_null());
+    at(&cluster, &alter_plain, b"")?.ok()?;
+    ensure!(retention("plain")? == -1);
+
     // An invalid spec creates nothing.
     let queue = group("jobs", "  mode: Queue\n  delivery: {ttl: 0s}\n");
     refused(&apply(&cluster, &queue)?, 2, &["spec.delivery.ttl"])?;

@@ -104,6 +104,8 @@ pub struct BrokerConfig {
     pub idle_close_ms: u64,
     /// Default `retention.ms` of topics: how long records are kept, in milliseconds.
     pub retention_ms: u64,
+    /// How long a group without members keeps its offsets, in milliseconds, unless it is declared or configures its own retention.
+    pub offsets_retention_ms: u64,
     /// How long the quorum's clock must run without a jump before time-based retention trusts it, in milliseconds.
     pub time_settle_ms: u64,
     /// Maximum number of series in the consumer group lag metric. 0 turns the metric off.
@@ -187,6 +189,7 @@ impl Default for BrokerConfig {
             roll_ms: ms(defaults::ROLL_AGE),
             idle_close_ms: ms(defaults::IDLE_CLOSE),
             retention_ms: ms(defaults::RETENTION),
+            offsets_retention_ms: ms(defaults::OFFSETS_RETENTION),
             time_settle_ms: ms(defaults::TIME_SETTLE),
             group_lag_series: defaults::GROUP_LAG_SERIES,
             compacted_ledger_bytes: defaults::COMPACTED_LEDGER_BYTES,
@@ -261,6 +264,7 @@ impl BrokerConfig {
             ("roll-ms", self.roll_ms, limits::MIN_ROLL_MS, limits::MAX_MS),
             ("idle-close-ms", self.idle_close_ms, 1, limits::MAX_MS),
             ("retention-ms", self.retention_ms, 1, limits::MAX_MS),
+            ("offsets-retention-ms", self.offsets_retention_ms, 1, limits::MAX_MS),
             ("time-settle-ms", self.time_settle_ms, 1, limits::MAX_MS),
             ("group-lag-series", self.group_lag_series.into(), 0, 100_000),
             ("compacted-ledger-bytes", self.compacted_ledger_bytes, limits::MIN_ROLL_BYTES, 1 << 30),

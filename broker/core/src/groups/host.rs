@@ -1,6 +1,6 @@
 //! Runs this broker's group coordinators and keeps their view of the metadata current.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use tidemill_types::OFFSETS_TOPIC;
@@ -36,6 +36,7 @@ pub(crate) async fn run(groups: Arc<Groups>) {
         mirror: groups.metadata.mirror().clone(),
         logs: groups.ownership.logs().clone(),
         metrics: groups.node.metrics().clone(),
+        offsets_retention: Duration::from_millis(groups.node.config().offsets_retention_ms),
     };
     let empty = |topic: &Topic, id| GroupMachine::new(env.clone(), id, topic.count);
     tokio::select! {

@@ -30,6 +30,8 @@ pub(super) struct Environment {
     pub(super) mirror: MetaMirror,
     pub(super) logs: Arc<LogContext>,
     pub(super) metrics: BrokerMetrics,
+    /// For groups that are not declared and configure no retention.
+    pub(super) offsets_retention: Duration,
 }
 
 /// The groups of one partition of the offsets topic.
@@ -47,7 +49,7 @@ impl GroupMachine {
         let groups = Coordinator::new(Settings {
             session: defaults::GROUP_SESSION,
             rebalance: defaults::GROUP_REBALANCE,
-            offsets_retention: defaults::OFFSETS_RETENTION,
+            offsets_retention: env.offsets_retention,
             ..Settings::default()
         });
         Self { groups, partition, partitions, env, next_expiry: Duration::ZERO, next_gauges: Duration::ZERO }

@@ -2,6 +2,7 @@
 
 mod offsets;
 mod reset;
+mod retention;
 mod show;
 
 use std::path::PathBuf;
@@ -30,6 +31,15 @@ pub enum GroupCommand {
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
+    },
+    /// Change how long a group keeps its committed offsets.
+    Alter {
+        /// Group name.
+        name: String,
+        /// How long the group keeps its offsets while it has no members: a duration, unlimited, or default. The default is
+        /// unlimited for a group that a manifest declared, and otherwise the broker's offsets-retention-ms.
+        #[arg(long, value_name = "DURATION", allow_negative_numbers = true, value_parser = retention::parse)]
+        offsets_retention: u64,
     },
     /// Reset the committed offsets of a group that has no members. Without --execute, this only shows the plan.
     Reset {
@@ -101,6 +111,9 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
         match command {
             GroupCommand::List { output } => show::list(&client, output).await,
             GroupCommand::Describe { name, output } => show::describe(&client, &name, output).await,
+            GroupCommand::Alter { name, offsets_retention } => {
+                retention::alter(&groups, &name, offsets_retention).await
+            }
             GroupCommand::Reset { name, topics, partitions, to, execute, output } => {
                 let to = reset::target(to);
                 reset::run(&client, &name, &topics, &partitions, &to, (execute, output)).await

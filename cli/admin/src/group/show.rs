@@ -10,6 +10,8 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
+use super::retention;
+
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
     let all = client.groups().list().await.map_err(|e| failed(&e))?;
     if !all.missing.is_empty() {
@@ -45,6 +47,8 @@ fn json_of(g: &v1::GroupSummary) -> Value {
 pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
     let d = client.groups().describe(name).await.map_err(|e| failed(&e))?;
     let s = d.summary.clone().unwrap_or_default();
+    let config = client.groups().config(name).await.map_err(|e| failed(&e))?;
+    let retention = retention::shown(config.map(|(config, _)| config).as_ref(), d.declaration.as_ref());
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
     let total: i64 = d.offsets.iter().map(|o| o.lag.max(0)).sum();
     let offsets: Vec<Vec<String>> = d
@@ -84,6 +88,9 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
         s.epoch,
         escape(&s.coordinator)
     );
+    if let Some((shown, _)) = &retention {
+        text += &format!("offsets retention: {shown}\n");
+    }
     if !members.is_empty() {
         text.push('\n');
         text +=
@@ -99,7 +106,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     let or_null = |n: i64| (n >= 0).then_some(n);
     let value = json!({
         "name": s.name, "state": s.state, "assignor": s.assignor, "epoch": s.epoch,
-        "coordinator": s.coordinator, "lag": total,
+        "coordinator": s.coordinator, "lag": total, "offsetsRetentionMs": retention.and_then(|(_, ms)| ms),
         "members": d.members.iter().map(|m| json!({
             "id": m.id, "instance": m.instance, "client": m.client, "epoch": m.epoch, "away": m.away,
             "assigned": parts(&m.assigned), "revoking": parts(&m.revoking), "target": parts(&m.target),

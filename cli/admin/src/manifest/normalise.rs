@@ -12,7 +12,7 @@ use crate::topic::config::plain_value;
 type Rewrite = fn(&str) -> Result<String, String>;
 
 /// The fields below `spec` that take effect without Kubernetes and hold a typed value.
-const FIELDS: [(&str, Rewrite); 18] = [
+const FIELDS: [(&str, Rewrite); 19] = [
     ("retention.time", |text| or_unlimited(text, duration)),
     ("retention.bytes", |text| or_unlimited(text, size)),
     ("maxMessageBytes", size),
@@ -29,6 +29,7 @@ const FIELDS: [(&str, Rewrite); 18] = [
     ("delivery.dedupWindow", duration),
     ("topicDefaults.retentionTime", duration),
     ("topicDefaults.retentionBytes", size),
+    ("offsetsRetention", |text| or_unlimited(text, duration)),
     ("startAt", position),
     ("reset.to", position),
 ];

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{ConsumerGroupStatus, DedupScope, Filter};
-use crate::{ClusterRef, Duration};
+use crate::{ClusterRef, Duration, topic::RetentionTime};
 
 #[cfg(not(feature = "kube"))]
 crate::object::kind!(
@@ -93,6 +93,10 @@ pub struct ConsumerGroupSpec {
         )
     )]
     pub start_at: Option<String>,
+    /// How long the group keeps its committed offsets while it has no members, such as 30d. Defaults to Unlimited. For the mode
+    /// Stream only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offsets_retention: Option<RetentionTime>,
     /// Lease and dead-letter settings, for the modes Queue and FifoQueue only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery: Option<Delivery>,

@@ -55,6 +55,16 @@ pub fn validate(group: &ConsumerGroup, old: Option<&ConsumerGroup>) -> Vec<Viola
         "spec.limits",
         "limits requires mode Stream; the depth of a queue is a metric",
     );
+    if let Some(retention) = &s.offsets_retention {
+        let field = "spec.offsetsRetention";
+        check(
+            stream,
+            field,
+            "offsetsRetention requires mode Stream, because a queue has no committed offsets",
+        );
+        let valid = retention.limit().is_none_or(|limit| limit.millis().is_ok_and(|ms| ms > 0));
+        check(valid, field, "must be Unlimited or a duration above 0, such as 30d");
+    }
     if let Some(a) = &s.assignment {
         let rule = "assignment requires mode Stream";
         check(stream, "spec.assignment", rule);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_types::{Assignor, StartAt};
+use tidemill_types::{Assignor, StartAt, group::offsets_retention_limit, units::format_millis};
 
 use super::{Claim, ClusterGate};
 use crate::{
@@ -28,6 +28,8 @@ pub struct GroupWish {
     pub fixed: BTreeMap<String, BTreeSet<TopicPartition>>,
     /// Where it begins without a committed offset; `None`: the member decides.
     pub start_at: Option<StartAt>,
+    /// How long it keeps its offsets without members, in ms. `None` is unlimited.
+    pub offsets_retention_ms: Option<u64>,
     /// How records are delivered.
     pub mode: GroupMode,
     /// The `queue.*` settings.
@@ -163,12 +165,14 @@ fn wish(group: &ConsumerGroup) -> GroupWish {
         Some(Strategy::Range) => Assignor::Range,
         Some(Strategy::Uniform) => Assignor::Uniform,
     };
+    let retention = s.offsets_retention.as_ref().and_then(|time| time.limit()?.millis().ok());
     GroupWish {
         name: group.group_name().to_owned(),
         topics: s.topics.iter().cloned().collect(),
         assignor,
         fixed,
         start_at: s.start_at.as_deref().and_then(parse_position),
+        offsets_retention_ms: retention.and_then(offsets_retention_limit),
         mode: s.mode,
         settings: queue_settings(s).unwrap_or_default(),
     }
@@ -302,6 +306,11 @@ fn differences(wish: &GroupWish, old: Option<&GroupWish>) -> Vec<String> {
         ("assignment.strategy", shown_assignor(old.assignor), shown_assignor(wish.assignor)),
         ("assignment.static", fixed(old), fixed(wish)),
         ("startAt", shown_start(old.start_at), shown_start(wish.start_at)),
+        (
+            "offsetsRetention",
+            shown_retention(old.offsets_retention_ms),
+            shown_retention(wish.offsets_retention_ms),
+        ),
     ];
     let text = |t: String| if t.is_empty() { "(none)".to_owned() } else { t };
     let differ = pairs.into_iter().chain(settings).filter(|(_, old, new)| old != new);
@@ -331,6 +340,12 @@ pub fn shown_start(at: Option<StartAt>) -> String {
             jiff::Timestamp::from_millisecond(ms).map_or_else(|_| format!("{ms} ms"), |t| t.to_string())
         }
     }
+}
+
+/// A retention of offsets as a spec writes it.
+#[must_use]
+pub fn shown_retention(ms: Option<u64>) -> String {
+    ms.map_or_else(|| "Unlimited".to_owned(), format_millis)
 }
 
 /// The delete branch: what is gone is done, somebody else's is left alone (rules 1 and 8).

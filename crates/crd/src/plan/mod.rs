@@ -19,7 +19,7 @@ pub use delegation::Need;
 pub use gate::ClusterGate;
 pub use group::{
     GroupAction, GroupObject, GroupObserved, GroupPlan, GroupSeen, GroupWish, TopicPartition, plan_group,
-    shown_assignor, shown_start,
+    shown_assignor, shown_retention, shown_start,
 };
 pub use refusal::{Refusal, refused};
 pub use topic::{

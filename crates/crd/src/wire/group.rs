@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_proto::v1::{self, start_at::At};
-use tidemill_types::{Assignor, StartAt};
+use tidemill_types::{
+    Assignor, StartAt,
+    group::{UNLIMITED_OFFSETS_RETENTION_MS, offsets_retention_limit},
+};
 
 use crate::{
     group::GroupMode,
@@ -88,6 +91,9 @@ fn wish_of(name: &str, topics: &[String], c: &v1::GroupConfig) -> Option<GroupWi
             At::Latest(_) => StartAt::Latest,
             At::TimestampMs(ms) => StartAt::Timestamp(*ms),
         }),
+        // A declared group without a retention keeps its offsets.
+        offsets_retention_ms: offsets_retention_limit(c.offsets_retention_ms)
+            .filter(|ms| *ms > 0 && mode == GroupMode::Stream),
         mode,
         // Other keys, such as the tags that SQS clients set, are not the object's.
         settings: c
@@ -127,6 +133,11 @@ pub fn declare(wish: &GroupWish, claim: &Claim, from_uid: Option<String>) -> v1:
                 StartAt::Timestamp(ms) => At::TimestampMs(ms),
             }),
         }),
+        // Unlimited is explicit: with 0, the broker would keep the retention of an earlier spec.
+        offsets_retention_ms: match wish.mode {
+            GroupMode::Stream => wish.offsets_retention_ms.unwrap_or(UNLIMITED_OFFSETS_RETENTION_MS),
+            GroupMode::Queue | GroupMode::FifoQueue => 0,
+        },
         ..v1::GroupConfig::default()
     };
     v1::DeclareGroupRequest {
@@ -155,6 +166,7 @@ mod tests {
             ]
             .into(),
             start_at: Some(StartAt::Timestamp(5)),
+            offsets_retention_ms: Some(60_000),
             mode: GroupMode::Stream,
             settings: BTreeMap::new(),
         };

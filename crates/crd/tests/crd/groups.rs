@@ -256,12 +256,56 @@ fn a_queue_is_declared_with_its_settings_and_then_left_alone() {
 }
 
 #[test]
+fn the_retention_of_offsets_follows_the_spec_and_defaults_to_unlimited() {
+    use tidemill_crd::wire::group::{declare, seen};
+    use tidemill_proto::v1;
+
+    const MONTH: u64 = 30 * 86_400_000;
+    const UNLIMITED: u64 = i64::MAX.unsigned_abs();
+    let described = v1::DescribeGroupResponse {
+        summary: Some(v1::GroupSummary { name: "billing".into(), ..Default::default() }),
+        declaration: Some(v1::GroupDeclaration {
+            claim: Some(v1::GroupClaim { uid: "1".into(), owner: "ConsumerGroup default/billing".into() }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    for (stored, retention, change) in [
+        // Version 0.2.0 declared groups without a retention.
+        (0, json!(null), None),
+        (UNLIMITED, json!(null), None),
+        (UNLIMITED, json!("Unlimited"), None),
+        (UNLIMITED, json!("36500d"), None),
+        (MONTH, json!("720h"), None),
+        (0, json!("30d"), Some((MONTH, "offsetsRetention: Unlimited -> 30d"))),
+        (MONTH, json!(null), Some((UNLIMITED, "offsetsRetention: 30d -> Unlimited"))),
+    ] {
+        let g = group("billing", json!({"offsetsRetention": retention}));
+        let config = v1::GroupConfig { offsets_retention_ms: stored, ..Default::default() };
+        let plan = plan_group(object(&g, "1"), &observed(Some(seen(&described, Some(&config)))));
+        let sent = plan.actions.first().map(|action| {
+            let GroupAction::Declare { wish, claim, .. } = action else { panic!("{plan:?}") };
+            (declare(wish, claim, None).config.unwrap().offsets_retention_ms, plan.differences[0].as_str())
+        });
+        assert_eq!(sent, change, "{stored} ms, {retention}");
+    }
+    for invalid in ["0s", "30", "forever"] {
+        let g = group("billing", json!({"offsetsRetention": invalid}));
+        assert_eq!(
+            plan_group(object(&g, "1"), &observed(None)).verdict.message,
+            "spec.offsetsRetention: must be Unlimited or a duration above 0, such as 30d"
+        );
+    }
+}
+
+#[test]
 fn a_queue_setting_out_of_range_names_its_field() {
     for (mut spec, field) in [
         (json!({"delivery": {"ttl": "0s"}}), "spec.delivery.ttl"),
         (json!({"delivery": {"delay": "5"}}), "spec.delivery.delay"),
         (json!({"delivery": {"deadLetterTopic": "__groups"}}), "spec.delivery.deadLetterTopic"),
         (json!({"reset": {"id": "1", "to": "earliest"}}), "spec.reset"),
+        (json!({"offsetsRetention": "30d"}), "spec.offsetsRetention"),
     ] {
         spec["mode"] = json!("Queue");
         let plan = plan_group(object(&group("billing", spec), "1"), &observed(None));

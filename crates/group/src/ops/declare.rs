@@ -83,6 +83,12 @@ impl Coordinator {
         }
         // What it reads and which resets are done stays: the next object goes on from there.
         g.state.declared.claim = None;
+        let has_retention = g.config.as_ref().is_some_and(|c| c.offsets_retention_ms.is_some());
+        if !has_retention && !g.state.declared.keeps_offsets() {
+            // The object listed no topics. Without any, the group would count as never declared and its offsets would expire.
+            let committed = g.state.offsets.keys().filter_map(|p| self.topics.name(p.topic));
+            g.state.declared.topics = committed.take(self.settings.max_topics).cloned().collect();
+        }
         let records = vec![Record::declared(&r.group, &g.state.declared)];
         Outcome { effects: Effects { records, ..Effects::default() }, answer: Ok(Released::Done) }
     }

@@ -47,7 +47,12 @@ impl Coordinator {
             // A group with an unfinished transaction is in use.
             let Some(g) = self.groups.get_mut(&name).filter(|g| g.state.staged.is_empty()) else { continue };
             let keep = g.config.as_ref().and_then(|c| c.offsets_retention_ms);
-            let keep = keep.map_or(self.settings.offsets_retention, Duration::from_millis);
+            let default = if g.state.declared.keeps_offsets() {
+                Duration::MAX
+            } else {
+                self.settings.offsets_retention
+            };
+            let keep = keep.map_or(default, Duration::from_millis);
             let keep = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
             let topics = &self.topics;
             let over: Vec<PartitionId> = g

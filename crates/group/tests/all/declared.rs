@@ -1,7 +1,9 @@
 //! Declarations: whose a group is, and resets that happen once.
 
+use std::sync::Arc;
+
 use tidemill_group::{Declare, GroupError, MAX_RESETS, Release, Released, Reset, ResetOutcome};
-use tidemill_types::Claim;
+use tidemill_types::{Claim, GroupConfig};
 
 use crate::harness::*;
 
@@ -70,6 +72,50 @@ fn a_declared_group_is_not_forgotten_and_a_deleted_one_is_gone() {
     assert!(w.c.is_empty());
     // A group of that name is a new one.
     assert_eq!(w.reset(once("r", 1)), Ok(ResetOutcome::Done));
+}
+
+const DAY_MS: i64 = 86_400_000;
+
+/// The offset of partition 0 after the group has been idle for `days`.
+fn offset_after(w: &mut World, days: i64) -> Option<i64> {
+    let effects = w.c.expire_offsets(w.now.wall_ms + days * DAY_MS);
+    w.wrote(effects);
+    w.offset(p(0))
+}
+
+#[test]
+fn a_declared_group_keeps_its_offsets_also_after_its_claim_is_released() {
+    for topics in [vec![name("orders")], Vec::new()] {
+        let mut w = World::new(2);
+        let topics = topics.into_iter().collect();
+        let outcome =
+            w.c.declare(Declare { group: group(), claim: claim("1", "o"), from_uid: None, topics }, w.now);
+        w.took(outcome).unwrap();
+        w.commit(None, p(0), 40).unwrap();
+        assert_eq!(offset_after(&mut w, 8), Some(40));
+        assert_eq!(release(&mut w, "1", false), Ok(Released::Done));
+        w.fail_over(orders(2));
+        assert_eq!(offset_after(&mut w, 3_650), Some(40));
+
+        // A new group with the same name has the default retention.
+        let deleted = w.c.delete(&group());
+        w.took(deleted).unwrap();
+        w.commit(None, p(0), 5).unwrap();
+        assert_eq!([offset_after(&mut w, 6), offset_after(&mut w, 7)], [Some(5), None]);
+    }
+}
+
+#[test]
+fn a_configured_retention_applies_to_a_declared_group() {
+    let mut w = World::new(2);
+    declare(&mut w, claim("1", "o"), None).unwrap();
+    let config =
+        GroupConfig { offsets_retention_ms: Some(30 * DAY_MS.unsigned_abs()), ..GroupConfig::default() };
+    let effects = w.c.set_config(&group(), Some(Arc::new(config)), w.now);
+    w.wrote(effects);
+    w.commit(None, p(0), 40).unwrap();
+    assert_eq!([offset_after(&mut w, 29), offset_after(&mut w, 30)], [Some(40), None]);
+    assert_eq!(w.c.group(&group()).unwrap().declared.claim, Some(claim("1", "o")));
 }
 
 #[test]

@@ -85,6 +85,7 @@ async fn applied(
     let bare = spec.topics.is_empty()
         && spec.assignment.is_none()
         && spec.start_at.is_none()
+        && spec.offsets_retention.is_none()
         && spec.reset.is_none();
     let mut done = Done::Unchanged;
     for _ in 0..ROUNDS {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 use tidemill_cli_common::table::{self, Row};
 use tidemill_client::v1;
-use tidemill_crd::plan::{GroupSeen, GroupWish, shown_assignor, shown_start};
+use tidemill_crd::plan::{GroupSeen, GroupWish, shown_assignor, shown_retention, shown_start};
 use tidemill_types::{Assignor, text::escape};
 
 use super::queue;
@@ -134,6 +134,9 @@ fn stream_spec(c: &GroupWish) -> Map<String, Value> {
         json!({"strategy": shown_assignor(c.assignor)})
     };
     spec.insert("assignment".to_owned(), assignment);
+    if c.offsets_retention_ms.is_some() {
+        spec.insert("offsetsRetention".to_owned(), json!(shown_retention(c.offsets_retention_ms)));
+    }
     spec
 }
 
@@ -163,6 +166,10 @@ pub(super) fn text(s: &Shown) -> String {
         });
         if c.start_at.is_some() {
             lines.push(("Start at", shown_start(c.start_at)));
+        }
+        if queue::mode(c).is_none() {
+            let retention = shown_retention(c.offsets_retention_ms);
+            lines.push(("Retention", format!("{retention} (of committed offsets)")));
         }
     }
     for r in s.described.declaration.iter().flat_map(|d| &d.resets) {
