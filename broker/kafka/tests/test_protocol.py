@@ -149,11 +149,22 @@ def test_a_fetch_returns_whole_batches_with_their_offsets(partition):
     assert [partition.fetch(offset)[0] for offset in (-1, 2, 3)] == [1, 0, 1]
 
 
+def list_offset(partition, timestamp):
+    """Return the error code, the offset and its leader epoch."""
+    body = struct.pack(">ib", -1, 0) + one_partition(partition.topic) + struct.pack(">iq", -1, timestamp)
+    error, _, offset, epoch = struct.unpack_from(">hqqi", partition.call(LIST_OFFSETS, 4, body), 4 + partition.prefix)
+    return error, offset, epoch
+
+
+def test_the_earliest_offset_has_no_epoch_that_a_failover_could_change(partition):
+    partition.produce(batch())
+    assert list_offset(partition, -2) == (0, 0, -1)
+
+
 def test_the_epoch_of_an_offset_never_looks_truncated(partition):
     partition.produce(batch())
-    body = struct.pack(">ib", -1, 0) + one_partition(partition.topic) + struct.pack(">iq", -1, -2)
-    error, _, offset, epoch = struct.unpack_from(">hqqi", partition.call(LIST_OFFSETS, 4, body), 4 + partition.prefix)
-    assert (error, offset) == (0, 0)
+    error, offset, epoch = list_offset(partition, -1)
+    assert (error, offset) == (0, 1)
     assert struct.unpack_from(">i", partition.fetch(0)[3], 12) == (epoch,)
     for asked in (epoch - 1, epoch, epoch + 1):
         response = partition.call(LEADER_EPOCH, 2, one_partition(partition.topic) + struct.pack(">ii", -1, asked))

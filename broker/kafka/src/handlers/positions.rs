@@ -11,6 +11,8 @@ use tidemill_types::{ErrorCode, Offset};
 use super::fetch::isolation;
 use crate::{call::Call, codes, names};
 
+/// The timestamp that asks for the log start.
+const EARLIEST: i64 = -2;
 /// The timestamp that asks for the record with the largest timestamp.
 const LARGEST_TIMESTAMP: i64 = -3;
 
@@ -47,7 +49,7 @@ pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> Lis
         for p in &topic.partitions {
             let spec = match p.timestamp {
                 -1 => OffsetSpec::Latest,
-                -2 => OffsetSpec::Earliest,
+                EARLIEST => OffsetSpec::Earliest,
                 ms => OffsetSpec::Timestamp(ms),
             };
             let list = if p.timestamp == LARGEST_TIMESTAMP { &mut searches } else { &mut queries };
@@ -74,7 +76,9 @@ pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> Lis
             error: Code::NONE,
             timestamp: timestamp_ms,
             offset: offset.0,
-            leader_epoch: names::leader_epoch(epoch),
+            // librdkafka repeats this lookup when a former leader responds late, and seeks to the result if it differs from the
+            // previous one. The epoch of the log start must therefore not change with the owner.
+            leader_epoch: if p.timestamp == EARLIEST { -1 } else { names::leader_epoch(epoch) },
         },
         other => {
             ListedPartition { index: p.index, error: other.err().unwrap_or_default(), ..Default::default() }
