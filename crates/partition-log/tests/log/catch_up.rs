@@ -1,9 +1,9 @@
 //! What readers behind the tail cost the bookies.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use tidemill_partition_log::{LogState, PartitionLog};
-use tidemill_types::{EntryId, Offset};
+use tidemill_types::{EntryId, ErrorCode, Offset};
 
 use crate::cluster::{Broker, Cluster, batch, produce};
 
@@ -167,4 +167,13 @@ async fn a_lost_state_entry_hides_no_record() {
     let holders = c.network.bookies.iter().filter(|b| b.entries(ledger.id) > 0);
     holders.for_each(|b| b.forget(ledger.id, EntryId::FIRST));
     assert_eq!(log.read(Offset(0), 1_000).await.unwrap().batches[0].base_offset, Offset(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_whose_ledger_keeps_being_replaced_is_retryable_and_not_trimmed() {
+    let (_c, b, log) = filled(1 << 20).await;
+    b.meta.ledgers_vanish.store(true, Ordering::SeqCst);
+    assert_eq!(log.read(Offset(50), 1).await.unwrap_err().code(), ErrorCode::NotReady);
+    b.meta.ledgers_vanish.store(false, Ordering::SeqCst);
+    assert_eq!(log.read(Offset(50), 1).await.unwrap().batches[0].base_offset, Offset(50));
 }

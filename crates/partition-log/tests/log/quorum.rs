@@ -84,6 +84,8 @@ pub(crate) struct Client {
     faults: Mutex<VecDeque<(&'static str, Fault)>>,
     /// Nothing reaches the quorum.
     pub(crate) offline: AtomicBool,
+    /// Lookups find no ledger, as if each were replaced just before.
+    pub(crate) ledgers_vanish: AtomicBool,
     /// What the session's renewals say.
     pub(crate) valid: AtomicBool,
     pub(crate) sent: Mutex<Vec<&'static str>>,
@@ -101,6 +103,7 @@ impl Client {
             request: AtomicU64::new(0),
             faults: Mutex::default(),
             offline: AtomicBool::new(false),
+            ledgers_vanish: AtomicBool::new(false),
             valid: AtomicBool::new(true),
             sent: Mutex::default(),
             confirmed: AtomicI64::new(0),
@@ -154,6 +157,7 @@ impl LedgerMeta for Client {
         async move {
             match self.unavailable() {
                 Some(e) => Err(e),
+                None if self.ledgers_vanish.load(Ordering::SeqCst) => Ok(None),
                 None => Ok(self.quorum.state.lock().ledger(ledger).cloned()),
             }
         }

@@ -5,7 +5,7 @@ use tidemill_record::{BatchHeader, records};
 use tidemill_transaction::{Isolation, PartitionTransactions};
 use tidemill_types::{LedgerId, Offset};
 
-use super::{MAX_RESTARTS, Reader};
+use super::{MAX_RESTARTS, Reader, chain_keeps_changing};
 use crate::{
     FetchError, Gap, ListedOffset, OffsetSpec, ReadResult, StoredBatch,
     partition::entries::{STORED_LIMITS, corrupt},
@@ -63,7 +63,7 @@ impl Reader<'_> {
             });
             return Ok(read);
         }
-        Err(FetchError::Unavailable("its ledgers changed repeatedly during the read".to_owned()))
+        Err(chain_keeps_changing())
     }
 
     pub(in crate::partition) async fn list_visible_offset(

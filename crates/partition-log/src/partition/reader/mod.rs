@@ -92,6 +92,9 @@ impl<'a> Reader<'a> {
         loop {
             match read().await {
                 Err(FetchError::Trimmed { .. }) if restarts < MAX_RESTARTS => restarts += 1,
+                // The records may be in another ledger, and `Trimmed` would make a consumer reset its position. If they were
+                // deleted, the next read reports a gap.
+                Err(FetchError::Trimmed { .. }) => return Err(chain_keeps_changing()),
                 result => return result,
             }
             self.appender.refresh().await?;
@@ -138,6 +141,10 @@ impl<'a> Reader<'a> {
         self.appender.check_readable()?;
         Ok(self.chain.log_start())
     }
+}
+
+fn chain_keeps_changing() -> FetchError {
+    FetchError::Unavailable("its ledgers changed repeatedly during the read".to_owned())
 }
 
 /// Truncation can put the log start inside a batch. Rewrites that batch without its deleted records; the others keep their offsets.
