@@ -1,6 +1,6 @@
 //! Transactions in a partition: guards, markers and isolation, across takeover, retention and compaction.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use tidemill_partition_log::{FetchError, OffsetSpec, PartitionLog, ProduceError};
 use tidemill_record::{
@@ -113,6 +113,38 @@ async fn bug_23_aborted_records_are_hidden_in_the_tail_cache_on_bookies_and_at_t
         assert_eq!(values(&next, ReadCommitted).await, ["before", "kept", "between"]);
         assert_eq!(values(&next, ReadUncommitted).await, ["before", "lost-1", "kept", "between", "lost-2"]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_inside_a_batch_that_becomes_durable_meanwhile_gets_no_open_transaction() {
+    let c = Cluster::new();
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    produce(&log, "before").await;
+    Transaction::begin(&log, 7, 0).await;
+    let mut builder = BatchBuilder::new(Limits::DEFAULT);
+    for value in ["open-1", "open-2"] {
+        builder.append(NOW_MS, None, Some(value.as_bytes()), &[]).unwrap();
+    }
+    let producer = Some(ProducerFields { id: 7, epoch: 0, base_sequence: 0 });
+    let bytes = builder
+        .finish_with(&BatchOptions { producer, transactional: true, ..BatchOptions::default() })
+        .unwrap();
+    c.hold_adds(true);
+    let written = submit(&log, Batch { header: check(&bytes, &Limits::DEFAULT).unwrap(), bytes }).await;
+
+    // Without a valid session, the read waits for a barrier that follows the batch.
+    b.meta.valid.store(false, Ordering::SeqCst);
+    let reading = tokio::spawn({
+        let log = log.clone();
+        async move { log.read_with(Offset(2), 1 << 20, ReadCommitted).await }
+    });
+    settle().await;
+    assert!(!reading.is_finished());
+    c.hold_adds(false);
+    assert_eq!(written.await.unwrap().base_offset, Offset(1));
+    let read = reading.await.unwrap().unwrap();
+    assert_eq!((read.batches.len(), read.next_offset, read.high_watermark), (0, Offset(2), Offset(3)));
 }
 
 #[tokio::test(start_paused = true)]

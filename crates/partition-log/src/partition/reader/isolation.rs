@@ -43,7 +43,7 @@ impl Reader<'_> {
             let first_ledger = self.first_ledger();
             let mut read = self.read(offset, max_bytes).await?;
             if committed {
-                cut(&mut read, self.appender.last_stable_offset().max(offset));
+                cut(&mut read, self.appender.last_stable_offset(), offset);
             }
             if !read.batches.iter().any(|batch| transactional_header(batch).is_some()) {
                 return Ok(read);
@@ -117,11 +117,13 @@ impl Reader<'_> {
     }
 }
 
-/// Removes everything from `end` on.
-fn cut(read: &mut ReadResult, end: Offset) {
+/// Removes everything from the last stable offset on, from a read at `offset`.
+fn cut(read: &mut ReadResult, stable: Offset, offset: Offset) {
+    let end = stable.max(offset);
     if read.next_offset > end {
         read.next_offset = end;
-        read.batches.retain(|batch| batch.base_offset < end);
+        // Not `end`: a batch of an open transaction can start before `offset`.
+        read.batches.retain(|batch| batch.base_offset < stable);
         read.gap = read.gap.filter(|gap| gap.from < end).map(|gap| Gap { to: gap.to.min(end), ..gap });
     }
 }
