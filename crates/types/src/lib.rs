@@ -45,6 +45,6 @@ pub use listeners::{BrokerListeners, LISTENERS_LEVEL};
 pub use member::{BookieState, Endpoint, LanePosition, Member, MemberRole};
 pub use partition::{ChainElement, Owner, PartitionRecord};
 pub use quorum::{Coverage, Replication};
-pub use settings::{SETTINGS_LEVEL, Settings};
+pub use settings::{QUEUE_ID_LEVEL, SETTINGS_LEVEL, Settings};
 pub use subcode::Subcode;
 pub use topic::{TopicConfig, TopicName, TopicRecord};
