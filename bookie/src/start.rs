@@ -72,7 +72,7 @@ pub async fn start(
     supervisor: &Supervisor,
     metrics: &Metrics,
 ) -> Result<BookieHandle, BookieError> {
-    crate::file_limit::raise();
+    tidemill_runtime::open_files::raise_limit();
     start_on(Arc::new(RealDisk), Arc::new(SystemClock), config, supervisor, metrics).await
 }
 

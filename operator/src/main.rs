@@ -8,6 +8,7 @@ use tidemill_operator::{args::Args, run};
 
 fn main() -> ExitCode {
     let args = Args::parse();
+    tidemill_runtime::open_files::raise_limit();
     if rustls::crypto::aws_lc_rs::default_provider().install_default().is_err() {
         eprintln!("error: the TLS provider is already installed");
         return ExitCode::FAILURE;

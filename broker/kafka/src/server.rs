@@ -12,7 +12,7 @@ use tidemill_runtime::net::{self, tls::Protocol};
 
 use crate::{call::Settings, connection, metrics::ListenerMetrics, share_sessions};
 
-/// Maximum number of open connections of one listener. Further clients wait in the backlog.
+/// Maximum number of open connections of one listener. Further ones are closed at once.
 const MAX_CONNECTIONS: usize = 10_000;
 /// All that a connection may send before it has authenticated, in bytes.
 const MAX_LOGIN_BYTES: usize = 64 << 10;

@@ -15,7 +15,7 @@ use tower::ServiceExt;
 
 use crate::{action::Action, limits::MAX_BODY_BYTES};
 
-/// Open connections. Further ones wait in the kernel's backlog.
+/// Open connections. Further ones are closed at once.
 const MAX_CONNECTIONS: usize = 16_384;
 /// The read buffer of a connection, which also limits the request line and the headers.
 const BUFFER_BYTES: usize = 64 << 10;

@@ -122,6 +122,7 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
     if flags.print_config {
         return R::check(&config).and_then(|()| R::check_with_tls(&config));
     }
+    tidemill_runtime::open_files::raise_limit();
     let runtime = runtime_on(R::CORES_PER_WORKER)?;
     if R::SERVES_READERS {
         bulk_threads(&runtime)?;

@@ -34,6 +34,7 @@ use crate::{roles, signals};
 #[expect(clippy::needless_pass_by_value, reason = "the arguments end here")]
 pub(crate) fn run(global: &Global, args: UpArgs) -> Result<(), CliError> {
     logs::start(global, logs::level(global, "warn,audit=info"))?;
+    tidemill_runtime::open_files::raise_limit();
     let runtime = runtime()?;
     if !args.processes {
         roles::bulk_threads(&runtime)?;

@@ -19,6 +19,7 @@ use tower::ServiceExt;
 use crate::{
     health::Health,
     net::{self, tls::Protocol},
+    open_files,
     shutdown::Supervisor,
     telemetry::Metrics,
 };
@@ -29,6 +30,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const BUFFER_BYTES: usize = 64 << 10;
 /// Open connections. Far more than probes, scrapers and browsers need, since an idle one is closed within seconds.
 const MAX_CONNECTIONS: usize = 10_000;
+/// Under a low limit on open files, the port takes at most one in this many, so that it cannot lock out the other ports.
+const FILES_PER_CONNECTION: u64 = 8;
 
 #[derive(Clone)]
 struct Pages {
@@ -73,7 +76,8 @@ pub fn serve_with<'a>(
             .route("/metrics", get(scrape))
             .with_state(Pages { health, metrics, title: title.to_owned() })
             .merge(routes);
-        sup.spawn("http", accept(listener, app, MAX_CONNECTIONS, sup.token().clone()));
+        let share = usize::try_from(open_files::limit() / FILES_PER_CONNECTION).unwrap_or(usize::MAX);
+        sup.spawn("http", accept(listener, app, share.min(MAX_CONNECTIONS), sup.token().clone()));
         Ok(addr)
     })
 }

@@ -26,6 +26,8 @@ pub mod memory;
 pub mod net;
 mod opaque;
 #[cfg(feature = "server")]
+pub mod open_files;
+#[cfg(feature = "server")]
 mod pace;
 pub mod retry;
 #[cfg(feature = "server")]

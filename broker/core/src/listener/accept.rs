@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
-use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket};
 use tokio::task::{JoinError, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -30,6 +30,7 @@ pub struct Listener {
     pub(super) slot: BrokerSlot,
     max_connections: usize,
     connections: Gauge,
+    refused_connections: Counter,
     /// Cancelled when the broker closes its servers, or stops waiting for this one.
     draining: CancellationToken,
 }
@@ -47,6 +48,7 @@ impl Listener {
             slot: context.slot.clone(),
             max_connections,
             connections: context.listener_metrics.connections(name.0),
+            refused_connections: context.listener_metrics.refused_connections(name.0),
             draining: context.tokens.close_server.child_token(),
         })
     }
@@ -70,6 +72,7 @@ impl Listener {
     pub fn attach(self: &Arc<Self>, info: ConnectionInfo) -> Result<Session, RequestError> {
         let session = self.open(info);
         if usize::try_from(self.connections.get()).is_ok_and(|open| open > self.max_connections) {
+            self.refused_connections.inc();
             return Err(RequestError::overloaded("the listener has reached its connection limit"));
         }
         Ok(session)
@@ -79,7 +82,7 @@ impl Listener {
         Session::new(self.clone(), info, self.draining.child_token())
     }
 
-    /// Runs `handler` for each connection to `socket`. At the connection limit, further clients wait in the backlog.
+    /// Runs `handler` for each connection to `socket`. At the connection limit, further ones are closed at once.
     ///
     /// When the broker closes its servers, the socket is closed and [`Session::draining`] is cancelled. The future resolves
     /// once all handlers have returned. A handler is dropped if its client holds memory that others need.
@@ -89,7 +92,9 @@ impl Listener {
         transport: Transport,
         handler: impl Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> BoxFuture<'static, ()> {
-        self.serve_incoming(socket.with_tls(transport.tls).incoming().boxed(), transport, Arc::new(handler))
+        let incoming =
+            socket.with_tls(transport.tls).incoming().counting_refusals(self.refused_connections.clone());
+        self.serve_incoming(incoming.boxed(), transport, Arc::new(handler))
     }
 
     pub(super) fn serve_incoming(
@@ -107,7 +112,8 @@ impl Listener {
                     biased;
                     () = self.draining.cancelled() => break,
                     Some(ended) = open.tasks.join_next() => self.report(ended),
-                    accepted = incoming.next(), if open.tasks.len() < self.max_connections => match accepted {
+                    accepted = incoming.next() => match accepted {
+                        Some(Ok(socket)) if open.tasks.len() >= self.max_connections => self.refuse(&socket),
                         Some(Ok(socket)) => {
                             let session = Arc::new(self.open(socket.info()));
                             open.tasks.spawn(connection(session, socket, transport, handler.clone()));
@@ -124,6 +130,12 @@ impl Listener {
             }
         }
         .boxed()
+    }
+
+    fn refuse(&self, socket: &Socket) {
+        self.refused_connections.inc();
+        let (listener, remote) = (self.name.0, socket.info().remote_addr);
+        tracing::debug!(listener, ?remote, "closing a connection at the connection limit");
     }
 
     async fn accept_failed(&self, error: io::Error) {

@@ -6,7 +6,7 @@ use tidemill_runtime::{
     net::{ConnectionInfo, Socket, tls::Protocol},
 };
 use tidemill_types::{ErrorCode, user::Quotas};
-use tokio::{task::JoinHandle, time::Instant};
+use tokio::{io::AsyncReadExt, task::JoinHandle, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{expiry::GRACE, *};
@@ -83,7 +83,7 @@ impl Server {
         Self { context, clients, accepted, task }
     }
 
-    /// Returns `None` if the connection has to wait. The clock is paused, so the timeout passes only once all tasks are idle.
+    /// Returns `None` if no connection is served. The clock is paused, so the timeout passes only once all tasks are idle.
     async fn next(&mut self) -> Option<(Arc<Session>, CancellationToken)> {
         tokio::time::timeout(Duration::from_secs(60), self.accepted.next()).await.ok().flatten()
     }
@@ -99,13 +99,17 @@ async fn is_cancelled_soon(token: &CancellationToken) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_connection_beyond_the_limit_waits_until_another_ends() {
+async fn a_connection_beyond_the_limit_is_closed_at_once() {
     let mut server = Server::start(OnAbort::Close);
     let (_, first) = server.connect().await.unwrap();
     assert!(server.connect().await.is_some());
-    assert!(server.connect().await.is_none());
+    let (mut client, socket) = tokio::io::duplex(1);
+    server.clients.unbounded_send(Ok(Socket::Simulated(Box::new(socket)))).unwrap();
+    assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+    assert_eq!(server.context.listener_metrics.refused_connections("test").get(), 1);
     first.cancel();
-    assert!(server.next().await.is_some());
+    assert!(server.next().await.is_none());
+    assert!(server.connect().await.is_some());
 }
 
 #[tokio::test(start_paused = true)]

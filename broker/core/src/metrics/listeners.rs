@@ -9,6 +9,7 @@ type ByOperation = Family<[(&'static str, String); 2], Counter>;
 #[derive(Clone, Default)]
 pub(crate) struct ListenerMetrics {
     connections: Family<[(&'static str, &'static str); 1], Gauge>,
+    refused_connections: Family<[(&'static str, &'static str); 1], Counter>,
     requests: ByOperation,
     failures: ByOperation,
 }
@@ -18,6 +19,11 @@ impl ListenerMetrics {
         let own = Self::default();
         metrics.register("broker", &[("member", member)], |r| {
             r.register("listener_connections", "Open connections", own.connections.clone());
+            r.register(
+                "listener_refused_connections",
+                "Connections that were closed at a limit",
+                own.refused_connections.clone(),
+            );
             r.register("listener_requests", "Requests by operation", own.requests.clone());
             r.register("listener_failures", "Requests that failed as a whole", own.failures.clone());
         });
@@ -26,6 +32,10 @@ impl ListenerMetrics {
 
     pub(crate) fn connections(&self, listener: &'static str) -> Gauge {
         self.connections.get_or_create(&[("listener", listener)]).clone()
+    }
+
+    pub(crate) fn refused_connections(&self, listener: &'static str) -> Counter {
+        self.refused_connections.get_or_create(&[("listener", listener)]).clone()
     }
 
     /// The counters of an operation's requests and of its failures.
@@ -46,12 +56,13 @@ mod tests {
         let metrics = Metrics::new();
         let own = ListenerMetrics::register(&metrics, "broker-0");
         own.connections("test").inc();
+        own.refused_connections("test").inc();
         own.operation("test", "Write").0.inc();
         let page = include_str!("../../../../docs/ops/broker.md");
         let text = metrics.encode();
         let types = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_whitespace().next());
         let names: Vec<&str> = types.filter(|name| name.contains("_listener_")).collect();
-        assert_eq!(names.len(), 3, "{text}");
+        assert_eq!(names.len(), 4, "{text}");
         for name in names {
             assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/ops/broker.md");
         }

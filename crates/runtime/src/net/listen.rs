@@ -8,13 +8,19 @@ use std::{
 };
 
 use futures::Stream;
+use prometheus_client::metrics::counter::Counter;
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::{
-    Socket, loopback,
+    Socket,
+    file_share::FileShare,
+    loopback,
     tls::{Acceptor, Handshakes, Protocol, ServerTls},
 };
-use crate::world::{self, Bound};
+use crate::{
+    open_files,
+    world::{self, Bound},
+};
 
 /// Connections that may wait to be accepted on an unspecified address.
 const BACKLOG: u32 = 1_024;
@@ -53,6 +59,7 @@ pub struct Listener {
     addr: SocketAddr,
     inner: Inner,
     acceptor: Option<Acceptor>,
+    share: FileShare,
 }
 
 enum Inner {
@@ -67,6 +74,10 @@ impl std::fmt::Debug for Listener {
 }
 
 impl Listener {
+    fn new(addr: SocketAddr, inner: Inner) -> Self {
+        Self { addr, inner, acceptor: None, share: FileShare::of(Protocol::Internal) }
+    }
+
     /// Where it listens.
     #[must_use]
     pub fn local_addr(&self) -> SocketAddr {
@@ -76,17 +87,19 @@ impl Listener {
     /// Serves `protocol` with the certificates of the process. Without any, the listener stays in plain text.
     #[must_use]
     pub fn with_tls(self, protocol: Protocol) -> Self {
-        self.with_acceptor(ServerTls::of_process().and_then(|tls| tls.acceptor(protocol)))
+        let acceptor = ServerTls::of_process().and_then(|tls| tls.acceptor(protocol));
+        Self { share: FileShare::of(protocol), ..self }.with_acceptor(acceptor)
     }
 
     pub(super) fn with_acceptor(self, acceptor: Option<Acceptor>) -> Self {
         Self { acceptor, ..self }
     }
 
-    /// The connections that come in, with TCP_NODELAY and after their handshake.
+    /// The connections that come in, with TCP_NODELAY and after their handshake. Near the process's limit on open files, new
+    /// ones are closed at once instead.
     #[must_use]
     pub fn incoming(self) -> Incoming {
-        Incoming { inner: self.inner, handshakes: self.acceptor.map(Handshakes::new) }
+        Incoming { inner: self.inner, handshakes: self.acceptor.map(Handshakes::new), share: self.share }
     }
 }
 
@@ -94,6 +107,16 @@ impl Listener {
 pub struct Incoming {
     inner: Inner,
     handshakes: Option<Handshakes>,
+    share: FileShare,
+}
+
+impl Incoming {
+    /// Counts the connections that are closed for lack of file descriptors in `refused`.
+    #[must_use]
+    pub fn counting_refusals(mut self, refused: Counter) -> Self {
+        self.share.refused = refused;
+        self
+    }
 }
 
 impl std::fmt::Debug for Incoming {
@@ -106,13 +129,16 @@ impl Stream for Incoming {
     type Item = io::Result<Socket>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let Self { inner, handshakes } = &mut *self;
+        let Self { inner, handshakes, share } = &mut *self;
         match inner {
             Inner::Kernel(listener) => loop {
                 if let Some(Poll::Ready(socket)) = handshakes.as_mut().map(|all| all.poll_ready(cx)) {
                     return Poll::Ready(Some(Ok(socket)));
                 }
                 let (stream, remote) = ready!(listener.poll_accept(cx))?;
+                if !share.admits(&stream, open_files::limit()) {
+                    continue;
+                }
                 // Small answers must not wait for more of them; a socket that refuses the option is only slower.
                 if let Err(error) = stream.set_nodelay(true) {
                     tracing::debug!(%error, "cannot set TCP_NODELAY");
@@ -135,14 +161,11 @@ impl Stream for Incoming {
 /// [`BindError`] with the reason in words.
 pub async fn bind(what: &str, addr: SocketAddr) -> Result<Listener, BindError> {
     let bound = match world::current().map(|w| w.bind(addr)) {
-        Some(binding) => {
-            binding.await.map(|b| Listener { addr: b.addr, inner: Inner::Simulated(b), acceptor: None })
-        }
-        None => bind_tcp(addr).await.inspect(|(l, _)| loopback::unpace(l, addr)).map(|(l, addr)| Listener {
-            addr,
-            inner: Inner::Kernel(l),
-            acceptor: None,
-        }),
+        Some(binding) => binding.await.map(|b| Listener::new(b.addr, Inner::Simulated(b))),
+        None => bind_tcp(addr)
+            .await
+            .inspect(|(l, _)| loopback::unpace(l, addr))
+            .map(|(l, addr)| Listener::new(addr, Inner::Kernel(l))),
     };
     bound.map_err(|e| BindError::other(what, addr, &e))
 }

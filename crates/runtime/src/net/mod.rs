@@ -7,6 +7,8 @@ mod admission;
 pub mod bulk;
 mod dial;
 #[cfg(feature = "server")]
+mod file_share;
+#[cfg(feature = "server")]
 mod listen;
 mod loopback;
 #[cfg(feature = "server")]
