@@ -15,7 +15,7 @@ use axum::{
     extract::{ConnectInfo, Path, Request, State},
     http::{
         Method, StatusCode,
-        header::{CONTENT_TYPE, WWW_AUTHENTICATE},
+        header::{CONNECTION, CONTENT_TYPE, WWW_AUTHENTICATE},
     },
     response::{IntoResponse, Response},
 };
@@ -115,7 +115,11 @@ pub(crate) async fn serve(
     Path(operation): Path<String>,
     request: Request,
 ) -> Response {
-    let (status, body) = match Box::pin(dispatch(&console, &operation, request)).await {
+    let result = Box::pin(dispatch(&console, &operation, request)).await;
+    // A renewed certificate can only be presented on a new connection.
+    let has_expired = result.as_ref().is_err_and(|e| e.code() == ErrorCode::AuthenticationExpired);
+    let close = has_expired.then_some([(CONNECTION, "close")]);
+    let (status, body) = match result {
         Ok(text) => (StatusCode::OK, text),
         Err(e) => (
             status_of(e.code()),
@@ -123,7 +127,7 @@ pub(crate) async fn serve(
         ),
     };
     let challenge = (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, "Bearer")]);
-    (status, challenge, [(CONTENT_TYPE, "application/json")], body).into_response()
+    (status, challenge, close, [(CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 async fn dispatch(console: &Console, operation: &str, request: Request) -> Result<String, RequestError> {

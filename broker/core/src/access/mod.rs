@@ -36,7 +36,7 @@ pub use self::{
     scram::ScramExchange,
     signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
 };
-pub(crate) use self::{binding::BINDING_BYTES, producers::KnownProducers};
+pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
 pub(crate) use self::{
     quota::{ConnectionPermit, Quota},
     read_turn::ReadTurn,

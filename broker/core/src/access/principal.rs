@@ -18,7 +18,7 @@ use crate::error::RequestError;
 /// The name of the broker itself.
 pub(super) const SYSTEM: &str = "system:internal";
 /// The wall clock is read again after this long, because it can be set while a timer runs.
-const CLOCK_CHECK: Duration = Duration::from_secs(60);
+pub(crate) const CLOCK_CHECK: Duration = Duration::from_secs(60);
 
 /// Who sent a request. Only [`super::Access`] creates one that is allowed anything.
 #[derive(Clone, Default)]
@@ -131,6 +131,14 @@ impl Principal {
     #[must_use]
     pub fn is_user(&self) -> bool {
         matches!(self.0, Kind::User(_))
+    }
+
+    /// When its client certificate expires, if that is how it authenticated.
+    pub(crate) fn certificate_expiry(&self) -> Option<SystemTime> {
+        match &self.0 {
+            Kind::User(caller) if caller.method == Method::Certificate => caller.expires,
+            _ => None,
+        }
     }
 
     /// Its name, which another broker passes to [`super::Access::forwarded`].

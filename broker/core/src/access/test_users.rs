@@ -20,7 +20,8 @@ pub(crate) async fn expired_user() -> Principal {
     authenticate(Method::Oidc, Quotas::default(), Some(SystemTime::UNIX_EPOCH)).await
 }
 
-async fn authenticate(method: Method, quotas: Quotas, expires: Option<SystemTime>) -> Principal {
+/// A user named `app` whose credentials expire at `expires`.
+pub(crate) async fn authenticate(method: Method, quotas: Quotas, expires: Option<SystemTime>) -> Principal {
     let record = UserRecord {
         name: UserName::new("app").unwrap(),
         version: 1,

@@ -171,7 +171,12 @@ async fn connection(session: Arc<Session>, socket: Socket, transport: Transport,
         return tracing::debug!(listener, ?remote, %error, "closing a connection");
     }
     let socket = Restricted::new(socket, transport.unauthenticated_bytes, &session.admission);
-    session.disconnect.run_until_cancelled(handler(session.clone(), socket)).await;
+    let expiry = session.drain_when_certificate_expires().then(|()| std::future::pending::<()>());
+    tokio::select! {
+        biased;
+        _ = session.disconnect.run_until_cancelled(handler(session.clone(), socket)) => {}
+        () = expiry => {}
+    }
 }
 
 /// The tasks of the open connections.

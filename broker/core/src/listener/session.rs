@@ -1,6 +1,6 @@
 //! What the requests of one connection share.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::SystemTime};
 
 use parking_lot::Mutex;
 use tidemill_runtime::net::{Admission, ConnectionInfo};
@@ -23,6 +23,8 @@ pub struct Session {
     open: Option<Principal>,
     /// The latest login under [`Authentication::PerConnection`].
     pub(super) login: watch::Sender<Principal>,
+    /// When the connection's client certificate expires, once a request has authenticated with it.
+    pub(super) certificate_expiry: watch::Sender<Option<SystemTime>>,
     /// The users whose quotas the connection counts against, by name.
     users: Mutex<HashMap<String, (Principal, ConnectionPermit)>>,
     /// Lifts the bounds on a connection that has not authenticated.
@@ -50,6 +52,7 @@ impl Session {
         Self {
             memory: Arc::new(SessionMemory::new(listener.slot.clone(), owner)),
             login: watch::Sender::new(open.clone().unwrap_or_default()),
+            certificate_expiry: watch::Sender::new(None),
             users: Mutex::default(),
             window: Window::default(),
             listener,
@@ -140,6 +143,9 @@ impl Session {
                 self.login.send_replace(principal.clone());
             }
             Authentication::PerRequest { recount_after_expiry } => {
+                if let Some(at) = principal.certificate_expiry() {
+                    self.certificate_expiry.send_if_modified(|expiry| expiry.replace(at).is_none());
+                }
                 let mut users = self.users.lock();
                 let is_counted = users
                     .get(principal.name())

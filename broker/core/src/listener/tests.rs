@@ -1,4 +1,7 @@
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
 
 use futures::{FutureExt, StreamExt, channel::mpsc};
 use tidemill_runtime::{
@@ -14,7 +17,7 @@ use crate::{
     access::{
         Access, ListenerName, Method, Principal,
         metrics::AccessMetrics,
-        test_users::{expired_user, user},
+        test_users::{authenticate, expired_user, user},
     },
     broker::BrokerSlot,
     config::BrokerConfig,
@@ -142,6 +145,28 @@ async fn the_core_can_close_the_connection_of_a_request() {
     let admitted = session.request(Operation::OTHER).admit(0, Deadline::NONE).await.unwrap();
     admitted.ctx.disconnect.unwrap().cancel();
     assert!(is_cancelled_soon(&end).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_is_drained_once_the_certificate_that_it_uses_has_expired() {
+    let mut server = Server::start(OnAbort::Close);
+    let (past, future) = (SystemTime::UNIX_EPOCH, SystemTime::now() + Duration::from_secs(3_600));
+    let (session, _) = server.connect().await.unwrap();
+    assert_eq!(
+        log_in(&session, &authenticate(Method::Certificate, Quotas::default(), Some(future)).await),
+        Ok(())
+    );
+    assert!(!is_cancelled_soon(session.draining()).await);
+
+    let (session, end) = server.connect().await.unwrap();
+    assert_eq!(log_in(&session, &expired_user().await), Ok(()));
+    assert!(!is_cancelled_soon(session.draining()).await, "a token can be replaced on the same connection");
+    assert_eq!(
+        log_in(&session, &authenticate(Method::Certificate, Quotas::default(), Some(past)).await),
+        Ok(())
+    );
+    assert!(is_cancelled_soon(session.draining()).await);
+    assert!(!is_cancelled_soon(&end).await, "the responses that are owed are still sent");
 }
 
 #[tokio::test]

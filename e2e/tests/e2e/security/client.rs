@@ -167,6 +167,34 @@ async fn a_token_file_rotates_without_a_failed_request() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_client_continues_with_its_renewed_certificate() -> Result<()> {
+    let secure = SecureCluster::small(1, &[])?;
+    let admin = administrator(&secure).await?;
+    let identities = vec![Identity::Certificate { common_name: "app".to_owned() }.into()];
+    let grants = GRANTS.map(str::to_owned).to_vec();
+    secure.apply_user(v1::User { name: "app".to_owned(), identities, grants, ..Default::default() }).await?;
+
+    let (certificate, key) = (secure.cluster.root().join("app.crt"), secure.cluster.root().join("app.key"));
+    let issue = |expires: SystemTime| -> Result<()> {
+        let issued = secure.authority()?.issue_client("app", expires)?;
+        replace(&key, &issued.key.0)?;
+        replace(&certificate, &issued.certificate)
+    };
+    let expires = SystemTime::now() + Duration::from_secs(4);
+    issue(expires)?;
+    let files = Some((Pem::File(certificate.clone()), Pem::File(key.clone())));
+    let client =
+        connect(&secure, Security::default().tls(ClientTls { certificate: files, ..secure.tls() })).await?;
+    issue(expires + LIMIT)?;
+    let mut traffic = Traffic::start(&client).await?;
+    while SystemTime::now() < expires {
+        traffic.flows().await?;
+    }
+    traffic.flows().await?;
+    traffic.finish(&admin).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_user_stops_its_producer_and_its_group_member() -> Result<()> {
     let secure = SecureCluster::small(1, &[])?;
     let admin = administrator(&secure).await?;
