@@ -63,7 +63,7 @@ mod users;
 
 pub use access::{
     Access, Credentials, ListenerName, Method, Patience, Pause, Principal, Profile, RequestContext,
-    ScramExchange,
+    ScramExchange, Work,
 };
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
 pub use admin::Admin;

@@ -4,7 +4,7 @@ use std::iter::FusedIterator;
 
 use bytes::Bytes;
 
-use crate::{BatchError, BatchHeader, Limits, Records, check, records};
+use crate::{BatchError, BatchHeader, Compression, Limits, Records, check, records};
 
 /// One batch of a payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,17 +25,23 @@ impl Batch {
     }
 
     /// Like [`Self::check`], but first fills in a max timestamp of -1 from the records. Some Kafka clients, such as Sarama up
-    /// to 1.45.0, leave it unset, and searches by time rely on it. Only such a batch is opened and copied.
+    /// to 1.45.0, leave it unset, and searches by time rely on it. Only such a batch is opened and copied, and adds to `inflated`
+    /// as in [`Self::records_counted`].
     ///
     /// # Errors
     /// As [`crate::check()`] and [`crate::records()`].
-    pub fn complete_and_check(&mut self, limits: &Limits) -> Result<BatchHeader, BatchError> {
+    pub fn complete_and_check(
+        &mut self,
+        limits: &Limits,
+        inflated: &mut usize,
+    ) -> Result<BatchHeader, BatchError> {
         if self.header.max_timestamp == -1 && self.header.base_timestamp >= 0 {
             // The original CRC is verified before a new one is computed.
             crate::check::intact(&self.bytes, limits)?;
             let base = self.header.base_timestamp;
-            let max =
-                self.records(limits)?.try_fold(base, |max, record| record.map(|r| max.max(r.timestamp)))?;
+            let max = self
+                .records_counted(limits, inflated)?
+                .try_fold(base, |max, record| record.map(|r| max.max(r.timestamp)))?;
             let mut bytes = self.bytes.to_vec();
             if let Some(head) = bytes.first_chunk_mut() {
                 BatchHeader { max_timestamp: max, ..self.header }.write(head);
@@ -52,6 +58,19 @@ impl Batch {
     /// As [`crate::records()`].
     pub fn records(&self, limits: &Limits) -> Result<Records, BatchError> {
         records(&self.bytes, limits)
+    }
+
+    /// As [`Self::records`], and adds the bytes that it decompresses to `inflated`. A failure counts with the limit, which it
+    /// may have reached.
+    ///
+    /// # Errors
+    /// As [`crate::records()`].
+    pub fn records_counted(&self, limits: &Limits, inflated: &mut usize) -> Result<Records, BatchError> {
+        let opened = self.records(limits);
+        if self.header.attributes.compression()? != Compression::None {
+            *inflated += opened.as_ref().map_or(limits.inflated, Records::inflated_bytes);
+        }
+        opened
     }
 }
 

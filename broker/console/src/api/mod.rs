@@ -67,6 +67,8 @@ struct Call<'a> {
     broker: &'a Arc<Broker>,
     ctx: RequestContext,
     parameters: HashMap<String, String>,
+    /// How many bytes of records the user's quota allows it to read.
+    allowance: usize,
 }
 
 impl Call<'_> {
@@ -171,7 +173,8 @@ async fn respond(
     };
     meter.charge_body(form.len());
     let parameters = form_urlencoded::parse(&form).into_owned().collect();
-    let call = Call { console, broker: console.slot.get()?, ctx, parameters };
+    let allowance = usize::try_from(meter.record_allowance().unwrap_or(0)).unwrap_or(usize::MAX);
+    let call = Call { console, broker: console.slot.get()?, ctx, parameters, allowance };
     let text = run(&call, is_action, operation).await?.to_string();
     meter.charge_response(text.len());
     Ok(text)

@@ -3,6 +3,7 @@
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tidemill_broker_core::{
+    Work,
     api::{QueueInfo, QueueStats, ReceivedMessage},
     names::group_name,
 };
@@ -65,6 +66,8 @@ pub(super) async fn peek(call: &Call<'_>) -> Reply {
         row
     };
     let messages = call.broker.queues().peek_messages(&call.ctx, call.text("name"), PEEKED).await?;
+    // The response has only the start of each body.
+    call.ctx.principal().charge_work(Work::Read(messages.iter().map(|m| m.body.len()).sum()));
     Ok(json!({ "rows": messages.iter().map(row).collect::<Vec<_>>() }))
 }
 

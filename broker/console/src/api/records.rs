@@ -22,7 +22,7 @@ const MAX_PARTITIONS: u32 = 256;
 const READ_PARTITIONS: usize = 16;
 /// Records in one response.
 const MAX_RECORDS: usize = 64;
-/// Bytes that one request scans, over all partitions. A single larger batch is still read.
+/// Bytes that one request scans, over all partitions, unless the user's quota allows less. A single larger batch is still read.
 const MAX_SCANNED: usize = 8 << 20;
 /// One read, in bytes.
 const READ_BYTES: u32 = 256 << 10;
@@ -138,12 +138,14 @@ pub(super) async fn browse(call: &Call<'_>) -> Reply {
     let (mut rows, mut scanned, mut at_end) = (Vec::new(), 0, unread.len() <= READ_PARTITIONS);
     let shares = unread.len().min(READ_PARTITIONS);
     for Span { partition, next, .. } in unread.into_iter().take(shares) {
-        let (mut records_left, mut bytes_left) = (MAX_RECORDS / shares, MAX_SCANNED / shares);
+        let (mut records_left, mut bytes_left) =
+            (MAX_RECORDS / shares, MAX_SCANNED.min(call.allowance) / shares);
+        let read_bytes = u32::try_from(bytes_left).unwrap_or(READ_BYTES).clamp(1, READ_BYTES);
         loop {
             let read = call
                 .broker
                 .reads()
-                .browse_records(&call.ctx, call.text("name"), *partition, *next, READ_BYTES)
+                .browse_records(&call.ctx, call.text("name"), *partition, *next, read_bytes)
                 .await?;
             let before = std::mem::replace(next, read.next_offset.max(*next));
             bytes_left = bytes_left.saturating_sub(RECORD_OVERHEAD << 10);

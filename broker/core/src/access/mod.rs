@@ -23,6 +23,7 @@ mod scram;
 mod signature;
 #[cfg(test)]
 pub(crate) mod test_users;
+mod work;
 
 pub(crate) use self::authorize::{
     PUBLISH_TRANSACTIONS, Permission, Resource, authorize, authorize_or_manage, authorize_producer, deny,
@@ -35,6 +36,7 @@ pub use self::{
     principal::{Method, Principal, Profile},
     scram::ScramExchange,
     signature::{PendingSignature, SignatureError, SignatureFault, SignedHead},
+    work::Work,
 };
 pub(crate) use self::{binding::BINDING_BYTES, principal::CLOCK_CHECK, producers::KnownProducers};
 pub(crate) use self::{

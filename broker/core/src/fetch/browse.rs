@@ -4,9 +4,9 @@ use futures::future::BoxFuture;
 use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, Offset};
 
-use super::Reads;
+use super::{Reads, records};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FetchPartition, FetchRequest, FetchedPartition},
     error::RequestError,
     limits,
@@ -33,7 +33,8 @@ impl Reads {
         })
     }
 
-    /// Reads committed, decoded records from `offset` on, without waiting for new ones.
+    /// Reads committed, decoded records from `offset` on, without waiting for new ones. They count against the caller's
+    /// quota of bytes out, because a tool shows only a part of them.
     ///
     /// # Errors
     /// As [`Self::fetch`] reports them for a partition, or the owner cannot be reached.
@@ -71,6 +72,8 @@ impl Reads {
                 .into_iter()
                 .next()
                 .ok_or_else(|| RequestError::internal("read records", "the response is empty"))?;
+            let bytes = found.records.iter().map(|(_, record)| records::size(record)).sum();
+            ctx.principal.charge_work(Work::Read(bytes));
             found.error.take().map_or(Ok(found), Err)
         })
     }

@@ -5,7 +5,7 @@ use tidemill_partition_log::OffsetSpec;
 
 use super::Reads;
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FoundOffset, OffsetQuery},
     error::RequestError,
     limits,
@@ -26,6 +26,8 @@ impl Reads {
     ) -> BoxFuture<'a, Result<Vec<Result<FoundOffset, RequestError>>, RequestError>> {
         Box::pin(async move {
             RequestError::check_count("partitions", queries.len(), 1, limits::MAX_LIST_OFFSETS)?;
+            let searches = queries.iter().filter(|q| matches!(q.spec, OffsetSpec::Timestamp(_))).count();
+            ctx.principal.charge_work(Work::Lookups(searches));
             let found =
                 stream::iter(queries).map(|q| self.find_offset(ctx, q)).buffered(CONCURRENCY).collect();
             ctx.deadline.bound(found).await.map_err(|_| RequestError::deadline())

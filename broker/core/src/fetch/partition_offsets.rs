@@ -8,7 +8,7 @@ use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
 
 use super::Reads;
 use crate::{
-    access::RequestContext,
+    access::{RequestContext, Work},
     api::{FoundOffset, Isolation, OffsetQuery},
     error::RequestError,
     peers::Forwarded,
@@ -45,6 +45,9 @@ impl Reads {
         queries: &[(PartitionId, OffsetSpec)],
         isolation: Isolation,
     ) -> Vec<Result<Offset, RequestError>> {
+        let searches = queries.iter().filter(|(_, spec)| matches!(spec, OffsetSpec::Timestamp(_))).count();
+        ctx.principal.charge_work(Work::Lookups(searches));
+        ctx.principal.charge_work(Work::Items(queries.len()));
         // The caller has authorized the partitions.
         let ctx = &ctx.elevated().with_deadline(ctx.deadline.at_most(OWNER_TIMEOUT));
         let mut found = self.ask_owners(ctx, queries, isolation).await;

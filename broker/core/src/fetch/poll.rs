@@ -11,7 +11,7 @@ use tidemill_record::Limits;
 
 use super::{Reads, items::Item, read, records, room::Room};
 use crate::{
-    access::{Patience, ReadTurn, RequestContext},
+    access::{Patience, ReadTurn, RequestContext, Work},
     api::{FetchRequest, FetchResponse, FetchedPartition},
     deadline::Deadline,
     error::RequestError,
@@ -83,7 +83,8 @@ impl Reads {
             let done = tidemill_runtime::work::blocking(work).await;
             let (decoded, mut room) =
                 done.map_err(|e| RequestError::internal("decode records", &e.to_string()))?;
-            if let Some((partitions, bytes)) = decoded {
+            if let Some(records::Decoded { partitions, bytes, surplus }) = decoded {
+                ctx.principal.charge_work(Work::Read(surplus));
                 // Twice, because a front copies the records into its response.
                 self.memory.responses().budget.try_resize(&mut room.charge, room.used + 2 * bytes);
                 break (partitions, room);

@@ -26,18 +26,36 @@ struct Taken {
     bytes: usize,
     max_bytes: usize,
     inflate_limit: usize,
+    /// Bytes that were decompressed. A batch that fails counts with the limit, which it may have reached.
+    inflated: usize,
     full: bool,
 }
 
-/// Decodes about `max_bytes` of records, beginning with item number `start`, and returns them with their size. The first record
-/// is included whatever its size. Returns `None` if a batch may need a higher `inflate_limit`.
+/// The records of a response.
+pub(super) struct Decoded {
+    pub(super) partitions: Vec<FetchedPartition>,
+    /// The size of the records.
+    pub(super) bytes: usize,
+    /// How many more bytes were decompressed to get them.
+    pub(super) surplus: usize,
+}
+
+/// The size of a record that counts against the limit of a response.
+pub(super) fn size(record: &Record) -> usize {
+    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers: usize = record.headers.iter().map(|h| OVERHEAD + h.key.len() + len(&h.value)).sum();
+    OVERHEAD + len(&record.key) + len(&record.value) + headers
+}
+
+/// Decodes about `max_bytes` of records, beginning with item number `start`. The first record is included whatever its size.
+/// Returns `None` if a batch may need a higher `inflate_limit`.
 pub(super) fn decode(
     mut items: Vec<Item>,
     start: usize,
     max_bytes: usize,
     inflate_limit: usize,
-) -> Option<(Vec<FetchedPartition>, usize)> {
-    let mut taken = Taken { bytes: 0, max_bytes, inflate_limit, full: false };
+) -> Option<Decoded> {
+    let mut taken = Taken { bytes: 0, max_bytes, inflate_limit, inflated: 0, full: false };
     let mut partitions = Vec::with_capacity(items.len());
     items.rotate_left(start);
     for item in items {
@@ -52,7 +70,7 @@ pub(super) fn decode(
         partitions.push(p);
     }
     partitions.rotate_right(start);
-    Some((partitions, taken.bytes))
+    Some(Decoded { partitions, bytes: taken.bytes, surplus: taken.inflated.saturating_sub(taken.bytes) })
 }
 
 /// Replaces the batches by their records, starting at `from`. Fails if the first batch cannot be decoded.
@@ -82,29 +100,28 @@ fn unpack(p: &mut FetchedPartition, from: Offset, taken: &mut Taken) -> Result<(
 
 /// Appends the batch's records from `p.next_offset` on, and advances that offset.
 fn unpack_batch(p: &mut FetchedPartition, stored: &StoredBatch, taken: &mut Taken) -> Result<(), BatchError> {
-    let all = records(
-        &stored.bytes,
-        &Limits { batch: usize::MAX, inflated: taken.inflate_limit, ..Limits::DEFAULT },
-    )?;
+    let limits = Limits { batch: usize::MAX, inflated: taken.inflate_limit, ..Limits::DEFAULT };
+    let all = records(&stored.bytes, &limits).inspect_err(|_| taken.inflated += limits.inflated)?;
     if all.header().attributes.is_control() {
         return Ok(());
     }
     let compressed = all.header().attributes.compression()? != Compression::None;
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    if compressed {
+        taken.inflated += all.inflated_bytes();
+    }
     for record in all {
         let record = record?;
         let offset = Offset(stored.base_offset.0 + i64::from(record.offset_delta));
         if offset < p.next_offset {
             continue;
         }
-        let headers: usize = record.headers.iter().map(|h| OVERHEAD + h.key.len() + len(&h.value)).sum();
-        let size = OVERHEAD + len(&record.key) + len(&record.value) + headers;
+        let mut record = Record::from(record);
+        let size = size(&record);
         if taken.bytes > 0 && taken.bytes + size > taken.max_bytes {
             taken.full = true;
             return Ok(());
         }
         taken.bytes += size;
-        let mut record = Record::from(record);
         if compressed {
             detach(&mut record);
         }
@@ -194,7 +211,17 @@ mod tests {
         assert_eq!((offsets(&first), offsets(&second), second.next_offset.0), (vec![0], vec![], 0));
     }
 
+    #[test]
+    fn a_batch_counts_as_decompressed_even_if_one_small_record_is_returned() {
+        let large = "x".repeat(100_000);
+        for (compression, inflated_kb) in [(Compression::None, 0), (Compression::Zstd, 100)] {
+            let (mut p, mut taken) = (fetched(vec![batch(0, &[&large, "b"], compression)]), up_to(10_000));
+            unpack(&mut p, Offset(1), &mut taken).unwrap();
+            assert_eq!((taken.bytes, taken.inflated / 1_000), (OVERHEAD + 1, inflated_kb));
+        }
+    }
+
     fn up_to(max_bytes: usize) -> Taken {
-        Taken { bytes: 0, max_bytes, inflate_limit: USUAL_INFLATE_LIMIT, full: false }
+        Taken { bytes: 0, max_bytes, inflate_limit: USUAL_INFLATE_LIMIT, inflated: 0, full: false }
     }
 }

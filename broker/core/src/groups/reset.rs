@@ -173,12 +173,14 @@ impl Groups {
             return Ok(all);
         }
         let mut selected = BTreeSet::new();
-        for name in &r.topics {
+        // Repeated items would multiply the work without reaching the limit.
+        let indexes: BTreeSet<u32> = r.partitions.iter().copied().collect();
+        for name in BTreeSet::from_iter(&r.topics) {
             let topic = self.metadata.topic(name)?;
             if r.partitions.is_empty() {
                 selected.extend(topic.partitions());
             }
-            for index in &r.partitions {
+            for index in &indexes {
                 selected.insert(topic.partition(*index)?);
             }
             if selected.len() > MAX_GROUP_PARTITIONS {

@@ -10,13 +10,14 @@ use tidemill_types::{
 
 use super::Metadata;
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize},
+    access::{Permission, RequestContext, Resource, Work, authorize},
     error::RequestError,
 };
 
 impl Metadata {
     /// A linearizable read.
     pub(crate) async fn read(&self, ctx: &RequestContext, query: Query) -> Result<Answer, RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
         let read =
             ctx.deadline.bound(self.client.read(&query)).await.map_err(|_| RequestError::deadline())?;
         read.map(|(answer, _)| answer).map_err(|e| RequestError::quorum("read the metadata", &e))
@@ -34,6 +35,14 @@ impl Metadata {
         }
     }
 
+    /// The cluster's feature level as the quorum has it now.
+    pub(crate) async fn feature_level(&self, ctx: &RequestContext) -> Result<u32, RequestError> {
+        match self.read(ctx, Query::Cluster).await? {
+            Answer::Cluster(info) => Ok(info.feature_level),
+            _ => Err(RequestError::unexpected_response("read the feature level")),
+        }
+    }
+
     /// Proposes a command and leaves a rejection to the caller. `action` names it in errors.
     pub(crate) async fn try_propose(
         &self,
@@ -41,6 +50,7 @@ impl Metadata {
         action: &str,
         command: Command,
     ) -> Result<Result<Reply, Rejection>, RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
         let reply = ctx.deadline.bound(self.client.propose(command)).await;
         reply.map_err(|_| RequestError::deadline_unknown())?.map_err(|e| RequestError::quorum(action, &e))
     }
@@ -62,6 +72,7 @@ impl Metadata {
         action: &str,
         command: ControlAction,
     ) -> Result<ControlReply, RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
         let sent = self.client.control(ControlCommand { epoch: ctx.operator_epoch, action: command });
         let reply = ctx.deadline.bound(sent).await.map_err(|_| RequestError::deadline_unknown())?;
         reply.map_err(|e| RequestError::quorum(action, &e))?.map_err(|r| RequestError::rejected(action, &r))
@@ -92,6 +103,7 @@ impl Metadata {
         action: &str,
         query: ControlQuery,
     ) -> Result<(ControlAnswer, Revision), RequestError> {
+        ctx.principal.charge_work(Work::Lookups(1));
         let answer = ctx.deadline.bound(self.client.control_query(query)).await;
         answer.map_err(|_| RequestError::deadline())?.map_err(|e| RequestError::quorum(action, &e))
     }

@@ -7,12 +7,17 @@ use tidemill_types::ErrorCode;
 use crate::{error::RequestError, limits};
 
 /// Splits and checks a payload. With `keyed` the batches are opened as well, and every record must have a key: a compacted topic
-/// could do nothing with it.
+/// could do nothing with it. The bytes that this decompresses are added to `inflated`.
 ///
 /// # Errors
 /// `INVALID_ARGUMENT` without a batch or with too many, `INVALID_BATCH`, `MESSAGE_TOO_LARGE` and `KEY_REQUIRED` naming the
 /// batch.
-pub(super) fn split(payload: Bytes, max_batch: usize, keyed: bool) -> Result<Vec<Batch>, RequestError> {
+pub(super) fn split(
+    payload: Bytes,
+    max_batch: usize,
+    keyed: bool,
+    inflated: &mut usize,
+) -> Result<Vec<Batch>, RequestError> {
     if payload.is_empty() {
         return Err(RequestError::missing("batches", "one or more record batches"));
     }
@@ -37,17 +42,22 @@ pub(super) fn split(payload: Bytes, max_batch: usize, keyed: bool) -> Result<Vec
             ));
         }
         let mut batch = batch.map_err(|e| RequestError::batch(i, &e))?;
-        batch.complete_and_check(&limits).map_err(|e| RequestError::batch(i, &e))?;
+        batch.complete_and_check(&limits, inflated).map_err(|e| RequestError::batch(i, &e))?;
         if keyed {
-            check_keys(i, &batch, &limits)?;
+            check_keys(i, &batch, &limits, inflated)?;
         }
         out.push(batch);
     }
     Ok(out)
 }
 
-fn check_keys(index: usize, batch: &Batch, limits: &Limits) -> Result<(), RequestError> {
-    for record in batch.records(limits).map_err(|e| RequestError::batch(index, &e))? {
+fn check_keys(
+    index: usize,
+    batch: &Batch,
+    limits: &Limits,
+    inflated: &mut usize,
+) -> Result<(), RequestError> {
+    for record in batch.records_counted(limits, inflated).map_err(|e| RequestError::batch(index, &e))? {
         let record = record.map_err(|e| RequestError::batch(index, &e))?;
         if record.key.is_none() {
             return Err(no_key(&format!("batches[{index}].records[{}]", record.offset_delta)));
@@ -100,7 +110,7 @@ mod tests {
         let mut payload = batch(10);
         payload.unsplit(batch(20));
         let payload = payload.freeze();
-        let found = split(payload.clone(), 1 << 20, false).unwrap();
+        let found = split(payload.clone(), 1 << 20, false, &mut 0).unwrap();
         assert_eq!((found.len(), count(&found)), (2, 2));
         assert_eq!(found[0].bytes.as_ptr(), payload.as_ptr());
     }
@@ -112,15 +122,27 @@ mod tests {
             b.append(1, Some(b""), Some(b"an empty key is one"), &[]).unwrap();
             b.append(1, Some(b"k"), None, &[]).unwrap();
             let good = b.finish(codec, None).unwrap();
-            assert_eq!(split(good.clone(), 1 << 20, true).unwrap().len(), 1);
+            assert_eq!(split(good.clone(), 1 << 20, true, &mut 0).unwrap().len(), 1);
             b.append(1, Some(b"k"), None, &[]).unwrap();
             b.append(1, None, Some(b"v"), &[]).unwrap();
             let bad = b.finish(codec, None).unwrap();
-            assert_eq!(split(bad.clone(), 1 << 20, false).unwrap().len(), 1);
+            assert_eq!(split(bad.clone(), 1 << 20, false, &mut 0).unwrap().len(), 1);
             let both = Bytes::from([&good[..], &bad[..]].concat());
-            let e = split(both, 1 << 20, true).unwrap_err();
+            let e = split(both, 1 << 20, true, &mut 0).unwrap_err();
             assert_eq!(e.code(), ErrorCode::KeyRequired);
             assert_eq!(e.violation().unwrap().0, "batches[1].records[1].key");
+        }
+    }
+
+    #[test]
+    fn only_a_compressed_batch_that_is_opened_counts_as_decompressed() {
+        for (codec, keyed, inflated_kb) in
+            [(Compression::Zstd, true, 100), (Compression::Zstd, false, 0), (Compression::None, true, 0)]
+        {
+            let (mut b, mut inflated) = (BatchBuilder::new(Limits::DEFAULT), 0);
+            b.append(1, Some(b"k"), Some(&vec![7; 100_000]), &[]).unwrap();
+            split(b.finish(codec, None).unwrap(), 1 << 20, keyed, &mut inflated).unwrap();
+            assert_eq!(inflated / 1_000, inflated_kb);
         }
     }
 
@@ -134,11 +156,11 @@ mod tests {
             let complete = b.finish(codec, None).unwrap();
             let mut unset = complete.to_vec();
             unset[35..43].copy_from_slice(&(-1_i64).to_be_bytes());
-            let e = split(unset.clone().into(), 1 << 20, false).unwrap_err();
+            let e = split(unset.clone().into(), 1 << 20, false, &mut 0).unwrap_err();
             assert_eq!(e.code(), ErrorCode::InvalidBatch, "the CRC is wrong");
             let crc = crc_fast::crc32_iscsi(&unset[21..]);
             unset[17..21].copy_from_slice(&crc.to_be_bytes());
-            let found = split(unset.into(), 1 << 20, false).unwrap();
+            let found = split(unset.into(), 1 << 20, false, &mut 0).unwrap();
             assert_eq!((found[0].header.max_timestamp, &found[0].bytes), (9, &complete));
         }
     }
@@ -162,7 +184,7 @@ mod tests {
             (batch(3_000).freeze(), ErrorCode::MessageTooLarge, "batches[0]"),
             (vec![0; limits::MAX_PRODUCE_BYTES + 1].into(), ErrorCode::MessageTooLarge, "batches"),
         ] {
-            let e = split(payload, 2_048, false).unwrap_err();
+            let e = split(payload, 2_048, false, &mut 0).unwrap_err();
             assert_eq!(e.code(), code);
             assert_eq!(e.violation().unwrap().0, field);
         }

@@ -76,7 +76,7 @@ pub(super) async fn fetch(
             continue;
         };
         budget.try_resize(&mut charge, raw + 2 * used);
-        ctx.principal.charge_read(raw / 2);
+        ctx.principal.charge_read(used.max(raw / 2));
         return Ok(Fetched { chunks, charge: Arc::new(charge), failed });
     }
 }
