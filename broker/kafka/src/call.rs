@@ -1,6 +1,13 @@
 //! What a handler knows about a request besides its body.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 use tidemill_broker_core::{
     AuthMode, Broker, Deadline, RequestContext,
@@ -24,6 +31,8 @@ const TIMEOUT: Duration = Duration::from_secs(25);
 /// The range to which a request's own timeout is clamped, in ms.
 const MIN_TIMEOUT_MS: i32 = 5_000;
 const MAX_TIMEOUT_MS: i32 = 300_000;
+/// Refusals of one request that have a text. It takes a hundred times the bytes of an item in the request.
+const MAX_EXPLAINED: usize = 1_000;
 
 /// The configuration and the metrics of a listener.
 pub(crate) struct Settings {
@@ -46,6 +55,8 @@ pub(crate) struct Call {
     pub(crate) meter: Meter,
     /// The share sessions of its connection.
     pub(crate) share_sessions: Arc<Mutex<Sessions>>,
+    /// The refusals that have passed [`Self::abridge`].
+    pub(crate) refusals: AtomicUsize,
 }
 
 impl Call {
@@ -75,6 +86,12 @@ impl Call {
         let name = names::group(id)
             .map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".to_owned()))?;
         self.check(permission, ResourceKind::Group, name.as_str())
+    }
+
+    /// The refusal of one item, without its text if the request has had many already.
+    pub(crate) fn abridge(&self, refusal: Refusal) -> Refusal {
+        let is_explained = self.refusals.fetch_add(1, Ordering::Relaxed) < MAX_EXPLAINED;
+        if is_explained { refusal } else { Refusal(refusal.0, String::new()) }
     }
 
     /// Whether a response may mention a topic that the request did not name.

@@ -6,13 +6,13 @@
 use std::{
     future::ready,
     io::{self, IoSlice},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicUsize},
     time::Duration,
 };
 
 use bytes::Bytes;
 use tidemill_broker_core::{
-    Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError,
+    Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError, Work,
     listener::{Admitted, Operation, Session},
 };
 use tidemill_kafka_wire::{
@@ -190,6 +190,7 @@ impl Connection {
                 }
                 continue;
             }
+            let principal = meter.principal().clone();
             let call = Call {
                 broker: broker.clone(),
                 settings: self.settings.clone(),
@@ -197,6 +198,7 @@ impl Connection {
                 ctx,
                 meter,
                 share_sessions: Arc::clone(&share_sessions),
+                refusals: AtomicUsize::new(0),
             };
             if api == ApiKey::Produce {
                 if let Some(charge) = &mut charge {
@@ -204,9 +206,11 @@ impl Connection {
                 }
                 // Once they are submitted, the bytes are charged as unacknowledged writes instead.
                 place.send(dispatch::produce(call, &mut body).await.inspect_err(|_| request.fail())?);
+                principal.charge_work(Work::Items(body.elements()));
                 continue;
             }
             let pending = dispatch::other(call, &mut body).inspect_err(|_| request.fail())?;
+            principal.charge_work(Work::Items(body.elements()));
             place.send(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
                 if let Some(charge) = &mut charge {

@@ -7,6 +7,12 @@ pub const MAX_ELEMENTS: usize = 200_000;
 /// Maximum length of a string, in bytes. Versions without compact lengths cannot express more.
 pub(crate) const MAX_STRING: usize = 32_767;
 
+/// No topic or group has a longer name, in bytes.
+const MAX_NAME: usize = 249;
+/// A longer name counts once for each element of the array that follows it, up to this many bytes in one message. A handler
+/// copies a topic's name for each of its partitions.
+const MAX_REPEATED_BYTES: usize = 8 << 20;
+
 /// Why a frame is not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -19,6 +25,9 @@ pub enum DecodeError {
     /// See [`MAX_ELEMENTS`].
     #[error("the message has more than {MAX_ELEMENTS} array elements")]
     TooManyElements,
+    /// A name is too long for a topic or a group, and many array elements belong to it.
+    #[error("the message has too many array elements for a name of more than {MAX_NAME} bytes")]
+    LongName,
     /// A string is not UTF-8.
     #[error("a string is not valid UTF-8")]
     Utf8,
@@ -31,11 +40,20 @@ pub struct Reader {
     pub(crate) version: i16,
     pub(crate) flexible: bool,
     elements_left: usize,
+    /// The length of the latest string of the current structure, until an array follows it.
+    pub(crate) name_len: usize,
+    repeated_bytes: usize,
 }
 
 impl Reader {
     pub(crate) fn new(frame: Bytes, version: i16, flexible: bool) -> Self {
-        Self { rest: frame, version, flexible, elements_left: MAX_ELEMENTS }
+        Self { rest: frame, version, flexible, elements_left: MAX_ELEMENTS, name_len: 0, repeated_bytes: 0 }
+    }
+
+    /// The number of array elements that have been read.
+    #[must_use]
+    pub fn elements(&self) -> usize {
+        MAX_ELEMENTS - self.elements_left
     }
 
     pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
@@ -84,6 +102,13 @@ impl Reader {
             return Err(DecodeError::Truncated);
         }
         self.elements_left = self.elements_left.checked_sub(count).ok_or(DecodeError::TooManyElements)?;
+        let name_len = std::mem::take(&mut self.name_len);
+        if name_len > MAX_NAME {
+            self.repeated_bytes = self.repeated_bytes.saturating_add(count.saturating_mul(name_len));
+            if self.repeated_bytes > MAX_REPEATED_BYTES {
+                return Err(DecodeError::LongName);
+            }
+        }
         Ok(Some(count))
     }
 
@@ -92,6 +117,7 @@ impl Reader {
         &mut self,
         field: &mut dyn FnMut(usize, &mut Self) -> Result<(), DecodeError>,
     ) -> Result<(), DecodeError> {
+        self.name_len = 0;
         if !self.flexible {
             return Ok(());
         }

@@ -106,7 +106,9 @@ impl Wire for Uuid {
 
 impl Wire for Option<String> {
     fn read(r: &mut Reader) -> Result<Self, DecodeError> {
-        let Some(len) = r.length(true)? else { return Ok(None) };
+        let len = r.length(true)?;
+        r.name_len = len.unwrap_or(0);
+        let Some(len) = len else { return Ok(None) };
         if len > MAX_STRING {
             return Err(DecodeError::Length);
         }

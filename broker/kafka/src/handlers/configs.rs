@@ -119,28 +119,37 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
 
 /// Sets the keys of the request, and resets all others that Kafka has.
 pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
-    let resource = |r: ReplacedConfig| {
-        let reset =
-            if r.kind == GROUP { share_config::reset_all() } else { topic_config::reset_all().collect() };
-        let changes = reset.into_iter().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
-        let change = |(name, value): (String, Option<String>)| ConfigChange {
-            name,
-            operation: if value.is_some() { SET } else { DELETE },
-            value,
-        };
-        ConfigChanges { kind: r.kind, name: r.name, configs: changes.map(change).collect() }
+    let mut resources = Vec::new();
+    // One at a time, because the changes take far more memory than the resource in the request.
+    for replaced in request.resources {
+        resources.push(altered(&call, replacement(replaced), request.validate_only).await);
+    }
+    AlterConfigsResponse { throttle_ms: 0, resources }
+}
+
+fn replacement(r: ReplacedConfig) -> ConfigChanges {
+    let reset = if r.kind == GROUP { share_config::reset_all() } else { topic_config::reset_all().collect() };
+    let changes = reset.into_iter().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
+    let change = |(name, value): (String, Option<String>)| ConfigChange {
+        name,
+        operation: if value.is_some() { SET } else { DELETE },
+        value,
     };
-    let resources = request.resources.into_iter().map(resource).collect();
-    alter(call, IncrementalAlterConfigsRequest { resources, validate_only: request.validate_only }).await
+    ConfigChanges { kind: r.kind, name: r.name, configs: changes.map(change).collect() }
 }
 
 pub(crate) async fn alter(call: Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     for resource in request.resources {
-        let (error, message) = codes::outcome(alter_one(&call, &resource, request.validate_only).await);
-        resources.push(AlteredResource { error, message, kind: resource.kind, name: resource.name });
+        resources.push(altered(&call, resource, request.validate_only).await);
     }
     AlterConfigsResponse { throttle_ms: 0, resources }
+}
+
+async fn altered(call: &Call, resource: ConfigChanges, validate_only: bool) -> AlteredResource {
+    let result = alter_one(call, &resource, validate_only).await;
+    let (error, message) = codes::outcome(result.map_err(|refused| call.abridge(refused)));
+    AlteredResource { error, message, kind: resource.kind, name: resource.name }
 }
 
 async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -> Result<(), Refusal> {

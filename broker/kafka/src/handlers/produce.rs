@@ -35,7 +35,7 @@ fn refusal(e: &RequestError) -> Refusal {
 pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
     if let Some(id) = &request.transactional_id {
         if let Err(denied) = call.check(Permission::Write, ResourceKind::Transaction, id) {
-            let refused = |p: &ProducePartition| (p.index, Err(denied.clone()));
+            let refused = |p: &ProducePartition| (p.index, Err(call.abridge(denied.clone())));
             return request
                 .topics
                 .into_iter()
@@ -77,10 +77,8 @@ async fn submit_one(
     partition: ProducePartition,
 ) -> Result<PendingWrite, Refusal> {
     if !(-1..=1).contains(&acks) {
-        return Err(Refusal(
-            Code::INVALID_REQUIRED_ACKS,
-            format!("invalid acks {acks}: expected -1, 0 or 1"),
-        ));
+        let why = format!("invalid acks {acks}: expected -1, 0 or 1");
+        return Err(call.abridge(Refusal(Code::INVALID_REQUIRED_ACKS, why)));
     }
     let write = api::ProduceRequest {
         topic: topic.to_owned(),
@@ -91,7 +89,11 @@ async fn submit_one(
         // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
         expired_producer: api::ExpiredProducer::Resume,
     };
-    call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await.map_err(|e| refusal(&e))
+    call.broker
+        .writes()
+        .submit_produce(&call.ctx, write, flow(call))
+        .await
+        .map_err(|e| call.abridge(refusal(&e)))
 }
 
 /// Waits for the outcome of each write.

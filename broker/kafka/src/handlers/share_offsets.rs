@@ -107,7 +107,7 @@ pub(crate) async fn alter(
                 }
                 Err(refused) => Err(refused),
             };
-            let (error, message) = codes::outcome(listed);
+            let (error, message) = codes::outcome(listed.map_err(|refused| call.abridge(refused)));
             AlteredSharePartition { index, error, message }
         };
         let partitions = partitions.into_iter().map(partition).collect();

@@ -10,7 +10,11 @@ use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::ErrorCode;
 
 use super::transactions::transactional_id;
-use crate::{call::Call, codes, names};
+use crate::{
+    call::Call,
+    codes::{self, Refusal},
+    names,
+};
 
 /// Kafka's states of a transactional id. The last two never occur here.
 const STATES: [&str; 8] = [
@@ -163,12 +167,10 @@ pub(crate) async fn describe_producers(
                     producers: all.into_iter().map(producer).collect(),
                     ..Default::default()
                 },
-                Err(e) => ProducersOfPartition {
-                    index,
-                    error: codes::read(&e),
-                    message: Some(e.to_string()),
-                    producers: Vec::new(),
-                },
+                Err(e) => {
+                    let Refusal(error, why) = call.abridge(Refusal(codes::read(&e), e.to_string()));
+                    ProducersOfPartition { index, error, message: Some(why), producers: Vec::new() }
+                }
             };
         partitions.push((topic, described));
     }

@@ -89,6 +89,19 @@ fn counts_and_lengths_are_bounded() {
     assert_eq!(decode::<DescribeProducersRequest>(request(2)), Err(DecodeError::TooManyElements));
 }
 
+#[test]
+fn a_name_that_no_topic_can_have_is_limited_by_its_number_of_partitions() {
+    let elements = |name_len, partitions| {
+        let topic = TopicPartitions { name: "t".repeat(name_len), partitions: vec![0; partitions] };
+        let frame = body(&encode_request(0, 7, &DescribeProducersRequest { topics: vec![topic] }));
+        let (_, mut reader) = RequestHeader::decode(ApiKey::DescribeProducers, frame).unwrap();
+        DescribeProducersRequest::read(&mut reader).map(|_| reader.elements())
+    };
+    assert_eq!(elements(249, 100_000), Ok(100_001));
+    assert_eq!(elements(16_384, 512), Ok(513));
+    assert_eq!(elements(16_384, 513), Err(DecodeError::LongName));
+}
+
 fn join_request() -> impl Strategy<Value = JoinGroupRequest> {
     let protocol = (".{0,9}", prop::collection::vec(any::<u8>(), 0..300))
         .prop_map(|(name, metadata)| JoinProtocol { name, metadata: metadata.into() });
