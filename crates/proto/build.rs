@@ -75,12 +75,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Routes the unary stubs in `code` through `src/unary.rs`. Returns the new code and the number of stubs changed.
+/// Routes the unary stubs in `code` through `src/unary.rs`, and all server stubs through `src/inspect.rs`. Returns the new code
+/// and the number of unary stubs.
 fn erase_unary_calls(code: &str) -> (String, usize) {
     // Every stub has this line once, before its call.
     const CODEC: &str = "let codec = tonic_prost::ProstCodec::default();";
     const CLIENT: &str = "self.inner.unary(req, path, codec)";
     const SERVER: &str = "grpc.unary(method, req)";
+    const ANY_SERVER: &str = "tonic::server::Grpc::new(codec)";
     let mut stubs = code.split(CODEC);
     let (mut code, mut changed) = (stubs.next().unwrap_or_default().to_owned(), 0);
     for stub in stubs {
@@ -89,8 +91,12 @@ fn erase_unary_calls(code: &str) -> (String, usize) {
             changed += 1;
         } else if stub.contains(SERVER) {
             code += "let codec = crate::unary::ErasedCodec::serving(&method);";
+            code += "let codec = crate::inspect::Inspected::new(codec, req.extensions());";
             code += &stub.replace(SERVER, "grpc.unary(crate::unary::ErasedMethod::new(method), req)");
             changed += 1;
+        } else if stub.contains(ANY_SERVER) {
+            code += "let codec = crate::inspect::codec(req.extensions());";
+            code += stub;
         } else {
             code += CODEC;
             code += stub;

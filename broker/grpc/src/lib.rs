@@ -9,6 +9,7 @@ mod context;
 mod convert;
 mod error;
 mod handle;
+mod lists;
 mod peers;
 mod policy;
 mod request_body;

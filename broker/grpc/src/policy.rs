@@ -43,7 +43,8 @@ pub(crate) fn policy() -> Result<Policy, prost::DecodeError> {
     })
 }
 
-fn traffic(method: &str) -> Traffic {
+/// What a method such as `tidemill.v1.Producer/Produce` carries.
+pub(crate) fn traffic(method: &str) -> Traffic {
     let (streams, writes, reads) = match method.strip_prefix("tidemill.v1.").unwrap_or_default() {
         "Producer/Produce" | "Messages/Publish" | "Queues/Send" => (false, true, false),
         "Producer/ProduceStream" => (true, true, false),

@@ -1,5 +1,7 @@
 //! The gRPC server: services, health, reflection, transport settings.
 
+use std::sync::Arc;
+
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_broker_core::{FrontContext, Frontend, listener::Listener};
 use tidemill_proto::{
@@ -27,6 +29,7 @@ use crate::{
     authentication::Authenticated,
     charged,
     error::BrokerError,
+    lists::Shapes,
     policy,
     request_body::ChargedRequests,
     service::{
@@ -168,10 +171,12 @@ pub(crate) async fn start(
     let services =
         TypedErrors(slot.clone()).layer(MapResponseLayer::new(charged::attach).layer(router.prepare()));
     let policy = policy::policy().map_err(|e| BrokerError::Reflection(e.to_string()))?;
+    let shapes = Arc::new(Shapes::load().map_err(|e| BrokerError::Reflection(e.to_string()))?);
     let serve = Listener::new(policy, context).serve(socket, policy::TRANSPORT, move |session, socket| {
         let charged = ChargedRequests(services.clone(), slot.clone(), session.memory().clone());
         let draining = session.draining().clone();
-        net::serve_client(socket, Authenticated(charged, session), MAX_STREAMS, draining).boxed()
+        net::serve_client(socket, Authenticated(charged, session, shapes.clone()), MAX_STREAMS, draining)
+            .boxed()
     });
     let closed = server.closed.clone().drop_guard();
     tasks.spawn_until_stop("broker server", async move {

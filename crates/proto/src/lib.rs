@@ -3,7 +3,7 @@
 
 pub mod convert;
 pub mod direct;
-pub mod publish;
+pub mod inspect;
 mod unary;
 pub mod users;
 

@@ -22,7 +22,8 @@ use tower::{Service, ServiceExt};
 use self::expiring::Expiring;
 use crate::{
     context::{self, FORWARDED, PRINCIPAL},
-    throttle::{ThrottledRequest, ThrottledResponse},
+    lists::{Inspection, Shapes},
+    throttle::{ChargedBytes, ThrottledRequest, ThrottledResponse},
 };
 
 /// Health checks need no credentials.
@@ -35,7 +36,7 @@ type Render = fn(RequestError) -> Status;
 
 /// The wrapped services, for one connection.
 #[derive(Clone)]
-pub(crate) struct Authenticated<S>(pub(crate) S, pub(crate) Arc<Session>);
+pub(crate) struct Authenticated<S>(pub(crate) S, pub(crate) Arc<Session>, pub(crate) Arc<Shapes>);
 
 impl<S> Service<Request<Body>> for Authenticated<S>
 where
@@ -51,10 +52,10 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let Self(inner, session) = self.clone();
+        let Self(inner, session, shapes) = self.clone();
         async move {
             let mut pending = begin(&session, request.uri().path());
-            let response = respond(inner, &mut pending, request).await?;
+            let response = respond(inner, &mut pending, &shapes, request).await?;
             // An error without a message has its status in the headers.
             if response.headers().get(Status::GRPC_STATUS).is_some_and(|code| code != "0") {
                 pending.fail();
@@ -78,6 +79,7 @@ fn begin<'a>(session: &'a Session, path: &str) -> listener::Request<'a> {
 async fn respond<S>(
     inner: S,
     pending: &mut listener::Request<'_>,
+    shapes: &Shapes,
     request: Request<Body>,
 ) -> Result<Response<Body>, Infallible>
 where
@@ -89,8 +91,17 @@ where
         Ok(admitted) => admitted,
         Err(error) => return Ok(render(error).into_http()),
     };
-    if meter.is_active() {
-        body = Body::new(ThrottledRequest::new(body, pending.message_meter(&meter, ctx.deadline), render));
+    let charged = meter.is_active().then(ChargedBytes::default);
+    if let Some(charged) = charged.clone() {
+        body = Body::new(ThrottledRequest::new(
+            body,
+            pending.message_meter(&meter, ctx.deadline),
+            charged,
+            render,
+        ));
+    }
+    if let Some(inspector) = Inspection::of(shapes, head.uri.path(), &ctx, charged) {
+        head.extensions.insert(inspector);
     }
     head.extensions.insert(ctx);
     let response = inner.oneshot(Request::from_parts(head, body));

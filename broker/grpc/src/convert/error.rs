@@ -119,8 +119,9 @@ fn too_large(transport_message: &str) -> RequestError {
 
 /// Why a stream of requests broke.
 pub(crate) fn broken_stream(status: &Status) -> RequestError {
-    let over_quota = || from_status(status).filter(|error| error.code() == ErrorCode::QuotaExceeded);
-    unreadable(status).or_else(over_quota).unwrap_or_else(|| {
+    let is_refusal =
+        |error: &RequestError| matches!(error.code(), ErrorCode::QuotaExceeded | ErrorCode::InvalidArgument);
+    unreadable(status).or_else(|| from_status(status).filter(is_refusal)).unwrap_or_else(|| {
         RequestError::new(ErrorCode::NotReady, format!("the request stream broke: {}", status.message()))
     })
 }

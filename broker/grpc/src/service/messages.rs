@@ -6,9 +6,9 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
-use tidemill_broker_core::{BrokerSlot, RequestError, limits};
+use tidemill_broker_core::{BrokerSlot, RequestError};
 use tidemill_proto::{
-    publish::PublishCodec,
+    inspect,
     v1::{
         self,
         messages_server::{Messages, MessagesServer, SERVICE_NAME},
@@ -35,8 +35,6 @@ use crate::{
 const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
 /// The largest `Publish` request, in bytes.
 const MAX_PUBLISH: usize = 16 << 20;
-/// Headers over all records of one `Publish` request.
-const MAX_HEADERS: usize = 500_000;
 
 /// The service.
 #[derive(Clone)]
@@ -101,7 +99,7 @@ impl Messages for MessagesService {
     }
 }
 
-/// The generated server, except that `Publish` requests are decoded by [`PublishCodec`].
+/// The generated server, except that `Publish` requests may be larger.
 #[derive(Clone)]
 pub(crate) struct BoundedServer {
     service: MessagesService,
@@ -140,7 +138,7 @@ impl Service<http::Request<Body>> for BoundedServer {
             let service = service.clone();
             async move { service.publish(request).await }.boxed()
         });
-        let codec = PublishCodec { max_records: limits::MAX_RECORDS, max_headers: MAX_HEADERS };
+        let codec = inspect::codec::<v1::PublishResponse, v1::PublishRequest>(request.extensions());
         let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_PUBLISH);
         async move { Ok(grpc.unary(publish, request).await) }.boxed()
     }

@@ -13,7 +13,7 @@ use tidemill_broker_core::{
     api::{ReceiveRequest, Received, SettleRequest, Settlement},
 };
 use tidemill_proto::{
-    publish::{PublishCodec, SendCodec},
+    inspect,
     v1::{
         self,
         queues_server::{Queues, QueuesServer, SERVICE_NAME},
@@ -46,8 +46,6 @@ const SEND: &str = "/tidemill.v1.Queues/Send";
 const MAX_SEND: usize = 16 << 20;
 /// Messages or receipts in one request.
 const MAX_ITEMS: usize = 10_000;
-/// Headers over all messages of one `Send` request.
-const MAX_HEADERS: usize = 100_000;
 /// The part of a worker's error text that is kept, in bytes.
 const MAX_ERROR: usize = 1_024;
 /// One long poll of a stream.
@@ -274,7 +272,7 @@ impl Queues for QueuesService {
     }
 }
 
-/// The generated server, except that `Send` requests are decoded by [`SendCodec`].
+/// The generated server, except that `Send` requests may be larger.
 #[derive(Clone)]
 pub(crate) struct BoundedQueues {
     service: QueuesService,
@@ -312,7 +310,7 @@ impl Service<http::Request<Body>> for BoundedQueues {
             let service = service.clone();
             async move { service.send(request).await }.boxed()
         });
-        let codec = SendCodec(PublishCodec { max_records: MAX_ITEMS, max_headers: MAX_HEADERS });
+        let codec = inspect::codec::<v1::SendResponse, v1::SendRequest>(request.extensions());
         let mut grpc = Grpc::new(codec).accept_compressed(Gzip).max_decoding_message_size(MAX_SEND);
         async move { Ok(grpc.unary(send, request).await) }.boxed()
     }

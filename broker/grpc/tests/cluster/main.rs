@@ -10,6 +10,7 @@ mod harness;
 mod hostile;
 mod huge;
 mod life;
+mod long_lists;
 mod markers;
 mod memory;
 mod messages;

@@ -1,0 +1,106 @@
+//! Checks each message of one request before it is decoded, and charges the work that its size on the wire does not show.
+
+use std::sync::Arc;
+
+use tidemill_broker_core::{RequestContext, RequestError, Work, limits::MAX_HEADERS};
+use tidemill_proto::inspect::{Inspect, Inspector};
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
+use tonic::Status;
+
+use super::{
+    limits::MAX_PUBLISH_HEADERS,
+    shape::{Shape, Shapes, for_each_delimited},
+};
+use crate::{policy, throttle::ChargedBytes, typed};
+
+const PRODUCE: &str = "/tidemill.v1.Producer/Produce";
+/// The field number of `ProduceRequest.topic`.
+const PRODUCE_TOPIC: u32 = 1;
+/// A list up to this length is decoded even if it is too long. It takes little memory, and the core checks it with the rest.
+const ALWAYS_DECODED: usize = 10_000;
+
+pub(crate) struct Inspection {
+    ctx: RequestContext,
+    /// `None` for a request without lists.
+    shape: Option<Arc<Shape>>,
+    /// `None` for a caller without quotas.
+    charged: Option<ChargedBytes>,
+}
+
+impl Inspection {
+    /// The inspector of a request to the method at `path`, unless there is nothing to do.
+    pub(crate) fn of(
+        shapes: &Shapes,
+        path: &str,
+        ctx: &RequestContext,
+        charged: Option<ChargedBytes>,
+    ) -> Option<Inspector> {
+        let shape = shapes.get(path).cloned();
+        (shape.is_some() || charged.is_some())
+            .then(|| Inspector(Arc::new(Self { ctx: ctx.clone(), shape, charged })))
+    }
+
+    fn check(&self, shape: &Shape, counts: &[usize], message: &[u8]) -> Result<(), RequestError> {
+        for (list, &count) in shape.lists.iter().zip(counts) {
+            if count > list.max.max(ALWAYS_DECODED) {
+                return Err(too_long(&list.path, count, &format!("at most {}", list.max)));
+            }
+        }
+        match counts {
+            &[records, headers] if shape.method == PRODUCE && headers > MAX_PUBLISH_HEADERS => {
+                self.check_produce_headers(records, headers, message)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Only each record of `Produce` has a limit of headers, not the request. Very many are decoded only for a writer.
+    fn check_produce_headers(
+        &self,
+        records: usize,
+        headers: usize,
+        message: &[u8],
+    ) -> Result<(), RequestError> {
+        if headers > records * MAX_HEADERS {
+            return Err(too_long(
+                "records.headers",
+                headers,
+                &format!("at most {MAX_HEADERS} in each record"),
+            ));
+        }
+        let mut topic: &[u8] = &[];
+        let found = for_each_delimited(message, |number, contents| {
+            if number == PRODUCE_TOPIC {
+                topic = contents;
+            }
+            Ok(())
+        });
+        found.map_err(|e| RequestError::internal("read the topic of a request", &e.to_string()))?;
+        self.ctx.require(Permission::Write, ResourceKind::Topic, &String::from_utf8_lossy(topic))
+    }
+}
+
+impl Inspect for Inspection {
+    fn inspect(&self, message: &[u8]) -> Result<(), Status> {
+        let principal = self.ctx.principal();
+        if let Some(charged) = &self.charged {
+            principal.charge_work(Work::Inflated(charged.missing(message.len())));
+        }
+        let Some(shape) = &self.shape else { return Ok(()) };
+        // As the decoder reports it.
+        let counts = shape.count(message).map_err(|e| Status::internal(e.to_string()))?;
+        self.check(shape, &counts, message).map_err(typed::renderer(&shape.method))?;
+        // Records and their headers are charged by their bytes.
+        if !policy::traffic(shape.method.trim_start_matches('/')).writes {
+            principal.charge_work(Work::Items(counts.iter().sum()));
+        }
+        Ok(())
+    }
+}
+
+fn too_long(path: &str, count: usize, allowed: &str) -> RequestError {
+    RequestError::field(ErrorCode::InvalidArgument, path, &format!("the request has {count} items"), allowed)
+}

@@ -1,0 +1,47 @@
+//! How long the lists of a request may be. The core enforces the same limits after decoding.
+
+use tidemill_broker_core::limits::{
+    MAX_CONTROL_ITEMS, MAX_FETCH_PARTITIONS, MAX_GROUP_PARTITIONS, MAX_LIST_OFFSETS, MAX_PARTITIONS,
+    MAX_QUEUE_MESSAGES, MAX_RECORDS,
+};
+use tidemill_types::user::{MAX_GRANTS, MAX_IDENTITIES};
+
+/// The limit of a list that [`LIMITS`] does not name. No request needs more items than a topic can have partitions.
+const DEFAULT: usize = MAX_PARTITIONS as usize;
+/// Headers over all records of one `Publish` request.
+pub(super) const MAX_PUBLISH_HEADERS: usize = 500_000;
+/// Headers over all messages of one `Send` request.
+const MAX_SEND_HEADERS: usize = 100_000;
+
+/// A method, the path of a list in its request, and the most items of that list in the whole request.
+pub(super) const LIMITS: &[(&str, &str, usize)] = &[
+    ("/tidemill.v1.Producer/Produce", "records", MAX_RECORDS),
+    // The inspection has its own rule for these.
+    ("/tidemill.v1.Producer/Produce", "records.headers", usize::MAX),
+    ("/tidemill.v1.Messages/Publish", "records", MAX_RECORDS),
+    ("/tidemill.v1.Messages/Publish", "records.headers", MAX_PUBLISH_HEADERS),
+    ("/tidemill.v1.Queues/Send", "messages", MAX_QUEUE_MESSAGES),
+    ("/tidemill.v1.Queues/Send", "messages.headers", MAX_SEND_HEADERS),
+    ("/tidemill.v1.Queues/Acknowledge", "receipts", MAX_QUEUE_MESSAGES),
+    ("/tidemill.v1.Queues/Release", "receipts", MAX_QUEUE_MESSAGES),
+    ("/tidemill.v1.Queues/Reject", "receipts", MAX_QUEUE_MESSAGES),
+    ("/tidemill.v1.Queues/Extend", "receipts", MAX_QUEUE_MESSAGES),
+    ("/tidemill.v1.Consumer/Fetch", "partitions", MAX_FETCH_PARTITIONS),
+    ("/tidemill.v1.Consumer/FetchStream", "fetch.partitions", MAX_FETCH_PARTITIONS),
+    ("/tidemill.v1.Consumer/ListOffsets", "partitions", MAX_LIST_OFFSETS),
+    ("/tidemill.v1.Groups/CommitOffsets", "offsets", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Groups/FetchOffsets", "partitions", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Groups/ResetOffsets", "exact.offsets", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Transactions/AddOffsets", "offsets", MAX_GROUP_PARTITIONS),
+    ("/tidemill.v1.Control/ApplyTopics", "topics", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.Control/DeleteTopics", "topics", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.Control/ReleaseClaims", "claims", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.Control/ListTopics", "names", MAX_CONTROL_ITEMS),
+    ("/tidemill.v1.Users/ApplyUser", "user.grants", MAX_GRANTS),
+    ("/tidemill.v1.Users/ApplyUser", "user.identities", MAX_IDENTITIES),
+];
+
+/// The most items of the list at `path` in a request of `method`.
+pub(super) fn of(method: &str, path: &str) -> usize {
+    LIMITS.iter().find(|limit| (limit.0, limit.1) == (method, path)).map_or(DEFAULT, |limit| limit.2)
+}

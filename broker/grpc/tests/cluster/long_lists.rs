@@ -1,0 +1,76 @@
+//! A request with far too many items is refused before it takes their memory. The broker runs on this thread, whose
+//! allocations are measured.
+
+use allocation_counter::measure;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use prost::encoding::{WireType, encode_key, encode_varint};
+use tidemill_types::ErrorCode;
+use tonic::{Status, body::Body};
+
+use crate::{
+    harness::{Broker, Cluster, code, field, within},
+    raw,
+};
+
+/// They take 1.2 MB on the wire, and at least 24 MiB once they are decoded.
+const ITEMS: usize = 600_000;
+/// What one request may allocate, with the buffers of its connection.
+const CAP: u64 = 12 << 20;
+
+fn delimited(number: u32, contents: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode_key(number, WireType::LengthDelimited, &mut bytes);
+    encode_varint(contents.len() as u64, &mut bytes);
+    bytes.extend_from_slice(contents);
+    bytes
+}
+
+/// A gRPC message with empty items in the list with this number, within the messages with the numbers of `outer`.
+fn message(outer: &[u32], list: u32) -> Bytes {
+    let items = delimited(list, &[]).repeat(ITEMS);
+    let bytes = outer.iter().rev().fold(items, |inner, number| delimited(*number, &inner));
+    [&[0][..], &u32::try_from(bytes.len()).unwrap().to_be_bytes(), &bytes].concat().into()
+}
+
+async fn status_of(broker: &Broker, method: &str, message: Bytes) -> Status {
+    let (raw::Connection(mut sender), origin) = raw::connect(broker).await;
+    let request = http::Request::post(format!("{origin}tidemill.v1.{method}"))
+        .header("content-type", "application/grpc")
+        .header("te", "trailers")
+        .body(Body::new(Full::new(message)))
+        .unwrap();
+    within("a connection", sender.ready()).await.unwrap();
+    let response = within("a response", sender.send_request(request)).await.unwrap();
+    if let Some(status) = Status::from_header_map(response.headers()) {
+        return status;
+    }
+    let body = within("the trailers", response.into_body().collect()).await.unwrap();
+    body.trailers().and_then(Status::from_header_map).expect("a status in the trailers")
+}
+
+#[test]
+fn a_long_list_is_refused_within_a_memory_cap() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let cluster = runtime.block_on(Cluster::start(3));
+    let broker = runtime.block_on(cluster.broker("broker-0"));
+    for (method, message, path, allowed) in [
+        ("Producer/Produce", message(&[], 4), "records", "at most 100000"),
+        ("Producer/Produce", message(&[4], 3), "records.headers", "at most 1000 in each record"),
+        ("Queues/Send", message(&[2], 3), "messages.headers", "at most 100000"),
+        ("Messages/Consume", message(&[], 8), "offsets", "at most 100000"),
+        ("Consumer/FetchStream", message(&[1], 1), "fetch.partitions", "at most 10000"),
+        ("Groups/CommitOffsets", message(&[], 4), "offsets", "at most 10000"),
+    ] {
+        let used = measure(|| {
+            let status = runtime.block_on(status_of(&broker, method, message));
+            assert_eq!(code(&status), ErrorCode::InvalidArgument, "{method}: {status:?}");
+            assert_eq!(field(&status), (path.to_owned(), allowed.to_owned()), "{method}");
+        });
+        assert!(used.bytes_max < CAP, "{method} allocated {} bytes for {path}", used.bytes_max);
+    }
+    runtime.block_on(async {
+        broker.handle.stop().await;
+        cluster.stop().await;
+    });
+}
