@@ -183,6 +183,16 @@ impl Backlog {
         set
     }
 
+    /// The append time of the oldest message, which may be up to a second early.
+    pub(crate) fn oldest_ms(&self) -> Option<i64> {
+        self.ages.values().next().map(|(first_ms, _)| *first_ms)
+    }
+
+    /// The append time of a message, which may be up to a second early.
+    pub(crate) fn append_ms(&self, offset: u64) -> i64 {
+        self.ages.range(..=offset).next_back().map_or(i64::MIN, |(_, (first_ms, _))| *first_ms)
+    }
+
     /// All messages before the returned offset were appended at or before `time_ms`.
     pub(crate) fn appended_by(&self, time_ms: i64) -> u64 {
         self.ages.iter().find(|(_, (_, last_ms))| *last_ms > time_ms).map_or(u64::MAX, |(offset, _)| *offset)

@@ -81,6 +81,8 @@ pub(crate) enum Change {
         written: bool,
     },
     Snapshot(Part),
+    /// Follows `Opened`: the state is that of the queue with this ID. Needs feature level 11.
+    Identified(u64),
 }
 
 /// The scalar state of a partition's queue.
@@ -177,6 +179,8 @@ pub(crate) enum Part {
     Group(u64, Runs),
     Deliveries(Vec<(u64, Delivery)>),
     End,
+    /// The queue's ID, unless it has none. Needs feature level 11.
+    Identity(u64),
 }
 
 /// A record cannot be encoded or decoded.

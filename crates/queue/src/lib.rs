@@ -7,6 +7,7 @@
 //! `docs/protocol/queues.md` describes the rules, and `docs/formats/queue-state.md` the stored bytes.
 
 mod backlog;
+mod earlier;
 mod event;
 mod filter;
 mod groups;
@@ -16,7 +17,9 @@ mod partition;
 mod runs;
 mod store;
 mod timers;
+mod timing;
 
+pub use earlier::EarlierLimits;
 pub use event::{Event, FormatError, Move, Reason, Record};
 pub use filter::Filter;
 pub use model::{
@@ -24,8 +27,9 @@ pub use model::{
 };
 pub use options::{
     DEFAULT_LEASE_MS, MAX_DEDUP_WINDOW_MS, MAX_DELAY_MS, MAX_LEASE_MS, MAX_PRIORITY, OptionError, Options,
-    keys,
+    keys, visible_settings,
 };
 pub use partition::PartitionQueue;
 pub use runs::Runs;
 pub use store::{Queue, Store};
+pub use timing::{DELAY_HEADER, MESSAGE_ID_HEADER, TTL_HEADER, Undeliverable};

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use tidemill_types::{Settings, TopicName};
 
-use crate::filter::Filter;
+use crate::{earlier::EarlierLimits, filter::Filter};
 
 /// The keys of a queue's settings. Times are in milliseconds.
 pub mod keys {
@@ -43,6 +43,22 @@ pub mod keys {
     pub const FILTER_MATCH: &str = "queue.filter.match";
     /// Keys with this prefix are opaque to the queue and are stored unchecked.
     pub const OPAQUE_PREFIX: &str = "sqs.";
+    /// `true` allows compacted topics, although compaction deletes messages that are still waiting.
+    pub const ALLOW_COMPACTED: &str = "queue.allow.compacted";
+    /// Brokers write the keys with this prefix, from feature level 11 on. Users neither see nor set them.
+    pub const INTERNAL_PREFIX: &str = "internal.";
+    /// A number that distinguishes the queue from earlier ones with its name.
+    pub const ID: &str = "internal.id";
+    /// A number that is part of every deduplication key, and that each purge replaces. Default: the queue's ID.
+    pub const DEDUP_SALT: &str = "internal.dedup.salt";
+    /// The queue's [`EarlierLimits`](crate::EarlierLimits).
+    pub const EARLIER: &str = "internal.earlier";
+}
+
+/// A queue's stored settings without the internal ones.
+#[must_use]
+pub fn visible_settings(stored: &Settings) -> Settings {
+    stored.iter().filter(|(key, _)| !key.starts_with(keys::INTERNAL_PREFIX)).collect()
 }
 
 /// The lease duration unless one is configured: that of SQS.
@@ -92,6 +108,14 @@ pub struct Options {
     pub dedup_per_group: bool,
     /// Which records of the topics the queue takes.
     pub filter: Filter,
+    /// Whether its topics and its dead-letter topic may be compacted.
+    pub allow_compacted: bool,
+    /// Distinguishes the queue from earlier ones with its name. 0 if it was created before feature level 11.
+    pub id: u64,
+    /// Part of every deduplication key, unless it is 0.
+    pub dedup_salt: u64,
+    /// What messages from before a change of the settings keep.
+    pub earlier: EarlierLimits,
 }
 
 /// A setting that is not allowed.
@@ -129,13 +153,17 @@ impl Default for Options {
             dedup_content: false,
             dedup_per_group: false,
             filter: Filter::default(),
+            allow_compacted: false,
+            id: 0,
+            dedup_salt: 0,
+            earlier: EarlierLimits::default(),
         }
     }
 }
 
 impl Options {
     /// The keys that [`Self::parse`] accepts, for error messages.
-    pub const KEYS: [&str; 16] = [
+    pub const KEYS: [&str; 17] = [
         keys::TOPICS,
         keys::LEASE,
         keys::MAX_DELIVERIES,
@@ -152,6 +180,7 @@ impl Options {
         keys::FILTER_KEY,
         "queue.filter.header.NAME",
         keys::FILTER_MATCH,
+        keys::ALLOW_COMPACTED,
     ];
 
     /// Validates settings before they are stored.
@@ -169,9 +198,24 @@ impl Options {
     pub fn stored(settings: &Settings) -> Self {
         let mut options = Self::default();
         for (key, value) in settings.iter() {
-            let _understood = options.set(key, value);
+            if !key.starts_with(keys::INTERNAL_PREFIX) {
+                let _understood = options.set(key, value);
+            }
         }
+        options.id = settings.parse(keys::ID).unwrap_or(0);
+        options.dedup_salt = settings.parse(keys::DEDUP_SALT).unwrap_or(options.id);
+        options.earlier = settings.get(keys::EARLIER).map(EarlierLimits::parse).unwrap_or_default();
         options.complete()
+    }
+
+    /// Whether an expired message moves to the dead-letter topic instead of being dropped.
+    pub(crate) fn dead_letters_expired(&self) -> bool {
+        self.dead_letter_expired && self.dead_letter_topic.is_some()
+    }
+
+    /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
+    pub(crate) fn ttl_at(&self, append_ms: i64) -> Option<u64> {
+        self.earlier.ttl_ms(append_ms, self.ttl_ms?)
     }
 
     /// The delay after a release of a message that has had `deliveries` deliveries.
@@ -208,6 +252,7 @@ impl Options {
                 self.filter.set_patterns(value).map_err(|allowed| setting.invalid(allowed))?;
             }
             keys::FILTER_MATCH => self.filter.any_header = setting.either("all", "any")?,
+            keys::ALLOW_COMPACTED => self.allow_compacted = setting.either("false", "true")?,
             _ if key.starts_with(keys::OPAQUE_PREFIX) => {}
             _ => match key.strip_prefix(keys::FILTER_HEADER).filter(|name| !name.is_empty()) {
                 Some(name) => self.filter.headers.push((name.to_owned(), value.to_owned())),
@@ -291,6 +336,17 @@ mod tests {
             assert!(parse(&[bad]).is_err(), "{bad:?}");
             assert_eq!(Options::stored(&[bad].into_iter().collect()), Options::default());
         }
+    }
+
+    #[test]
+    fn internal_settings_are_read_but_neither_accepted_nor_shown() {
+        let mut settings: Settings = [(keys::ID, "7"), (keys::LEASE, "1")].into_iter().collect();
+        assert_eq!(Options::parse(&settings), Err(OptionError::UnknownKey(keys::ID.to_owned())));
+        assert_eq!(visible_settings(&settings).iter().collect::<Vec<_>>(), [(keys::LEASE, "1")]);
+        assert_eq!(Options::stored(&settings).dedup_salt, 7);
+        settings.set(keys::DEDUP_SALT, Some("9".to_owned()));
+        let options = Options::stored(&settings);
+        assert_eq!((options.id, options.dedup_salt), (7, 9));
     }
 
     #[test]

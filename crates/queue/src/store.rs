@@ -151,6 +151,13 @@ impl Store {
         Some(Record { queue: name.clone(), partition: id, events: vec![Event(Change::Closed)] })
     }
 
+    /// Whether the state under this name is that of a queue with another [ID](Options::id).
+    #[must_use]
+    pub fn belongs_to_another(&self, name: &GroupName, queue_id: u64) -> bool {
+        let first = self.queues.get(name).and_then(|queue| queue.partitions.values().next());
+        first.is_some_and(|partition| partition.queue_id() != queue_id)
+    }
+
     /// A queue that has an open partition.
     #[must_use]
     pub fn queue(&self, name: &GroupName) -> Option<&Queue> {

@@ -13,6 +13,7 @@ impl PartitionQueue {
         match change {
             // The store handles these.
             Change::Opened(_) | Change::Closed | Change::Snapshot(_) => {}
+            Change::Identified(queue_id) => self.queue_id = *queue_id,
             Change::Indexed { to, time_ms, runs } => {
                 for run in runs {
                     self.backlog.add(run, *time_ms);

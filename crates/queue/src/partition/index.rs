@@ -12,16 +12,22 @@ impl PartitionQueue {
         if to <= self.header.cursor {
             return;
         }
+        // `advance` expires messages by the time to live of the oldest. While that is longer, later ones need their own timers.
+        let queue_ttl_ms = options.ttl_at(time_ms);
+        let oldest_ttl_ms =
+            self.backlog.oldest_ms().map_or(queue_ttl_ms, |oldest_ms| options.ttl_at(oldest_ms));
+        let shortened_ms = queue_ttl_ms.filter(|_| queue_ttl_ms != oldest_ttl_ms);
         let mut runs: Vec<Indexed> = Vec::new();
         for m in &messages[messages.partition_point(|m| m.offset < self.header.cursor)..] {
             let delay_ms = m.delay_ms.unwrap_or(options.delay_ms);
             let due_ms = time_ms.saturating_add_unsigned(delay_ms);
+            let ttl_ms = m.ttl_ms.into_iter().chain(shortened_ms).min();
             let run = Indexed {
                 offset: m.offset,
                 len: 1,
                 priority: m.priority.min(MAX_PRIORITY),
                 due_ms: (delay_ms > 0 && due_ms > now.wall_ms).then_some(due_ms),
-                expires_ms: m.ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
+                expires_ms: ttl_ms.map(|ttl_ms| time_ms.saturating_add_unsigned(ttl_ms)),
                 group: if self.header.fifo { m.group } else { 0 },
             };
             match runs.last_mut() {
@@ -81,7 +87,7 @@ impl PartitionQueue {
         }
         self.backlog.wake(now.wall_ms);
 
-        let dead_letter = options.dead_letter_expired && options.dead_letter_topic.is_some();
+        let dead_letter = options.dead_letters_expired();
         let due =
             self.backlog.expiring.due(now.wall_ms).filter(|offset| !self.backlog.held.contains(*offset));
         for offsets in due.collect::<Vec<_>>().chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
@@ -91,7 +97,7 @@ impl PartitionQueue {
             };
             self.record(change, now);
         }
-        if let Some(ttl_ms) = options.ttl_ms {
+        if let Some(ttl_ms) = self.backlog.oldest_ms().and_then(|oldest_ms| options.ttl_at(oldest_ms)) {
             let before =
                 self.backlog.appended_by(now.wall_ms.saturating_sub_unsigned(ttl_ms)).min(self.cursor());
             if self.backlog.live.range_cardinality(..before) > self.backlog.held.range_cardinality(..before) {

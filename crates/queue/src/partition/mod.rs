@@ -27,6 +27,8 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct PartitionQueue {
     header: Header,
+    /// The ID of the queue that opened the partition, or 0.
+    queue_id: u64,
     backlog: Backlog,
     deliveries: BTreeMap<u64, Delivery>,
     /// The messages that wait to be moved.
@@ -51,6 +53,7 @@ impl PartitionQueue {
         Self {
             backlog: Backlog::new(header.fifo, rules),
             header,
+            queue_id: 0,
             deliveries: BTreeMap::new(),
             marked: BTreeMap::new(),
             leases: BTreeMap::new(),
@@ -106,6 +109,19 @@ impl PartitionQueue {
         self.header.revision
     }
 
+    /// The [ID](crate::Options::id) of the queue that this state belongs to.
+    #[must_use]
+    pub fn queue_id(&self) -> u64 {
+        self.queue_id
+    }
+
+    /// Binds a partition that has just been opened to the queue with this ID. It does nothing for the ID 0.
+    pub fn identify(&mut self, queue_id: u64, now: Now) {
+        if self.queue_id == 0 && queue_id != 0 {
+            self.record(Change::Identified(queue_id), now);
+        }
+    }
+
     /// Whether it has no messages in any state.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -141,7 +157,7 @@ impl PartitionQueue {
             in_flight: self.leases.len() as u64,
             delayed,
             moving: held - self.leases.len() as u64,
-            oldest_ms: self.backlog.ages.values().next().map(|(first_ms, _)| *first_ms),
+            oldest_ms: self.backlog.oldest_ms(),
             totals: self.header.totals,
         }
     }

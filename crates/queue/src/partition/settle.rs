@@ -86,9 +86,13 @@ impl PartitionQueue {
         self.record(Change::Released { offset, due_ms: due(delay_ms, now), refund: false, error }, now);
     }
 
-    /// Whether the message has had all its deliveries.
+    /// Whether the message has had all its deliveries. A limit that was lowered after its send may move it, but not drop it.
     pub(super) fn is_spent(&self, offset: u64, options: &Options) -> bool {
-        options.max_deliveries.is_some_and(|max| self.deliveries.get(&offset).is_some_and(|d| d.count >= max))
+        let Some(max) = options.max_deliveries else { return false };
+        let count = self.deliveries.get(&offset).map_or(0, |delivery| delivery.count);
+        count >= max
+            && (options.dead_letter_topic.is_some()
+                || options.earlier.allow_drop(self.backlog.append_ms(offset), count))
     }
 
     pub(super) fn give_up(

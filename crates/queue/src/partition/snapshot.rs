@@ -33,6 +33,9 @@ impl PartitionQueue {
     pub(crate) fn snapshot(&self) -> Vec<Event> {
         let backlog = &self.backlog;
         let mut parts = vec![Part::Begin(self.header.clone())];
+        if self.queue_id != 0 {
+            parts.push(Part::Identity(self.queue_id));
+        }
         parts.extend(runs(&backlog.live).map(Part::Live));
         for (priority, set) in &backlog.priorities {
             parts.extend(runs(set).map(|runs| Part::Priority(*priority, runs)));
@@ -57,6 +60,7 @@ impl PartitionQueue {
         let backlog = &mut self.backlog;
         match part {
             Part::Begin(_) => {}
+            Part::Identity(queue_id) => self.queue_id = queue_id,
             Part::Live(runs) => insert(&mut backlog.live, &runs),
             Part::Priority(priority, runs) => insert(backlog.priorities.entry(priority).or_default(), &runs),
             Part::Marked(reason, runs) => {
