@@ -98,6 +98,13 @@ pub(crate) fn apply(
     Ok(config)
 }
 
+/// The age at which a topic's records are deleted, if there is one.
+pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
+    let own = config.retention_ms.and_then(|ms| u64::try_from(ms).ok());
+    (config.cleanup.policy.deletes() && config.retention_ms != Some(i64::MAX))
+        .then_some(own.unwrap_or(broker.retention_ms))
+}
+
 /// All keys with their effective values. No limit is told as an empty value.
 pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
     let or = |v: Option<u64>, default: u64| v.unwrap_or(default).to_string();

@@ -15,6 +15,11 @@ pub enum Allowed {
     Text(fn(&str) -> bool, &'static str),
 }
 
+/// Frees the records that no queue needs.
+pub(crate) const DELETE_ON_ACK: &str = "delete.on.ack";
+/// Enables deduplication.
+pub(crate) const DEDUP_WINDOW: &str = "dedup.window.ms";
+
 const NAME_LIST: Allowed = Allowed::Text(tidemill_placement::is_name_list, tidemill_placement::NAME_LIST);
 
 /// Every key. A key that is not set has its feature's default and is not shown.
@@ -29,8 +34,8 @@ pub const KEYS: &[(&str, Allowed)] = &[
     (tidemill_placement::OWNER_ZONES, NAME_LIST),
     (tidemill_placement::OWNER_BROKERS, NAME_LIST),
     // Queues.
-    ("delete.on.ack", Allowed::Flag),
-    ("dedup.window.ms", Allowed::Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed())),
+    (DELETE_ON_ACK, Allowed::Flag),
+    (DEDUP_WINDOW, Allowed::Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed())),
     // Kafka.
     ("message.timestamp.type", Allowed::OneOf(&["CreateTime", "LogAppendTime"])),
     ("min.compaction.lag.ms", Allowed::Number(0, i64::MAX)),

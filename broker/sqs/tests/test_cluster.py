@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 from cluster import WAIT_LIMIT_SECONDS, wait_until
-from support import BINARY, Queue, bodies, fails, finish_request, start_json, string
+from support import BINARY, Queue, bodies, fails, finish_request, redrive_policy, start_json, string
 
 pytestmark = pytest.mark.parametrize("sqs", ["json"], indirect=True)
 
@@ -59,6 +59,34 @@ def test_a_queue_reads_an_existing_topic_and_leaves_it(cluster, sqs):
     queue.delete(queue.take(1)[0])
     queue.delete_queue()
     assert cluster.cli("consume", name, "--until-end") == "kept\n"
+
+
+def test_creating_a_queue_again_restores_its_deleted_topic(cluster, sqs):
+    name = uuid.uuid4().hex
+    cluster.cli("topic", "create", name)
+    sqs.create_queue(QueueName=name)
+    cluster.cli("topic", "delete", name, "--yes")
+    queue = Queue(sqs, name, sqs.create_queue(QueueName=name)["QueueUrl"])
+    queue.send("hello")
+    assert bodies(queue.take(1)) == ["hello"]
+
+
+def test_a_message_that_waits_for_a_missing_dead_letter_queue_is_counted(create):
+    dead = create()
+    queue = create(RedrivePolicy=redrive_policy(dead, 1))
+    dead.delete_queue()
+    queue.send("job")
+    queue.hide(queue.take(1)[0], 0)
+    queue.expect_counts(0, in_flight=1)
+    queue.set_queue_attributes(Attributes={"RedrivePolicy": ""})
+    assert bodies(queue.take(1)) == ["job"]
+
+
+def test_a_message_that_would_expire_before_its_delay_ends_is_refused(create):
+    queue = create(MessageRetentionPeriod=60)
+    with fails("InvalidParameterValue", "could never be delivered"):
+        queue.send("late", DelaySeconds=60)
+    queue.expect_counts(0)
 
 
 def test_any_broker_serves_any_queue_and_stops_in_order(connect, create, second_broker):

@@ -5,7 +5,7 @@ use std::{collections::HashMap, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_partition_log::LogState;
 use tidemill_types::{
-    ErrorCode, TopicConfig, TopicName, TopicRecord,
+    ErrorCode, TopicConfig, TopicId, TopicName, TopicRecord,
     meta::{Command, Reply},
 };
 
@@ -41,6 +41,9 @@ impl Admin {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
+            if self.metadata.topic_id_of(name.as_str()).is_none() {
+                self.check_queues(ctx, &name, None, (partitions, &config)).await?;
+            }
             if ctx.deadline.passed() {
                 return Err(RequestError::deadline_not_written());
             }
@@ -69,7 +72,7 @@ impl Admin {
     /// Adds partitions to a topic, and sets the configuration keys in `changes`. An empty value resets a key.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC`, or an invalid partition count or configuration.
+    /// `UNKNOWN_TOPIC`, an invalid partition count or configuration, or one that endangers the messages of a queue.
     pub fn alter_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -91,7 +94,9 @@ impl Admin {
                     );
                     return Err(RequestError::invalid("partitions", n, &allowed));
                 }
-                let config = topic_config::apply(old.config, changes, self.node.config())?;
+                let config = topic_config::apply(old.config.clone(), changes, self.node.config())?;
+                let count = partitions.unwrap_or(old.partitions);
+                self.check_queues(ctx, &old.name, Some(&old), (count, &config)).await?;
                 // The version guards the keys that the request does not name.
                 let config = (!changes.is_empty()).then_some(config);
                 let command =
@@ -109,7 +114,7 @@ impl Admin {
     /// Deletes a topic and its data permanently.
     ///
     /// # Errors
-    /// `UNKNOWN_TOPIC`, or the topic is internal or claimed.
+    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed or a queue's own.
     pub fn delete_topic<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -117,7 +122,20 @@ impl Admin {
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
-            let id = self.existing_user_topic(ctx, name).await?.id;
+            let topic = self.existing_user_topic(ctx, name).await?;
+            self.check_not_own_topic(ctx, &topic).await?;
+            self.remove_topic(ctx, name, topic.id).await
+        })
+    }
+
+    /// Deletes a topic that the caller has authorized and checked.
+    pub(crate) fn remove_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        id: TopicId,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
             self.metadata
                 .propose(ctx, &format!("delete topic {name}"), Command::DeleteTopic { topic: id })
                 .await?;

@@ -39,7 +39,7 @@ pub struct QueueInfo {
     pub fifo: bool,
     /// Those of its topics that exist.
     pub topics: Vec<QueueTopic>,
-    /// As stored.
+    /// As stored, without the internal ones.
     pub settings: Settings,
     /// The settings, parsed and with defaults.
     pub options: Arc<QueueOptions>,

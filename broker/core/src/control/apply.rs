@@ -42,7 +42,7 @@ impl Control {
             }
             let (mut results, mut valid, mut applied) = (Vec::new(), Vec::new(), Vec::new());
             for (position, spec) in specs.into_iter().enumerate() {
-                match self.validate_spec(ctx, spec) {
+                match Box::pin(self.validate_spec(ctx, spec)).await {
                     Ok(spec) => valid.push((position, spec)),
                     Err(e) => results.push((position, Err(e))),
                 }
@@ -74,9 +74,11 @@ impl Control {
         })
     }
 
-    fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
+    async fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let (name, config) = self.admin.validate_topic(&spec.name, spec.partitions, &spec.config)?;
+        let old = self.metadata.mirror().table().topic_by_name(&name).cloned();
+        self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
         Ok(TopicWish {
             name,
             partitions: spec.partitions,

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupName, GroupRecord, Version,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version,
     meta::{Answer, Command, Query, Rejection, Reply},
 };
 
@@ -11,6 +11,13 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     error::RequestError,
 };
+
+fn without_internal_settings(mut record: GroupRecord) -> GroupRecord {
+    if record.config.mode != GroupMode::Stream {
+        record.config.settings = tidemill_queue::visible_settings(&record.config.settings);
+    }
+    record
+}
 
 impl Groups {
     /// Stores a configuration that the caller has authorized and validated, or removes it.
@@ -37,7 +44,7 @@ impl Groups {
         }
     }
 
-    /// Returns a group's configuration, if it has one. The read is linearizable.
+    /// Returns a group's configuration, if it has one, without the internal settings of a queue. The read is linearizable.
     ///
     /// # Errors
     /// The quorum is unavailable.
@@ -49,21 +56,20 @@ impl Groups {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name.as_str()))?;
             match self.metadata.read(ctx, Query::Group(name.clone())).await? {
-                Answer::Group(record) => Ok(record),
+                Answer::Group(record) => Ok(record.map(without_internal_settings)),
                 _ => Err(RequestError::unexpected_response(&format!("read group {name}"))),
             }
         })
     }
 
-    /// Applies `desired`, keeping the timeouts, the retention, the last reset and the opaque settings where it leaves them unset.
-    /// Returns the
-    /// version and whether anything changed. A concurrent change gives `CONFLICT`, which the caller can retry.
+    /// Completes `desired` with the timeouts, the retention, the last reset and the opaque settings where it leaves them unset.
+    /// Returns the current version, and the result unless that is stored already.
     pub(crate) async fn merge_group_config(
         &self,
         ctx: &RequestContext,
         name: &GroupName,
         mut desired: GroupConfig,
-    ) -> Result<(Version, bool), RequestError> {
+    ) -> Result<(Version, Option<GroupConfig>), RequestError> {
         let old = self.group_config(ctx, name).await?;
         let current = old.as_ref().map(|g| g.config.clone()).unwrap_or_default();
         for (key, value) in
@@ -81,15 +87,8 @@ impl Groups {
             ..desired
         };
         let version = old.as_ref().map_or(Version(0), |g| g.version);
-        if old.is_some_and(|g| g.config == config) {
-            return Ok((version, false));
-        }
-        let action = format!("configure group {name}");
-        let command = Command::ConfigureGroup { name: name.clone(), version: Some(version), config };
-        match self.metadata.propose(ctx, &action, command).await? {
-            Reply::Group(g) => Ok((g.version, true)),
-            _ => Err(RequestError::unexpected_response(&action)),
-        }
+        let is_changed = old.is_none_or(|g| g.config != config);
+        Ok((version, is_changed.then_some(config)))
     }
 
     /// Removes a group's configuration if it has one.

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod internal;
+mod readers;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use crate::{access::RequestContext, deadline::Deadline, error::RequestError, nod
 pub(crate) use self::{
     brokers::live_owner,
     internal::InternalTopic,
+    readers::Readers,
     topics::{Topic, name_of},
 };
 
@@ -29,11 +31,12 @@ pub struct Metadata {
     node: Arc<Node>,
     client: MetaClient,
     mirror: MetaMirror,
+    reader_index: readers::ReaderIndex,
 }
 
 impl Metadata {
     pub(crate) fn new(node: Arc<Node>, client: MetaClient) -> Self {
-        Self { mirror: client.view(), client, node }
+        Self { mirror: client.view(), client, node, reader_index: readers::ReaderIndex::default() }
     }
 
     pub(crate) fn client(&self) -> &MetaClient {

@@ -26,6 +26,8 @@ pub(crate) struct Topic {
     pub(crate) stamps: bool,
     /// Its records go by time, size or order.
     pub(crate) deletes: bool,
+    /// The age at which its records are deleted, if there is one.
+    pub(crate) retention_ms: Option<u64>,
 }
 
 impl Topic {
@@ -38,6 +40,7 @@ impl Topic {
             compacted: t.config.cleanup.policy.compacts(),
             stamps: t.config.settings.get("message.timestamp.type") == Some("LogAppendTime"),
             deletes: t.config.cleanup.policy.deletes(),
+            retention_ms: crate::topic_config::retention_ms(&t.config, metadata.node.config()),
             max_batch: usize::try_from(max).unwrap_or(usize::MAX).min(crate::limits::MAX_PRODUCE_BYTES),
         }
     }

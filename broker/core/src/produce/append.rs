@@ -12,7 +12,7 @@ use tidemill_types::PartitionId;
 
 use super::{Writes, batches, encode};
 use crate::{
-    access::RequestContext,
+    access::{RequestContext, Work},
     api::{Payload, Producer},
     error::RequestError,
     metadata::{Topic, name_of},
@@ -42,11 +42,18 @@ impl Append {
         arrived: Instant,
     ) -> Result<Self, RequestError> {
         let mut batches = match payload {
-            Payload::Batches(bytes) => batches::split(bytes, topic.max_batch, topic.compacted)?,
+            Payload::Batches(bytes) => {
+                let mut inflated = 0;
+                let checked = batches::split(bytes, topic.max_batch, topic.compacted, &mut inflated)
+                    .and_then(|all| writes.check_batch_timing(topic, &all, &mut inflated).map(|()| all));
+                ctx.principal.charge_work(Work::Inflated(inflated));
+                checked?
+            }
             Payload::Records(records, compression) => {
                 if let Some(i) = records.iter().position(|r| topic.compacted && r.key.is_none()) {
                     return Err(batches::no_key(&format!("records[{i}]")));
                 }
+                writes.check_record_timing(topic, &records)?;
                 vec![encode::batch(
                     &records,
                     compression,

@@ -8,6 +8,7 @@ mod idempotence;
 mod lane;
 mod routed;
 mod stream;
+mod timing;
 mod topic_cache;
 mod unary;
 

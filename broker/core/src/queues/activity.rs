@@ -7,20 +7,21 @@ use std::{
 
 use parking_lot::Mutex;
 use tidemill_partition_log::PartitionLog;
-use tidemill_queue::{Now, PartitionQueue, Store};
+use tidemill_queue::{Now, PartitionQueue, Store, keys};
 use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId};
 
 use super::{
     Queues,
+    definition::Definition,
     feed::Feeds,
     full::disk_full,
-    machine::{Changes, QueueMachine, queue_time},
+    machine::{Changes, Opening, QueueMachine, queue_time},
     mover::Producer,
     state_topic,
 };
 use crate::{
     access::RequestContext,
-    coordinator::handle::Handle,
+    coordinator::{handle::Handle, machine::Effects},
     deadline::Deadline,
     error::RequestError,
     metadata::{Topic, name_of},
@@ -33,6 +34,8 @@ pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Activity {
     pub(super) name: GroupName,
+    /// A queue that is created again under the name gets another activity.
+    pub(super) queue_id: u64,
     pub(super) handle: Handle<QueueMachine>,
     pub(super) feeds: Mutex<Feeds>,
     /// Only the holder parks at the coordinator, so that a message does not wake every waiting request.
@@ -51,15 +54,44 @@ pub(super) fn step_context() -> RequestContext {
 }
 
 impl Activity {
+    /// Runs an operation on the state of this queue, and never on that of another with its name. Returns once the changes
+    /// and everything before them are durable.
+    pub(super) async fn apply<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut QueueMachine, GroupName, Now) -> (Changes, T) + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let (name, queue_id) = (self.name.clone(), self.queue_id);
+        let applied = self.handle.apply(deadline, move |machine, now| {
+            let mut closed = None;
+            if machine.store.belongs_to_another(&name, queue_id) {
+                machine.reconciled = None;
+                let changes = machine.reconcile();
+                if machine.store.belongs_to_another(&name, queue_id) {
+                    return (changes, None);
+                }
+                closed = Some(changes);
+            }
+            let (changes, value) = operation(machine, name, queue_time(now));
+            let Some(mut closed) = closed else { return (changes, Some(value)) };
+            closed.merge(changes);
+            (closed, Some(value))
+        });
+        applied.await?.ok_or_else(|| RequestError::not_ready("the queue was deleted and created again"))
+    }
+
+    pub(super) fn opening(&self, queue: &Definition) -> Opening {
+        Opening { queue_id: self.queue_id, fifo: queue.is_fifo(), revision: queue.revision }
+    }
+
     /// Runs an operation on the queue, and returns once it and everything before it is durable.
     pub(super) async fn update<T: Send + 'static>(
         &self,
         deadline: Deadline,
         operation: impl FnOnce(&mut Store, &GroupName, Now) -> T + Send + 'static,
     ) -> Result<T, RequestError> {
-        let name = self.name.clone();
-        let applied = self.handle.apply(deadline, move |machine, now| {
-            let value = operation(&mut machine.store, &name, queue_time(now));
+        let applied = self.apply(deadline, move |machine, name, now| {
+            let value = operation(&mut machine.store, &name, now);
             (Changes { records: machine.store.drain(&name), touched: vec![name] }, value)
         });
         applied.await
@@ -75,9 +107,8 @@ impl Activity {
         if !self.handle.disks_are_full() {
             return self.update(deadline, operation).await;
         }
-        let name = self.name.clone();
-        let applied = self.handle.apply(deadline, move |machine, now| {
-            (Changes::default(), operation(&mut machine.store, &name, queue_time(now)))
+        let applied = self.apply(deadline, move |machine, name, now| {
+            (Changes::default(), operation(&mut machine.store, &name, now))
         });
         applied.await
     }
@@ -128,13 +159,17 @@ impl Queues {
     }
 
     pub(super) fn activity_at(&self, handle: &Handle<QueueMachine>, name: &GroupName) -> Arc<Activity> {
+        let stored =
+            self.metadata.mirror().table().group(name).and_then(|g| g.config.settings.parse(keys::ID));
+        let queue_id: u64 = stored.unwrap_or(0);
         let mut active = self.active.lock();
-        if let Some(activity) = active.get(name).and_then(Weak::upgrade).filter(|a| a.handle.is_same(handle))
-        {
+        let found = active.get(name).and_then(Weak::upgrade);
+        if let Some(activity) = found.filter(|a| a.queue_id == queue_id && a.handle.is_same(handle)) {
             return activity;
         }
         let activity = Arc::new(Activity {
             name: name.clone(),
+            queue_id,
             handle: handle.clone(),
             feeds: Mutex::default(),
             waiting: tokio::sync::Mutex::default(),

@@ -3,11 +3,13 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_queue::keys;
+use tidemill_queue::{keys, visible_settings};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, OFFSETS_TOPIC, Settings, Version};
 
 use super::{
     Queues,
+    change::ATTEMPTS,
+    checks::compacted,
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
     grants::{authorize_config, authorize_sources},
     requests::{Describe, Forget, GroupUsage, Purge, Redrive},
@@ -27,8 +29,6 @@ use crate::{
 const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
 /// Small, because space comes back by whole ledgers.
 const ROLL_BYTES: u64 = 64 << 20;
-/// Attempts to change a queue that others change at the same time.
-const ATTEMPTS: u32 = 10;
 /// How long a response waits for the coordinator to learn of a change.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -55,7 +55,7 @@ impl Queues {
     /// queue reads that. Repeating the request completes one that failed halfway.
     ///
     /// # Errors
-    /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, or an invalid name or setting.
+    /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, an invalid name or setting, or a compacted topic.
     pub fn create_queue<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
@@ -72,7 +72,11 @@ impl Queues {
             let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
             if options.topics.is_empty() {
                 authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
-                self.admin.validate_topic(&spec.name, partitions, &topic_config)?;
+                let (_, own) = self.admin.validate_topic(&spec.name, partitions, &topic_config)?;
+                let is_new = self.metadata.topic_id_of(&spec.name).is_none();
+                if is_new && own.cleanup.policy.compacts() && !options.allow_compacted {
+                    return Err(compacted("topic_config", &spec.name));
+                }
             } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
                 let (why, allowed) =
                     ("the queue reads existing topics", "no partitions and no topic configuration");
@@ -82,7 +86,10 @@ impl Queues {
             let old = self.metadata.mirror().table().group(&name).cloned();
             match &old {
                 Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
-                Some(old) if old.config.mode != mode || old.config.settings != config.settings => {
+                Some(old)
+                    if old.config.mode != mode
+                        || visible_settings(&old.config.settings) != config.settings =>
+                {
                     return Err(exists(&name, "it exists with other settings"));
                 }
                 Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
@@ -94,6 +101,11 @@ impl Queues {
             }
             self.check_queue_level(ctx, &config).await?;
             options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
+            // A deleted topic that can still be restored keeps its name.
+            if options.topics.is_empty() && self.metadata.any_topic(&spec.name).is_ok() {
+                self.check_topic("name", &spec.name)?;
+            }
+            self.check_compaction(ctx, &name, old.is_some().then_some(&options), &config).await?;
             if let Some(dead) = options
                 .dead_letter_topic
                 .as_ref()
@@ -101,8 +113,10 @@ impl Queues {
                 && spec.create_dead_letter_queue
             {
                 let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
+                let allowed = options.allow_compacted.then_some((keys::ALLOW_COMPACTED, "true"));
                 let dead = QueueSpec {
                     name,
+                    settings: allowed.into_iter().collect(),
                     fifo: spec.fifo,
                     topic_config,
                     if_not_exists: true,
@@ -153,11 +167,11 @@ impl Queues {
         Box::pin(self.create_queue(ctx, spec))
     }
 
-    /// Sets the given settings of a queue, and removes those whose value is `None`. A changed filter or delay applies to
-    /// messages that the queue reads from then on.
+    /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
+    /// keep their filter and delay, and are not removed any sooner.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, or an invalid setting.
+    /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, an invalid setting, or one that would lose messages.
     pub fn configure_queue<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
@@ -173,6 +187,7 @@ impl Queues {
                 self.metadata.refresh_metadata(ctx).await?;
                 let old = self.definition(&name)?;
                 let mut config = old.record.config.clone();
+                config.settings = visible_settings(&config.settings);
                 for (key, value) in changes {
                     config.settings.set(key, value.clone());
                 }
@@ -258,9 +273,9 @@ impl Queues {
         })
     }
 
-    /// Removes all messages that were sent before the call, including leased ones, and returns their number. Other queues
-    /// and consumers of the topics are not affected. On full disks it truncates the topics, if they delete on acknowledgement
-    /// and no other queue reads them.
+    /// Removes all messages that were sent before the call, including leased ones, and returns their number. Their
+    /// deduplication IDs can be used again. Other queues and consumers of the topics are not affected. On full disks it
+    /// truncates the topics, if they delete on acknowledgement and no other queue reads them.
     ///
     /// # Errors
     /// `UNKNOWN_QUEUE`, `DISK_FULL`, or the coordinator or a partition did not respond in time.
@@ -273,7 +288,10 @@ impl Queues {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
-            self.call_queue(ctx, queue.name(), Purge).await
+            let purged = self.call_queue(ctx, queue.name(), Purge).await?;
+            // In the other order, the ID of a message that is sent in between would outlive it.
+            Box::pin(self.reset_deduplication(ctx, &queue)).await?;
+            Ok(purged)
         })
     }
 
@@ -332,15 +350,16 @@ impl Queues {
                 return Err(RequestError::new(ErrorCode::GroupClaimed, why));
             }
             // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
-            if self.has_own_topic(&queue) {
-                match Box::pin(self.admin.delete_topic(ctx, name.as_str())).await {
+            if let Some(topic) = queue.topics.first().filter(|_| self.has_own_topic(&queue)) {
+                authorize(ctx, Permission::Manage, Resource::Topic(&topic.name))?;
+                match self.admin.remove_topic(ctx, &topic.name, topic.id).await {
                     Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
                         return Err(e);
                     }
                     _ => {}
                 }
             }
-            let removed = Box::pin(self.configure_group(ctx, name.clone(), None, None)).await;
+            let removed = self.groups.store_group_config(ctx, name.clone(), None, None).await;
             removed
                 .map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(&name) } else { e })?;
             self.metadata.refresh_metadata(ctx).await?;

@@ -4,15 +4,27 @@ use std::sync::Arc;
 
 use tidemill_queue::{Options, keys};
 use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, SETTINGS_LEVEL, meta::Rejection,
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, QUEUE_ID_LEVEL, SETTINGS_LEVEL,
+    meta::Rejection,
 };
 
 use super::{
     Queues,
-    definition::{self, Definition, is_queue},
+    definition::{self, Definition, is_queue, topic_names},
     grants::authorize_config,
+    requests::ReadShare,
 };
 use crate::{access::RequestContext, error::RequestError};
+
+/// The error for a queue that would use the compacted `topic` without asking for that.
+pub(super) fn compacted(field: &str, topic: &str) -> RequestError {
+    let why = format!("topic {topic} is compacted, which deletes waiting messages that share a key");
+    let allowed = format!(
+        "a topic that is not compacted, or {}=true (--allow-compacted, or delivery.allowCompacted in a manifest)",
+        keys::ALLOW_COMPACTED
+    );
+    RequestError::field(ErrorCode::InvalidArgument, field, &why, &allowed)
+}
 
 impl Queues {
     /// Refuses to delete a queue as a consumer group if that would leave its own topic behind.
@@ -28,14 +40,18 @@ impl Queues {
 
     /// Validates a group's configuration before it is stored.
     pub(super) async fn check_group_config(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
         name: &GroupName,
         config: &GroupConfig,
     ) -> Result<(), RequestError> {
-        definition::validate(name, config)?;
+        let options = definition::validate(name, config)?;
+        if config.mode != GroupMode::Stream {
+            self.metadata.refresh_metadata(ctx).await?;
+        }
         let old = self.metadata.mirror().table().group(name).cloned();
         authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
+        let queue = old.clone().filter(|group| is_queue(group)).map(|group| Definition::of(self, group));
         let old = old.map(|group| group.config.mode);
         if old.is_some_and(|mode| mode != config.mode)
             && self
@@ -47,7 +63,89 @@ impl Queues {
             let why = format!("group {name} exists with another mode");
             return Err(RequestError::field(ErrorCode::InvalidArgument, "mode", &why, "its current mode"));
         }
-        if old == Some(config.mode) { Ok(()) } else { self.check_queue_level(ctx, config).await }
+        if old != Some(config.mode) {
+            self.check_queue_level(ctx, config).await?;
+        }
+        if config.mode == GroupMode::Stream {
+            return Ok(());
+        }
+        self.check_compaction(ctx, name, queue.as_ref().map(|queue| &*queue.options), config).await?;
+        match queue {
+            Some(queue) => Box::pin(self.check_removed_topics(ctx, &queue, &options)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses the compacted topics that a queue would begin to use without asking for that. It may keep those that it has.
+    pub(super) async fn check_compaction(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        old: Option<&Options>,
+        config: &GroupConfig,
+    ) -> Result<(), RequestError> {
+        let new = Options::stored(&config.settings);
+        if config.settings.get(keys::ALLOW_COMPACTED).is_some() {
+            let level = self.metadata.feature_level(ctx).await?;
+            if level < QUEUE_ID_LEVEL {
+                let too_low = Rejection::FeatureLevel { needed: QUEUE_ID_LEVEL, level };
+                return Err(RequestError::rejected(&format!("set {}", keys::ALLOW_COMPACTED), &too_low));
+            }
+        }
+        let kept = old.filter(|old| !old.allow_compacted);
+        for topic in topic_names(name, &new) {
+            let is_kept = kept.is_some_and(|old| topic_names(name, old).any(|known| known == topic));
+            if !new.allow_compacted && !is_kept && self.is_compacted(topic) {
+                return Err(compacted(keys::TOPICS, topic));
+            }
+        }
+        self.check_dead_letter_compaction(old, config)
+    }
+
+    /// The part of [`Self::check_compaction`] that also applies to share groups, which may subscribe to any topic.
+    pub(super) fn check_dead_letter_compaction(
+        &self,
+        old: Option<&Options>,
+        config: &GroupConfig,
+    ) -> Result<(), RequestError> {
+        let new = Options::stored(&config.settings);
+        let is_kept =
+            old.is_some_and(|old| !old.allow_compacted && old.dead_letter_topic == new.dead_letter_topic);
+        match &new.dead_letter_topic {
+            Some(dead) if !new.allow_compacted && !is_kept && self.is_compacted(dead.as_str()) => {
+                Err(compacted(keys::DEAD_LETTER_TOPIC, dead.as_str()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn is_compacted(&self, topic: &str) -> bool {
+        self.metadata.any_topic(topic).is_ok_and(|topic| topic.compacted)
+    }
+
+    /// Refuses to take a topic from a queue that has messages in it.
+    async fn check_removed_topics(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        queue: &Definition,
+        new: &Options,
+    ) -> Result<(), RequestError> {
+        let name = queue.name();
+        let mut removed = queue.topics.clone();
+        removed.retain(|topic| !topic_names(name, new).any(|kept| kept == &*topic.name));
+        if removed.is_empty() {
+            return Ok(());
+        }
+        self.wait_until_read(ctx, queue).await?;
+        let progress = self.call_queue(ctx, name, ReadShare).await?;
+        for topic in removed {
+            if progress.iter().any(|at| at.partition.topic == topic.id && at.lag != Some(0)) {
+                let why = format!("queue {name} still has messages in topic {}", topic.name);
+                let allowed = "a list that keeps this topic until its messages are settled or purged";
+                return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, &why, allowed));
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn check_queue_level(

@@ -2,10 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_queue::{OptionError, Options};
+use tidemill_queue::{OptionError, Options, visible_settings};
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, TopicId};
 
-use super::Queues;
+use super::{Queues, activity::Activity};
 use crate::{
     access::RequestContext,
     api::{QueueInfo, QueueTopic},
@@ -111,7 +111,7 @@ impl Definition {
             name: self.name().to_string(),
             fifo: self.is_fifo(),
             topics: self.topics.iter().map(topic).collect(),
-            settings: self.record.config.settings.clone(),
+            settings: visible_settings(&self.record.config.settings),
             options: self.options.clone(),
             version: self.record.version,
             created_ms: created_ms.unwrap_or(0),
@@ -124,6 +124,12 @@ impl Queues {
     pub(super) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
         let record = self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned();
         Ok(Definition::of(self, record.ok_or_else(|| unknown_queue(name))?))
+    }
+
+    /// The queue that `activity` belongs to, unless it was deleted since.
+    pub(super) fn definition_for(&self, activity: &Activity) -> Result<Definition, RequestError> {
+        let queue = self.definition(&activity.name)?;
+        if queue.options.id == activity.queue_id { Ok(queue) } else { Err(unknown_queue(&activity.name)) }
     }
 
     /// A queue, even if it or its topic was created through another broker a moment ago.

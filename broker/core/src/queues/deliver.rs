@@ -70,7 +70,7 @@ impl Queues {
     ) -> Result<Received, RequestError> {
         let wait = ctx.deadline.at_most(Duration::from_millis(receive.wait_ms));
         let current = || {
-            let queue = self.definition(&activity.name)?;
+            let queue = self.definition_for(activity)?;
             queue.topic(receive.topic).ok_or_else(|| unknown_queue(&activity.name))?;
             Ok::<_, RequestError>(queue)
         };

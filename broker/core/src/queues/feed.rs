@@ -158,7 +158,7 @@ impl Feed {
                 Some(from) => self.wait_locally(from).await,
                 None => Duration::ZERO,
             };
-            let queue = self.queues.definition(&self.activity.name).ok();
+            let queue = self.queues.definition_for(&self.activity).ok();
             let Some(queue) = queue.filter(|queue| queue.topic(self.id.topic).is_some()) else {
                 self.activity.feeds.lock().cursors.remove(&self.id);
                 return;
@@ -212,10 +212,13 @@ impl Feed {
 
     /// Returns the queue's cursor, and first opens the partition if it is new to the queue.
     async fn open(&self, queue: &Definition) -> Result<Option<u64>, RequestError> {
-        let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
-        let found = self.activity.handle.query(ctx.deadline, move |machine| {
-            let partitions = &machine.store.queue(&name)?.partitions;
-            Some((partitions.get(&id).map(|p| p.cursor()), partitions.keys().any(|p| p.topic == id.topic)))
+        let (ctx, id) = (step_context(), self.id);
+        let found = self.activity.apply(ctx.deadline, move |machine, name, _| {
+            let found = machine.store.queue(&name).map(|state| {
+                let knows_topic = state.partitions.keys().any(|p| p.topic == id.topic);
+                (state.partitions.get(&id).map(|p| p.cursor()), knows_topic)
+            });
+            (Changes::default(), found)
         });
         let (cursor, knows_topic) = found.await?.unwrap_or_default();
         if cursor.is_some() {
@@ -236,12 +239,11 @@ impl Feed {
                 .map(|(start, (p, _))| Ok((p, unsigned(start?))))
                 .collect::<Result<_, RequestError>>()?;
         }
-        let (name, fifo, revision) = (self.activity.name.clone(), queue.is_fifo(), queue.revision);
-        let opened = self.activity.handle.apply(ctx.deadline, move |machine, now| {
-            for (id, start) in starts {
-                machine.store.open(&name, id, fifo, (start, revision), queue_time(now));
+        let opening = self.activity.opening(queue);
+        let opened = self.activity.apply(ctx.deadline, move |machine, name, now| {
+            for start in starts {
+                machine.open(&name, start, opening, now);
             }
-            machine.reconciled = None;
             let cursor = machine.store.partition(&name, id).map(PartitionQueue::cursor);
             (Changes { records: machine.store.drain(&name), touched: vec![name] }, cursor)
         });
@@ -250,13 +252,16 @@ impl Feed {
 
     /// Reads from `from` on. Returns the queue's cursor, or `None` if the partition is not open.
     async fn read(&self, queue: &Definition, from: u64, wait: Duration) -> Result<Option<u64>, RequestError> {
-        let (ctx, id, name) = (step_context(), self.id, self.activity.name.clone());
+        let (ctx, id) = (step_context(), self.id);
         let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
         let Read { chunks, next, log_start } =
             self.queues.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
         // The options may have changed during the wait.
-        let options = self.queues.definition(&name).map_or_else(|_| queue.options.clone(), |now| now.options);
-        let hash = stable_hash(name.as_str().as_bytes());
+        let options = self
+            .queues
+            .definition_for(&self.activity)
+            .map_or_else(|_| queue.options.clone(), |now| now.options);
+        let hash = stable_hash(queue.name().as_str().as_bytes());
         let batches: Vec<(Vec<Message>, i64, u64)> = (chunks.iter())
             .map(|chunk| {
                 let records = chunk.records.iter();
@@ -266,8 +271,7 @@ impl Feed {
             })
             .collect();
         // The events stay in the journal until the next grant or tick, which saves a write before each delivery.
-        let indexed = self.activity.handle.apply(ctx.deadline, move |machine, now| {
-            let now = queue_time(now);
+        let indexed = self.activity.apply(ctx.deadline, move |machine, name, now| {
             let cursor = machine.store.partition_mut(&name, id).map(|partition| {
                 if partition.cursor() >= from {
                     for (messages, append_ms, end) in &batches {

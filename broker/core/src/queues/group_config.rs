@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use tidemill_group::Declare;
 use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Version};
 
-use super::Queues;
+use super::{Queues, change::ATTEMPTS};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::GroupSpec,
@@ -19,9 +19,9 @@ impl Queues {
     /// removal. With `version`, it succeeds only if that is the current one.
     ///
     /// # Errors
-    /// `CONFLICT`, an invalid setting or a change of mode, or `UNKNOWN_GROUP` if there is nothing to remove.
+    /// `CONFLICT`, an invalid setting, a change of mode or one that would lose messages, or `UNKNOWN_GROUP` if there is nothing to remove.
     pub fn configure_group<'a>(
-        &'a self,
+        self: &'a Arc<Self>,
         ctx: &'a RequestContext,
         name: GroupName,
         version: Option<Version>,
@@ -29,10 +29,26 @@ impl Queues {
     ) -> BoxFuture<'a, Result<Version, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
-            if let Some(config) = &config {
-                self.check_group_config(ctx, &name, config).await?;
+            let Some(config) = config else {
+                if let Some(record) = self.groups.group_config(ctx, &name).await? {
+                    self.check_group_deletion(record)?;
+                }
+                return self.groups.store_group_config(ctx, name, version, None).await;
+            };
+            let mut attempts = 0;
+            loop {
+                attempts += 1;
+                self.check_group_config(ctx, &name, &config).await?;
+                if config.mode == GroupMode::Stream {
+                    return self.groups.store_group_config(ctx, name, version, Some(config)).await;
+                }
+                let current = self.metadata.mirror().table().group(&name).map_or(Version(0), |g| g.version);
+                match self.store_config(ctx, &name, version.unwrap_or(current), config.clone()).await {
+                    Err(e) if e.code() == ErrorCode::Conflict && version.is_none() && attempts < ATTEMPTS => {
+                    }
+                    stored => return stored,
+                }
             }
-            self.groups.store_group_config(ctx, name, version, config).await
         })
     }
 
@@ -56,7 +72,11 @@ impl Queues {
                 Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
             let declared = self.groups.claim_group(ctx, declare).await?;
             let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
-            let (version, configured) = self.groups.merge_group_config(ctx, &group, config).await?;
+            let (mut version, merged) = self.groups.merge_group_config(ctx, &group, config).await?;
+            let configured = merged.is_some();
+            if let Some(config) = merged {
+                version = self.store_config(ctx, &group, version, config).await?;
+            }
             self.fix_declared_start(ctx, &group, queue_start).await?;
             Ok((version, declared || configured))
         })

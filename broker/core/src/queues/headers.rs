@@ -8,14 +8,16 @@ use tidemill_types::{ClusterId, Offset, PartitionId};
 use crate::api::{DeadLetter, Header, Record};
 
 pub(super) const PREFIX: &str = "tidemill-";
-pub(super) const DELAY: &str = "tidemill-delay-ms";
-pub(super) const TTL: &str = "tidemill-ttl-ms";
+pub(super) const DELAY: &str = tidemill_queue::DELAY_HEADER;
+pub(super) const TTL: &str = tidemill_queue::TTL_HEADER;
 pub(super) const PRIORITY: &str = "tidemill-priority";
 /// What the sender gave.
 pub(super) const DEDUP_ID: &str = "tidemill-dedup-id";
 /// What the deduplication window compares: 128 bits in hexadecimal.
 pub(super) const DEDUP_KEY: &str = "tidemill-dedup-key";
-const MESSAGE_ID: &str = "tidemill-message-id";
+/// The ID of the queue whose filter accepted the message at its send. That queue takes it even if the filter changes.
+pub(super) const SENT_TO: &str = "tidemill-sent-to";
+const MESSAGE_ID: &str = tidemill_queue::MESSAGE_ID_HEADER;
 const ORIGIN_QUEUE: &str = "tidemill-origin-queue";
 const ORIGIN_TOPIC: &str = "tidemill-origin-topic";
 const ORIGIN_PARTITION: &str = "tidemill-origin-partition";
@@ -57,7 +59,10 @@ pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Option
     };
     let taken = match number::<u64>(record, REDRIVE_TO) {
         Some(only) => only == queue,
-        None => options.filter.matches(record.key.as_deref(), has_header),
+        None => {
+            options.filter.matches(record.key.as_deref(), has_header)
+                || (options.id != 0 && number::<u64>(record, SENT_TO) == Some(options.id))
+        }
     };
     taken.then(|| Message {
         offset,

@@ -67,6 +67,14 @@ pub(super) fn queue_time(now: tidemill_group::Now) -> Now {
     Now { mono: now.mono, wall_ms: now.wall_ms }
 }
 
+/// What a queue's state keeps of its definition when it opens a partition.
+#[derive(Clone, Copy)]
+pub(super) struct Opening {
+    pub(super) queue_id: u64,
+    pub(super) fifo: bool,
+    pub(super) revision: u64,
+}
+
 /// The queues of one partition of the state topic.
 pub(crate) struct QueueMachine {
     pub(super) store: Store,
@@ -82,7 +90,23 @@ impl QueueMachine {
         Self { store: Store::default(), queues, options: BTreeMap::new(), reconciled: None }
     }
 
-    /// Reads changed options, and forgets the partitions that no longer belong to a queue.
+    /// Opens a partition at an offset, unless it is open.
+    pub(super) fn open(
+        &mut self,
+        name: &GroupName,
+        (id, start): (PartitionId, u64),
+        opening: Opening,
+        now: Now,
+    ) {
+        self.store.open(name, id, opening.fifo, (start, opening.revision), now);
+        if let Some(partition) = self.store.partition_mut(name, id) {
+            partition.identify(opening.queue_id, now);
+        }
+        self.reconciled = None;
+    }
+
+    /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
+    /// with its name.
     pub(super) fn reconcile(&mut self) -> Changes {
         let table = self.queues.metadata.mirror().table();
         let revision = table.revision().0;
@@ -100,14 +124,18 @@ impl QueueMachine {
                 None => drop(self.options.remove(name)),
             }
             // A tombstone counts, because it can be restored.
-            let belongs = |id: &PartitionId| {
+            let belongs = |id: &PartitionId, queue_id: u64| {
                 let topic = table.topic(id.topic).filter(|topic| !topic.deleting);
                 topic.zip(self.options.get(name)).is_some_and(|(topic, (_, options))| {
-                    topic_names(name, options).any(|listed| listed == topic.name.as_str())
+                    options.id == queue_id
+                        && topic_names(name, options).any(|listed| listed == topic.name.as_str())
                 })
             };
             // A mirror that is behind may not know the queue yet.
-            let deleted = queue.partitions.iter().filter(|(id, p)| p.revision() <= revision && !belongs(id));
+            let deleted = queue
+                .partitions
+                .iter()
+                .filter(|(id, p)| p.revision() <= revision && !belongs(id, p.queue_id()));
             gone.extend(deleted.map(|(id, _)| (name.clone(), *id)));
         }
         drop(table);

@@ -77,9 +77,9 @@ struct Mover<'a> {
 struct Plan {
     target: Option<PartitionId>,
     messages: Vec<(u64, Record)>,
-    /// They have nowhere to go, or no record.
+    /// Their records no longer exist.
     discard: Vec<u64>,
-    /// They stay in the dead-letter queue.
+    /// They have nowhere to go, and return to the queue.
     cancel: Vec<u64>,
     /// The last message before all others that cannot move now, and why.
     blocked: Option<(u64, RequestError)>,
@@ -137,7 +137,7 @@ impl Mover<'_> {
         Ok(records)
     }
 
-    /// The topic that a message goes to, or `None` if it is to be dropped.
+    /// The topic that a message goes to, or `None` if the queue no longer has a dead-letter topic.
     fn target_topic(&self, reason: Reason) -> Result<Option<Topic>, RequestError> {
         let name = match reason {
             Reason::Redrive { topic, .. } => {
@@ -161,7 +161,11 @@ impl Mover<'_> {
                         self.queues.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
                     record.map(|record| self.route(topic, self.moved(&record, message))).transpose()
                 }
-                other => other.map(|_| None),
+                Ok(None) => {
+                    plan.cancel.push(message.offset);
+                    continue;
+                }
+                Err(error) => Err(error),
             };
             match routed {
                 Ok(None) => plan.discard.push(message.offset),

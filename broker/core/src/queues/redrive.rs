@@ -198,11 +198,7 @@ impl Job {
         let mut reported = Instant::now();
         loop {
             let began = Instant::now();
-            let current = match self.queues.queue_info(&self.fresh(), name).await {
-                Ok(current) if current.created_ms == self.source.created_ms => current,
-                Err(error) if !is_missing_queue(&error) => return Err(error.into()),
-                _ => return Ok(None),
-            };
+            let Some(current) = self.current_source().await? else { return Ok(None) };
             if current.settings.get(CANCEL) == Some(&task.id) {
                 return Ok(Some(RedriveStatus::Cancelled));
             }
@@ -228,7 +224,20 @@ impl Job {
         }
     }
 
+    /// The source queue, unless it was deleted. One that was created again is another queue.
+    async fn current_source(&self) -> Result<Option<QueueInfo>, Failure> {
+        let identity = |queue: &QueueInfo| (queue.options.id, queue.created_ms);
+        match self.queues.queue_info(&self.fresh(), &self.source.name).await {
+            Ok(current) if identity(&current) == identity(&self.source) => Ok(Some(current)),
+            Err(error) if !is_missing_queue(&error) => Err(error.into()),
+            _ => Ok(None),
+        }
+    }
+
     async fn report(&self, task: &mut RedriveTask) -> Result<(), Failure> {
+        if self.current_source().await?.is_none() {
+            return Ok(());
+        }
         task.updated_ms = self.queues.node.clock().realtime_ms();
         self.queues.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
         Ok(())

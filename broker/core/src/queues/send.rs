@@ -16,6 +16,7 @@ use super::{
     receipt::hex,
     receive::{bounded_ms, check_id},
     requests::Append,
+    send_checks::{check_timing, marks_messages},
     wire,
 };
 use crate::{
@@ -27,10 +28,9 @@ use crate::{
     metadata::Topic,
     names::user_topic_name,
     routing::with_retry_deadline,
+    topic_settings::DEDUP_WINDOW,
 };
 
-/// The topic setting that enables deduplication.
-const DEDUP_WINDOW: &str = "dedup.window.ms";
 /// The deduplication window of a FIFO queue unless one is configured: that of SQS.
 const FIFO_WINDOW_MS: u64 = 300_000;
 /// One request to a partition's owner takes no further record after this many bytes.
@@ -91,11 +91,18 @@ fn record(
     if priority > 0 {
         all.push(header(headers::PRIORITY, &priority));
     }
+    if marks_messages(queue) {
+        all.push(header(headers::SENT_TO, &queue.options.id));
+    }
     let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex(&Sha256::digest(&body))));
     if let Some(id) = &id {
         check_id(&field("dedup_id"), id)?;
         let scope = key.as_deref().filter(|_| queue.options.dedup_per_group).unwrap_or_default();
-        all.extend([header(headers::DEDUP_ID, id), dedup_key(0, scope, id.as_bytes())]);
+        let compared = match queue.options.dedup_salt {
+            0 => dedup_key(0, scope, id.as_bytes()),
+            salt => dedup_key(3, &[&salt.to_be_bytes()[..], scope].concat(), id.as_bytes()),
+        };
+        all.extend([header(headers::DEDUP_ID, id), compared]);
     }
     Ok((Record { key, value: Some(body), headers: all, timestamp_ms: now_ms }, id.is_some()))
 }
@@ -155,6 +162,10 @@ impl Queues {
             let queue = self.find_queue(ctx, queue).await?;
             let topic = self.first_topic(&queue)?;
             authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+            messages
+                .iter()
+                .enumerate()
+                .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
             let now_ms = self.node.clock().realtime_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
@@ -184,7 +195,7 @@ impl Queues {
             records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
             records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
             self.fix_start(ctx, &queue).await?;
-            let placed = match window_ms {
+            let placed: Vec<Placed> = match window_ms {
                 Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
                 None => {
                     let lost =
@@ -199,8 +210,15 @@ impl Queues {
                         .collect()
                 }
             };
+            self.check_still_taken(&queue, &topic)?;
+            let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
+            let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
             let sent = |((partition, result), has_id): (Placed, bool)| {
                 let (offset, duplicate) = result?;
+                if duplicate && has_id && was_purged {
+                    let why = "the message is a duplicate of one that has just been purged; send it again";
+                    return Err(RequestError::new(ErrorCode::NotWritten, why));
+                }
                 let id = headers::id_at(
                     self.node.cluster_id(),
                     PartitionId { topic: topic.id, index: partition },
@@ -244,6 +262,7 @@ impl Queues {
                 record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
             }
             publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+            self.writes.check_record_timing(&topic, &records)?;
             let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
             let published =
                 |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
@@ -260,7 +279,12 @@ impl Queues {
         self.metadata.mirror().table().topic(topic.id)?.config.settings.parse(DEDUP_WINDOW)
     }
 
-    fn queue_window(&self, topic: &Topic, fifo: bool, options: &tidemill_queue::Options) -> Option<u64> {
+    pub(super) fn queue_window(
+        &self,
+        topic: &Topic,
+        fifo: bool,
+        options: &tidemill_queue::Options,
+    ) -> Option<u64> {
         let implied = (fifo || options.dedup_content).then_some(FIFO_WINDOW_MS);
         options.dedup_window_ms.or_else(|| self.topic_window(topic)).or(implied)
     }

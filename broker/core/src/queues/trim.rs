@@ -9,9 +9,8 @@ use tokio::time::Instant;
 
 use super::{Queues, activity::step_context, bodies::signed, requests::Needed, window};
 use crate::error::RequestError;
+pub(super) use crate::topic_settings::DELETE_ON_ACK;
 
-/// The topic setting.
-pub(super) const DELETE_ON_ACK: &str = "delete.on.ack";
 /// How often partitions with closed ledgers are checked.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The pause between those checks doubles up to this while no further ledger closes.

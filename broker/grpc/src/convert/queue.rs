@@ -6,7 +6,7 @@ use tidemill_broker_core::{
     RequestError,
     api::{
         Header, OutgoingMessage, QueueInfo, QueueSpec, QueueStats, ReceiveRequest, Received, ReceivedMessage,
-        SentMessage,
+        SentMessage, queue_keys,
     },
 };
 use tidemill_proto::v1;
@@ -18,10 +18,11 @@ pub(crate) fn millis(ms: impl Into<u64>) -> Duration {
 }
 
 pub(crate) fn spec(r: v1::CreateQueueRequest) -> Result<QueueSpec, RequestError> {
+    let allowed = r.allow_compacted.then(|| (queue_keys::ALLOW_COMPACTED.to_owned(), "true".to_owned()));
     Ok(QueueSpec {
         name: r.name,
         fifo: r.fifo,
-        settings: r.settings.into_iter().filter(|(_, value)| !value.is_empty()).collect(),
+        settings: r.settings.into_iter().filter(|(_, value)| !value.is_empty()).chain(allowed).collect(),
         partitions: r.partitions,
         topic_config: r.topic_config,
         start_at: r.start_at.as_ref().map(group_config::start_at).transpose()?,

@@ -60,7 +60,14 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     match call.broker.queues().create_queue(&call.ctx, spec).await {
         Ok(_) => {}
         Err(error) if error.code() == ErrorCode::QueueExists => {
-            check_same(call, &call.queue_named(&name).await?, fifo, &changes)?;
+            let queue = call.queue_named(&name).await?;
+            check_same(call, &queue, fifo, &changes)?;
+            // This creates the queue's own topic again, and fails if another one is missing.
+            if queue.topics.len() < queue.options.topics.len().max(1) {
+                let QueueInfo { name, fifo, settings, .. } = queue;
+                let spec = QueueSpec { name, fifo, settings, if_not_exists: true, ..QueueSpec::default() };
+                call.broker.queues().create_queue(&call.ctx, spec).await?;
+            }
         }
         Err(error) => return Err(error.into()),
     }
@@ -155,7 +162,8 @@ pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<V
     if COUNTS.into_iter().any(wanted) {
         let stats;
         (queue, stats) = call.broker.queues().describe_queue(&call.ctx, &queue.name).await?;
-        counts = Some([stats.available + stats.unread, stats.in_flight, stats.delayed]);
+        // A message that waits for its dead-letter queue is still in this one, and cannot be received.
+        counts = Some([stats.available + stats.unread, stats.in_flight + stats.moving, stats.delayed]);
     }
     let created = (queue.created_ms / 1_000).to_string();
     let mut attributes = render(&queue.settings, queue.fifo, &call.endpoint);

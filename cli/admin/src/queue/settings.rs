@@ -77,6 +77,9 @@ pub struct SettingsArgs {
     /// Take only records with this header value. Repeatable. [default: all records]
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     filter_header: Vec<(String, String)>,
+    /// Allow compacted topics, although compaction deletes waiting messages that share a key.
+    #[arg(long)]
+    allow_compacted: bool,
     /// Set any queue setting, or reset it with an empty value. Repeatable. [default: none]
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
@@ -101,6 +104,7 @@ impl SettingsArgs {
             ("queue.ttl.ms", number(self.ttl)),
             ("queue.dedup.window.ms", number(self.dedup_window)),
             ("queue.dedup.content", self.dedup_content.then(|| "true".to_owned())),
+            ("queue.allow.compacted", self.allow_compacted.then(|| "true".to_owned())),
             ("queue.filter.key", (!self.filter_key.is_empty()).then(|| self.filter_key.join(","))),
         ];
         let flags = flags.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)));
@@ -135,6 +139,8 @@ impl CreateArgs {
             topic_config: self.config.into_iter().collect(),
             start_at: at.map(|at| v1::StartAt { at: Some(at) }),
             if_not_exists: self.if_not_exists,
+            // The flag is among the settings, which a broker that does not know it rejects.
+            allow_compacted: false,
         })
     }
 }

@@ -97,6 +97,7 @@ pub(crate) fn settings(spec: &ConsumerGroupSpec) -> Result<BTreeMap<String, Stri
     set("delivery.delay", keys::DELAY, ms(d.delay))?;
     set("delivery.ttl", keys::TTL, ms(d.ttl))?;
     set("delivery.maxInFlight", keys::MAX_IN_FLIGHT, d.max_in_flight.map(|n| n.to_string()))?;
+    set("delivery.allowCompacted", keys::ALLOW_COMPACTED, d.allow_compacted.map(|on| on.to_string()))?;
     set("delivery.dedupWindow", keys::DEDUP_WINDOW, ms(d.dedup_window))?;
     set("delivery.dedupByContent", keys::DEDUP_CONTENT, d.dedup_by_content.map(|on| on.to_string()))?;
     let scope = d.dedup_scope.map(|scope| if scope == DedupScope::Queue { "queue" } else { "group" });

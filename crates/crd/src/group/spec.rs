@@ -211,6 +211,9 @@ pub struct Delivery {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(range(min = 1, max = 1_000_000)))]
     pub max_in_flight: Option<i32>,
+    /// If true, the queue's topics and its dead-letter topic may be compacted. Compaction deletes waiting messages that share a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow_compacted: Option<bool>,
 }
 
 /// When the group counts as behind.

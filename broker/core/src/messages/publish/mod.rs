@@ -89,6 +89,8 @@ impl Messages {
         let ctx = with_retry_deadline(ctx);
         let topic = self.metadata.existing_topic(&ctx, "topic", topic).await?;
         let memory = validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+        // The owner checks this too, but there the record would take the rest of its batch with it.
+        self.writes.check_record_timing(&topic, &records)?;
         let charge = self.publish_budget.charge(memory);
         let charge =
             ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {

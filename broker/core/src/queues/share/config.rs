@@ -5,9 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
-use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, StartAt, TopicName, Version, meta::Command,
-};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, StartAt, TopicName, Version};
 
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -30,7 +28,7 @@ impl ShareConfig {
         if config.mode != GroupMode::Stream {
             return Self {
                 start_at: config.start_at.unwrap_or(StartAt::Earliest),
-                settings: config.settings.clone(),
+                settings: tidemill_queue::visible_settings(&config.settings),
             };
         }
         let default = Self::DEFAULT_MAX_DELIVERIES.to_string();
@@ -194,8 +192,7 @@ impl Queues {
             if config.mode != GroupMode::Stream {
                 definition::validate(group, &config)?;
             }
-            let command = Command::ConfigureGroup { name: group.clone(), version: Some(version), config };
-            match self.metadata.propose(ctx, &format!("configure group {group}"), command).await {
+            match self.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),
                 Ok(_) => return self.metadata.refresh_metadata(ctx).await,

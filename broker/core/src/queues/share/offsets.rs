@@ -16,7 +16,7 @@ use crate::{
         activity::Activity,
         bodies::{signed, unsigned},
         feed::FAR_BEHIND,
-        machine::{Changes, queue_time},
+        machine::Changes,
         requests::{ReadShare, ResetShare},
     },
 };
@@ -150,14 +150,13 @@ impl Queues {
         for ((_, start), end) in starts.iter_mut().zip(self.reads.partition_offsets(ctx, &queries).await) {
             *start = unsigned(end?).min(*start);
         }
-        let (name, fifo, revision) = (activity.name.clone(), queue.is_fifo(), queue.revision);
-        let reopened = activity.handle.apply(ctx.deadline, move |machine, now| {
+        let opening = activity.opening(&queue);
+        let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
             for (id, start) in starts {
                 // The event that opens it replaces the old state in a replay, so the closing need not be stored.
                 machine.store.close(&name, id);
-                machine.store.open(&name, id, fifo, (start, revision), queue_time(now));
+                machine.open(&name, (id, start), opening, now);
             }
-            machine.reconciled = None;
             (Changes { records: machine.store.drain(&name), touched: vec![name] }, ())
         });
         reopened.await

@@ -1,6 +1,7 @@
 //! Queues through the core's methods, on two brokers, so that every operation runs both directly and forwarded.
 
 mod admin;
+mod changes;
 mod dedup;
 mod delivery;
 mod failover;

@@ -31,6 +31,7 @@ pub(super) fn spec(group: &GroupWish) -> Map<String, Value> {
             "delay.ms" => (vec!["delivery", "delay"], duration()),
             "ttl.ms" => (vec!["delivery", "ttl"], duration()),
             "max.in.flight" => (vec!["delivery", "maxInFlight"], scalar()),
+            "allow.compacted" => (vec!["delivery", "allowCompacted"], scalar()),
             "dedup.window.ms" => (vec!["delivery", "dedupWindow"], duration()),
             "dedup.content" => (vec!["delivery", "dedupByContent"], scalar()),
             "dedup.scope" => (
