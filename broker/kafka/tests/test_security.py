@@ -8,11 +8,12 @@ import struct
 import subprocess
 import threading
 import time
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 from cluster import wait_until
-from confluent_kafka import KafkaError, KafkaException, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, ShareConsumer, TopicPartition
 from confluent_kafka.admin import (
     AclBinding,
     AclBindingFilter,
@@ -244,6 +245,20 @@ def test_acls_are_grants(cluster, name):
     (deleted,) = cluster.admin.delete_acls([matching(f"{name}-1")]).values()
     assert sorted(deleted.result()) == sorted(kept)
     assert cluster.admin.describe_acls(matching(None)).result() == []
+
+
+def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name):
+    cluster.cli("queue", "create", name)
+    group = f"{name}-reader"
+    token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{group}")
+    with closing(ShareConsumer(cluster.config({"group_id": group, **credentials(name, token)}))) as reader:
+        reader.subscribe([name])
+        deadline = time.monotonic() + WAIT
+        while group not in cluster.cli("queue", "list"):
+            assert time.monotonic() < deadline
+            reader.poll(0.1)
+    cluster.cli("queue", "delete", name, "--yes")
+    assert name not in cluster.admin.list_topics(timeout=WAIT).topics
 
 
 def test_byte_quotas_hold_a_client_that_ignores_them(cluster, name, token):

@@ -53,6 +53,8 @@ pub mod keys {
     pub const DEDUP_SALT: &str = "internal.dedup.salt";
     /// The queue's [`EarlierLimits`](crate::EarlierLimits).
     pub const EARLIER: &str = "internal.earlier";
+    /// Comma-separated topics that were added to the queue by a user who could not manage them.
+    pub const READ_ONLY_TOPICS: &str = "internal.read.only.topics";
 }
 
 /// A queue's stored settings without the internal ones.

@@ -7,6 +7,7 @@ use super::Admin;
 use crate::{
     access::{RequestContext, Resource, may_describe},
     error::RequestError,
+    metadata::is_read_only,
     topic_config::retention_ms,
     topic_settings::{DEDUP_WINDOW, DELETE_ON_ACK},
 };
@@ -103,7 +104,10 @@ impl Admin {
             let options = Options::stored(&queue.config.settings);
             let is_own = options.topics.is_empty() && queue.name.as_str() == name.as_str();
             let uses = is_own || options.topics.iter().chain(&options.dead_letter_topic).any(|t| t == name);
-            queue.config.mode != GroupMode::Stream && uses && !options.allow_compacted
+            queue.config.mode != GroupMode::Stream
+                && uses
+                && !options.allow_compacted
+                && !is_read_only(queue, name.as_str())
         };
         let found = self.metadata.mirror().table().groups().find(|queue| is_endangered(queue)).cloned();
         let Some(queue) = found else { return Ok(()) };

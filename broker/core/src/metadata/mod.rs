@@ -19,7 +19,7 @@ use crate::{access::RequestContext, deadline::Deadline, error::RequestError, nod
 pub(crate) use self::{
     brokers::live_owner,
     internal::InternalTopic,
-    readers::Readers,
+    readers::{Readers, is_read_only},
     topics::{Topic, name_of},
 };
 

@@ -11,7 +11,16 @@ use tidemill_types::{GroupMode, GroupRecord, Revision};
 
 use super::Metadata;
 
-/// The queues of one topic.
+/// Whether `queue` got this topic from a user who could not manage it. It then has no effect on the topic or its other users.
+pub(crate) fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
+    queue
+        .config
+        .settings
+        .get(keys::READ_ONLY_TOPICS)
+        .is_some_and(|list| list.split(',').any(|name| name == topic))
+}
+
+/// The queues of one topic, without those that are [read-only](is_read_only) on it.
 #[derive(Default)]
 pub(crate) struct Readers {
     records: Vec<Arc<GroupRecord>>,
@@ -51,7 +60,9 @@ impl Metadata {
         for queue in table.groups().filter(|group| group.config.mode != GroupMode::Stream) {
             let listed = queue.config.settings.get(keys::TOPICS);
             // A queue without a list has a topic's name, and that has no comma.
-            for name in listed.unwrap_or(queue.name.as_str()).split(',') {
+            for name in
+                listed.unwrap_or(queue.name.as_str()).split(',').filter(|name| !is_read_only(queue, name))
+            {
                 topics.entry(name).or_default().records.push(queue.clone());
             }
         }

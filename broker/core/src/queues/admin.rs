@@ -100,6 +100,7 @@ impl Queues {
                 None => {}
             }
             self.check_queue_level(ctx, &config).await?;
+            self.authorize_deleting_topics(ctx, &name, old.as_deref(), &config)?;
             options.topics.iter().try_for_each(|topic| self.check_topic(keys::TOPICS, topic.as_str()))?;
             // A deleted topic that can still be restored keeps its name.
             if options.topics.is_empty() && self.metadata.any_topic(&spec.name).is_ok() {
@@ -375,7 +376,7 @@ impl Queues {
     pub(super) fn has_own_topic(&self, queue: &Definition) -> bool {
         queue.options.topics.is_empty()
             && queue.topics.first().is_some_and(|topic| self.deletes_on_ack(topic.id))
-            && self.queues_of_topic(queue.name().as_str()).len() == 1
+            && self.queues_of_topic(queue.name().as_str()).iter().eq([queue.name()])
     }
 
     /// Whether a resource claims the group with this name, and whether it has members or committed offsets.

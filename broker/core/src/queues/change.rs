@@ -49,10 +49,11 @@ impl Queues {
             if config.mode != GroupMode::Stream {
                 let old = self.queue_at_version(ctx, name, version).await?;
                 self.check_dead_letter_compaction(old.as_ref().map(|old| &*old.options), &config)?;
-                match old {
-                    Some(old) => affects_messages = self.prepare_change(ctx, &old, &mut config).await?,
+                match &old {
+                    Some(old) => affects_messages = self.prepare_change(ctx, old, &mut config).await?,
                     None => self.prepare_creation(ctx, name, &mut config).await?,
                 }
+                self.mark_read_only(ctx, name, old.as_ref().map(|old| &*old.record), &mut config).await?;
             }
             let version =
                 self.groups.store_group_config(ctx, name.clone(), Some(version), Some(config)).await?;

@@ -51,6 +51,7 @@ impl Queues {
         }
         let old = self.metadata.mirror().table().group(name).cloned();
         authorize_config(ctx, name, old.as_ref().map(|group| &group.config), config)?;
+        self.authorize_deleting_topics(ctx, name, old.as_deref(), config)?;
         let queue = old.clone().filter(|group| is_queue(group)).map(|group| Definition::of(self, group));
         let old = old.map(|group| group.config.mode);
         if old.is_some_and(|mode| mode != config.mode)

@@ -154,14 +154,9 @@ impl Queues {
         records
     }
 
-    /// The queues in the mirror that read a topic.
+    /// The queues in the mirror that read a topic, except those that are read-only on it.
     pub(super) fn queues_of_topic(&self, topic: &str) -> Vec<GroupName> {
-        let reads = |g: &GroupRecord| {
-            let topics = g.config.settings.get(tidemill_queue::keys::TOPICS);
-            topics.map_or(g.name.as_str() == topic, |list| list.split(',').any(|name| name == topic))
-        };
-        let table = self.metadata.mirror().table();
-        let queues = table.groups().filter(|g| is_queue(g) && reads(g));
-        queues.map(|g| g.name.clone()).collect()
+        let Some(readers) = self.metadata.readers(topic) else { return Vec::new() };
+        readers.queues().map(|(queue, _)| queue.name.clone()).collect()
     }
 }

@@ -12,7 +12,12 @@ use super::{
     Queues, activity::step_context, bodies::signed, definition::Definition, feed::Extent, maintain,
     trim::DELETE_ON_ACK,
 };
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError, metadata::Topic};
+use crate::{
+    access::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    metadata::{Topic, is_read_only},
+};
 
 /// How long a purge waits for the coordinator to count the messages.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -55,6 +60,8 @@ impl Queues {
             format!("it does not have {DELETE_ON_ACK}=true")
         } else if !topic.deletes {
             "its cleanup.policy is compact".to_owned()
+        } else if self.definition(name).is_ok_and(|queue| is_read_only(&queue.record, &topic.name)) {
+            "the queue is read-only on it".to_owned()
         } else if let Some(other) = readers.iter().find(|reader| *reader != name) {
             format!("queue {other} reads it too")
         } else if readers.is_empty() {

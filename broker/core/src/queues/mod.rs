@@ -27,6 +27,7 @@ pub(crate) mod host;
 mod machine;
 mod maintain;
 mod mover;
+mod read_only;
 mod receipt;
 mod receive;
 mod redrive;

@@ -168,6 +168,36 @@ async fn a_queue_reaches_only_granted_topics() -> Result<()> {
     Ok(())
 }
 
+fn queue(name: &str, settings: &[(&str, &str)]) -> v1::CreateQueueRequest {
+    let settings = settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
+    v1::CreateQueueRequest { name: name.into(), settings, ..Default::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_queue_of_a_reader_has_no_effect_on_the_topic() -> Result<()> {
+    let (secure, [broker, _]) = start().await?;
+    let (mut queues, mut admin) = (QueuesClient::new(broker.clone()), AdminClient::new(broker));
+    let reader = secure.user("reader", &["manage:group:own-*", "read:topic:orders"]).await?;
+    let on_orders = [("queue.topics", "orders")];
+    let fifo = v1::CreateQueueRequest { fifo: true, ..queue("own-early", &on_orders) };
+    queues.create_queue(with_token(&reader, fifo)?).await?;
+
+    // Another FIFO queue would keep the topic from growing.
+    let config = [("delete.on.ack".to_owned(), "true".to_owned())].into();
+    let change = v1::AlterTopicRequest { name: "orders".into(), partitions: 2, config };
+    admin.alter_topic(with_token(&secure.admin, change)?).await?;
+    let late = queues.create_queue(with_token(&reader, queue("own-late", &on_orders))?).await;
+    assert_denied(late, "manage:topic:orders");
+
+    // Another queue would keep the topic from being deleted with its own.
+    queues.create_queue(with_token(&secure.admin, queue("orders", &[]))?).await?;
+    queues.delete_queue(with_token(&secure.admin, v1::DeleteQueueRequest { name: "orders".into() })?).await?;
+    let partition = v1::DescribePartitionRequest { topic: "orders".into(), partition: 0 };
+    let described = admin.describe_partition(with_token(&secure.admin, partition)?).await;
+    assert_eq!(described.err().map(|status| status.code()), Some(Code::NotFound));
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     let (secure, brokers) = start().await?;
