@@ -246,8 +246,8 @@ impl Groups {
                     .map(|g| (GroupStatus::of(name, g), g.state.members.clone().into_iter().collect()))
             };
             let mut found: Option<GroupMembers> = self.query_group(ctx, group, read).await?;
-            for (_, member) in found.iter_mut().flat_map(|(_, members)| members) {
-                self.redact_member(ctx, member);
+            if let Some((_, members)) = &mut found {
+                self.redact_members(ctx, members.iter_mut().map(|(_, member)| member).collect());
             }
             Ok(found)
         })

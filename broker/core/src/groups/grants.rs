@@ -56,8 +56,17 @@ impl Groups {
         assignment
     }
 
-    /// Removes the topics that the caller may not describe.
-    pub(super) fn redact_member(&self, ctx: &RequestContext, member: &mut Member) {
+    /// Removes the topics that the caller may not describe. If the group reads any, its patterns could name them, and go too.
+    pub(super) fn redact_members(&self, ctx: &RequestContext, members: Vec<&mut Member>) {
+        let shows_all =
+            members.iter().flat_map(|m| &m.target).all(|p| self.metadata.shows_topic(ctx, p.topic));
+        for member in members {
+            member.subscription.pattern.take_if(|_| !shows_all);
+            self.redact_member(ctx, member);
+        }
+    }
+
+    fn redact_member(&self, ctx: &RequestContext, member: &mut Member) {
         member.subscription.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
         if let Some(pattern) = &mut member.subscription.pattern {
             pattern.truncate(unscoped_pattern(pattern).len());
@@ -67,9 +76,9 @@ impl Groups {
         member.revoking.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
     }
 
-    /// As [`Self::redact_member`].
+    /// As [`Self::redact_members`].
     pub(super) fn redact_group(&self, ctx: &RequestContext, state: &mut GroupState) {
-        state.members.values_mut().for_each(|member| self.redact_member(ctx, member));
+        self.redact_members(ctx, state.members.values_mut().collect());
         state.offsets.retain(|p, _| self.metadata.shows_topic(ctx, p.topic));
         state.declared.topics.retain(|name| may_describe(ctx, Resource::Topic(name.as_str())));
     }

@@ -11,7 +11,7 @@ use super::{
     change::ATTEMPTS,
     checks::compacted,
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
-    grants::{authorize_config, authorize_sources},
+    grants::{authorize_config, authorize_sources, check_visible},
     requests::{Describe, Forget, GroupUsage, Purge, Redrive},
     trim::DELETE_ON_ACK,
 };
@@ -156,7 +156,7 @@ impl Queues {
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             self.fix_start(ctx, &queue).await?;
-            Ok(queue.info(self))
+            Ok(queue.info_for(ctx, self))
         })
     }
 
@@ -217,7 +217,7 @@ impl Queues {
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             self.fix_start(ctx, &queue).await?;
-            Ok(queue.info(self))
+            Ok(queue.info_for(ctx, self))
         })
     }
 
@@ -232,7 +232,7 @@ impl Queues {
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name))?;
-            Ok(self.find_queue(ctx, name).await?.info(self))
+            Ok(self.find_queue(ctx, name).await?.info_for(ctx, self))
         })
     }
 
@@ -251,7 +251,7 @@ impl Queues {
                 .queue_records()
                 .into_iter()
                 .filter(|g| may_describe(ctx, Resource::Group(g.name.as_str())));
-            Ok(visible.map(|record| Definition::of(self, record).info(self)).collect())
+            Ok(visible.map(|record| Definition::of(self, record).info_for(ctx, self)).collect())
         })
     }
 
@@ -270,7 +270,7 @@ impl Queues {
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
             let stats = self.call_queue(ctx, &name, Describe).await?;
-            Ok((queue.info(self), stats))
+            Ok((queue.info_for(ctx, self), stats))
         })
     }
 
@@ -319,11 +319,9 @@ impl Queues {
                 }
                 authorize(ctx, Permission::Describe, Resource::Group(destination))?;
                 let destination = self.find_queue(ctx, destination).await?;
-                authorize_or_manage(
-                    ctx,
-                    Permission::Write,
-                    Resource::Topic(&self.first_topic(&destination)?.name),
-                )?;
+                let topic = self.first_topic(&destination)?;
+                check_visible(ctx, destination.name(), Permission::Write, &topic.name)?;
+                authorize_or_manage(ctx, Permission::Write, Resource::Topic(&topic.name))?;
                 redrive_to = Some(destination.name().clone());
             }
             let redrive = Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };

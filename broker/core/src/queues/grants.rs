@@ -1,20 +1,73 @@
 //! The grants on topics that a queue needs. The broker reads and moves messages as itself, so whoever connects a queue to a
 //! topic, or takes messages from it, is checked against that topic.
 
+use std::collections::BTreeSet;
+
 use tidemill_queue::keys;
-use tidemill_types::{GroupConfig, GroupMode, GroupName};
+use tidemill_types::{GroupConfig, GroupMode, GroupName, user::ResourceKind};
 
 use super::definition::{Definition, topic_names};
 use crate::{
-    access::{Permission, RequestContext, Resource, authorize, authorize_or_manage},
+    access::{
+        Permission, RequestContext, Resource, authorize, authorize_or_manage, deny, may_describe,
+        require_caller,
+    },
     api::ShareConfig,
     error::RequestError,
 };
 
+/// Whether a response about `group` may name `topic`. A queue's own topic has a name that the caller knows already.
+pub(super) fn sees_topic(ctx: &RequestContext, group: &GroupName, topic: &str) -> bool {
+    topic == group.as_str() || may_describe(ctx, Resource::Topic(topic))
+}
+
+/// Denies `permission` on a topic of `group` that the caller may not see, without naming the topic. Call it before authorizing
+/// a topic that the request itself does not name.
+pub(super) fn check_visible(
+    ctx: &RequestContext,
+    group: &GroupName,
+    permission: Permission,
+    topic: &str,
+) -> Result<(), RequestError> {
+    if sees_topic(ctx, group, topic) {
+        return Ok(());
+    }
+    require_caller(ctx)?;
+    Err(deny(ctx, permission, ResourceKind::Topic, &format!("a topic of group {group}")))
+}
+
+fn authorize_stored(
+    ctx: &RequestContext,
+    group: &GroupName,
+    permission: Permission,
+    topic: &str,
+) -> Result<(), RequestError> {
+    check_visible(ctx, group, permission, topic)?;
+    authorize(ctx, permission, Resource::Topic(topic))
+}
+
 /// Checks `read` on every topic of the queue.
 pub(super) fn authorize_reader(ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
     topic_names(queue.name(), &queue.options)
-        .try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))
+        .try_for_each(|topic| authorize_stored(ctx, queue.name(), Permission::Read, topic))
+}
+
+/// Checks `write` on the first topic of the queue.
+pub(super) fn authorize_sender(ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
+    let first = topic_names(queue.name(), &queue.options).next().unwrap_or_default();
+    authorize_stored(ctx, queue.name(), Permission::Write, first)
+}
+
+/// The topics that `config` lists for a queue. A consumer group's `share.` settings count too: they apply once it becomes a
+/// share group.
+fn listed_topics(config: &GroupConfig) -> Vec<String> {
+    let settings = ShareConfig::of(config).settings;
+    let listed = settings.get(keys::TOPICS).unwrap_or_default().split(',').map(str::trim);
+    listed.filter(|topic| !topic.is_empty()).map(str::to_owned).collect()
+}
+
+fn assigned_topics(config: &GroupConfig) -> BTreeSet<&str> {
+    config.static_assignment.iter().map(|assigned| assigned.topic.as_str()).collect()
 }
 
 /// Checks `read` on the topics that `config` lists, or `read` or `manage` on a queue's own topic.
@@ -23,28 +76,38 @@ pub(super) fn authorize_sources(
     name: &GroupName,
     config: &GroupConfig,
 ) -> Result<(), RequestError> {
-    // A consumer group's `share.` settings count too: they apply once it becomes a share group.
-    let settings = ShareConfig::of(config).settings;
-    let listed = settings.get(keys::TOPICS).unwrap_or_default().split(',').map(str::trim);
-    let mut listed = listed.filter(|topic| !topic.is_empty()).peekable();
-    if listed.peek().is_none() && config.mode != GroupMode::Stream {
+    let listed = listed_topics(config);
+    if listed.is_empty() && config.mode != GroupMode::Stream {
         return authorize_or_manage(ctx, Permission::Read, Resource::Topic(name.as_str()));
     }
-    listed.try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))
+    listed.iter().try_for_each(|topic| authorize_stored(ctx, name, Permission::Read, topic))
 }
 
-/// [`authorize_sources`], and `write` or `manage` on the dead-letter topic if it or the queue's topics change.
+/// [`authorize_sources`], `describe` on the topics that the change removes, and `write` or `manage` on the dead-letter topic if
+/// it or the queue's topics change.
 pub(super) fn authorize_config(
     ctx: &RequestContext,
     name: &GroupName,
     old: Option<&GroupConfig>,
     new: &GroupConfig,
 ) -> Result<(), RequestError> {
+    let before = old.map(listed_topics).unwrap_or_default();
+    for added in listed_topics(new).iter().filter(|topic| !before.contains(topic)) {
+        authorize(ctx, Permission::Read, Resource::Topic(added))?;
+    }
     authorize_sources(ctx, name, new)?;
+    // A caller that reads a configuration and writes it back would drop the topics that it was not shown.
+    let (was_assigned, assigned) = (old.map(assigned_topics).unwrap_or_default(), assigned_topics(new));
+    for topic in before.iter().map(String::as_str).chain(was_assigned.difference(&assigned).copied()) {
+        check_visible(ctx, name, Permission::Describe, topic)?;
+    }
     let (old, new) = (old.map(|old| ShareConfig::of(old).settings), ShareConfig::of(new).settings);
     let is_kept = |key| old.as_ref().is_some_and(|old| old.get(key) == new.get(key));
     match new.get(keys::DEAD_LETTER_TOPIC) {
         Some(dead) if !(is_kept(keys::DEAD_LETTER_TOPIC) && is_kept(keys::TOPICS)) => {
+            if is_kept(keys::DEAD_LETTER_TOPIC) {
+                check_visible(ctx, name, Permission::Write, dead)?;
+            }
             authorize_or_manage(ctx, Permission::Write, Resource::Topic(dead))
         }
         _ => Ok(()),

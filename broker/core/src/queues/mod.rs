@@ -30,6 +30,7 @@ mod mover;
 mod read_only;
 mod receipt;
 mod receive;
+mod redact;
 mod redrive;
 mod redrive_task;
 mod requests;

@@ -72,7 +72,9 @@ impl Queues {
             }
             let (source, stats) = self.describe_queue(ctx, &source.0.name).await?;
             let now_ms = self.node.clock().realtime_ms();
-            let earlier = RedriveTask::all(&source.settings, now_ms);
+            // A description leaves out the tasks of other users.
+            let stored = self.find_queue(ctx, &source.name).await?.record;
+            let earlier = RedriveTask::all(&stored.config.settings, now_ms);
             if earlier.iter().any(|task| task.status.is_active()) {
                 return Err(RedriveError::AlreadyRunning);
             }

@@ -12,6 +12,7 @@ use super::{
     Queues,
     bodies::{signed, unsigned},
     definition::{Definition, topic_names},
+    grants::authorize_sender,
     headers::{self, header},
     receipt::hex,
     receive::{bounded_ms, check_id},
@@ -160,8 +161,8 @@ impl Queues {
             authorize(ctx, Permission::Describe, Resource::Group(queue))?;
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
             let queue = self.find_queue(ctx, queue).await?;
+            authorize_sender(ctx, &queue)?;
             let topic = self.first_topic(&queue)?;
-            authorize(ctx, Permission::Write, Resource::Topic(&topic.name))?;
             messages
                 .iter()
                 .enumerate()

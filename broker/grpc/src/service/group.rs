@@ -196,7 +196,7 @@ impl Groups for GroupService {
         request: Request<v1::GetGroupConfigRequest>,
     ) -> Reply<v1::GetGroupConfigResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(match broker.groups().group_config(&ctx, &group_name(&r.group)?).await? {
+            Ok(match broker.queues().describe_group_config(&ctx, &group_name(&r.group)?).await? {
                 Some(g) => v1::GetGroupConfigResponse {
                     config: Some(group_config::to_proto(g.config)),
                     version: g.version.0,

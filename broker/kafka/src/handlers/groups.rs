@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use tidemill_broker_core::GroupStatus;
 use tidemill_group::{Member, MemberId, classic::Phase};
-use tidemill_kafka_wire::{Code, encode_embedded, messages::*};
+use tidemill_kafka_wire::{Code, decode_embedded, encode_embedded, messages::*};
 
 use super::{members::CONSUMER, share_groups};
 use crate::{call::Call, codes, names};
@@ -98,12 +98,17 @@ async fn describe_one(call: &Call, id: &str) -> Result<DescribedGroup, Code> {
     let is_stable = group.phase == Phase::Stable;
     let protocol =
         group.classic.as_ref().filter(|_| is_stable).map(|c| c.protocol.clone()).unwrap_or_default();
+    // Only a grant on all topics covers the empty name.
+    let is_redacted = protocol_type(&group) == CONSUMER && !call.sees("");
     let member = |(id, m): (MemberId, Member)| {
         let (client_host, metadata, assignment) = match &m.classic {
             None => (String::new(), subscription_of(&m), assignment_of(call, &m)),
             Some(c) if is_stable => {
                 let metadata = Bytes::copy_from_slice(c.metadata(&protocol).unwrap_or_default());
-                (format!("/{}", c.host), metadata, c.assignment.clone().into())
+                let embedded = (metadata, Bytes::from(c.assignment.clone()));
+                let (metadata, assignment) =
+                    if is_redacted { redact(embedded, |topic| call.sees(topic)) } else { embedded };
+                (format!("/{}", c.host), metadata, assignment)
             }
             Some(c) => (format!("/{}", c.host), Bytes::new(), Bytes::new()),
         };
@@ -124,6 +129,21 @@ async fn describe_one(call: &Call, id: &str) -> Result<DescribedGroup, Code> {
         members,
         ..Default::default()
     })
+}
+
+/// A classic consumer's subscription and assignment with only the topics that `sees` accepts. Both are encoded in version 0 and
+/// without user data, because that and the later fields name topics too.
+fn redact((metadata, assignment): (Bytes, Bytes), sees: impl Fn(&str) -> bool) -> (Bytes, Bytes) {
+    let metadata = decode_embedded(metadata).map(|ConsumerSubscription { mut topics, .. }| {
+        topics.retain(|topic| sees(topic));
+        encode_embedded(&ConsumerSubscription { topics, ..Default::default() })
+    });
+    let assignment = decode_embedded(assignment).map(|ConsumerAssignment { mut topics, .. }| {
+        topics.retain(|topic| sees(&topic.name));
+        encode_embedded(&ConsumerAssignment { topics, ..Default::default() })
+    });
+    // A member may send any bytes, and has none before its first assignment.
+    (metadata.unwrap_or_default(), assignment.unwrap_or_default())
 }
 
 fn subscription_of(member: &Member) -> Bytes {
@@ -154,4 +174,25 @@ pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGr
         groups.push(DeletedGroup { group, error });
     }
     DeleteGroupsResponse { throttle_ms: 0, groups }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn embedded(version: i16, topics: &[&str], user_data: &'static str) -> (Bytes, Bytes) {
+        let names: Vec<String> = topics.iter().map(|&topic| topic.to_owned()).collect();
+        let assigned = names.iter().map(|name| TopicPartitions { name: name.clone(), partitions: vec![3] });
+        let assignment =
+            ConsumerAssignment { version, topics: assigned.collect(), user_data: user_data.into() };
+        let subscription = ConsumerSubscription { version, topics: names, user_data: user_data.into() };
+        (encode_embedded(&subscription), encode_embedded(&assignment))
+    }
+
+    #[test]
+    fn a_classic_consumer_is_described_without_other_topics() {
+        let sees = |topic: &str| topic == "shop";
+        assert_eq!(redact(embedded(3, &["bank", "shop"], "bank"), sees), embedded(0, &["shop"], ""));
+        assert_eq!(redact(("bank".into(), Bytes::new()), sees), (Bytes::new(), Bytes::new()));
+    }
 }

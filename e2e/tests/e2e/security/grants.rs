@@ -199,6 +199,39 @@ async fn the_queue_of_a_reader_has_no_effect_on_the_topic() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_description_or_denial_of_a_queue_names_another_topic() -> Result<()> {
+    let (secure, [broker, _]) = start().await?;
+    let (mut queues, mut groups) = (QueuesClient::new(broker.clone()), GroupsClient::new(broker));
+    let mixed =
+        queue("mixed", &[("queue.topics", "secrets,orders"), ("queue.dead.letter.topic", "secrets-dead")]);
+    queues.create_queue(with_token(&secure.admin, mixed)?).await?;
+    let user = secure.user("shop", &["all:group:mixed", "all:topic:orders"]).await?;
+
+    let describe = with_token(&user, v1::DescribeQueueRequest { name: "mixed".into() })?;
+    let described = queues.describe_queue(describe).await?.into_inner();
+    assert_eq!((described.topics, described.dead_letter_topic), (vec!["orders".to_owned()], String::new()));
+    assert_eq!(described.settings, [("queue.topics".to_owned(), "orders".to_owned())].into());
+    let listed = queues.list_queues(with_token(&user, v1::ListQueuesRequest {})?).await?.into_inner().queues;
+    assert_eq!(listed.iter().map(|queue| &queue.settings).collect::<Vec<_>>(), [&described.settings]);
+    let get = with_token(&user, v1::GetGroupConfigRequest { group: "mixed".into() })?;
+    let config = groups.get_group_config(get).await?.into_inner().config.context("no configuration")?;
+    assert_eq!(config.settings, described.settings);
+
+    let unnamed = "for a topic of group mixed";
+    let write_back = v1::ConfigureGroupRequest { group: "mixed".into(), config: Some(config), version: None };
+    assert_denied(groups.configure_group(with_token(&user, write_back)?).await, unnamed);
+    let receive = v1::ReceiveRequest { queue: "mixed".into(), ..Default::default() };
+    assert_denied(queues.receive(with_token(&user, receive)?).await, unnamed);
+    let send = v1::SendRequest { queue: "mixed".into(), messages: vec![v1::OutgoingMessage::default()] };
+    assert_denied(queues.send(with_token(&user, send)?).await, unnamed);
+    assert_denied(
+        queues.purge_queue(with_token(&user, v1::PurgeQueueRequest { name: "mixed".into() })?).await,
+        unnamed,
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn transactions_and_lists_keep_users_apart() -> Result<()> {
     let (secure, brokers) = start().await?;
     let alice =

@@ -14,7 +14,7 @@ use crate::{
     queues::{Queues, definition, grants::authorize_config},
 };
 
-const PREFIX: &str = "share.";
+pub(in crate::queues) const PREFIX: &str = "share.";
 /// Attempts to change a group that others change at the same time.
 const ATTEMPTS: u32 = 10;
 
@@ -78,7 +78,7 @@ fn consumer_group(group: &GroupName) -> RequestError {
 }
 
 impl Queues {
-    /// The configuration of a share group, or the one that it would get.
+    /// The configuration of a share group, or the one that it would get, without the topics that the caller may not describe.
     ///
     /// # Errors
     /// The quorum is unavailable.
@@ -89,7 +89,7 @@ impl Queues {
     ) -> BoxFuture<'a, Result<ShareConfig, RequestError>> {
         Box::pin(async move {
             Ok(ShareConfig::of(
-                &self.groups.group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default(),
+                &self.describe_group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default(),
             ))
         })
     }

@@ -55,8 +55,8 @@ impl Queues {
         }
     }
 
-    fn share_topics(&self, group: &GroupName) -> Option<Vec<QueueTopic>> {
-        Some(self.definition(group).ok()?.info(self).topics)
+    fn share_topics(&self, ctx: &RequestContext, group: &GroupName) -> Option<Vec<QueueTopic>> {
+        Some(self.definition(group).ok()?.info_for(ctx, self).topics)
     }
 
     /// Adds a member or keeps it in its group. `epoch` is the last one that it was given, or 0. The group's queue is created, or
@@ -96,7 +96,7 @@ impl Queues {
             if added || (known.is_none() && !existing.is_empty()) {
                 self.call_queue(ctx, group, OpenShare).await?;
             }
-            let mut topics = self.share_topics(group).unwrap_or_default();
+            let mut topics = self.share_topics(ctx, group).unwrap_or_default();
             topics.retain(|topic| existing.iter().any(|name| name.as_str() == topic.name));
             member.topics = Some(wanted);
             let epoch = self.roster().admit(group, member, epoch, Instant::now())?;
@@ -121,7 +121,7 @@ impl Queues {
         })
     }
 
-    /// A share group, if there is a queue or a member with this name.
+    /// A share group, if there is a queue or a member with this name. It has only the topics that the caller may describe.
     ///
     /// # Errors
     /// Another broker coordinates the group.
@@ -133,9 +133,12 @@ impl Queues {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Describe, group).await?;
             self.metadata.refresh_metadata(ctx).await?;
-            let (joined, topics) = (self.roster().group(group), self.share_topics(group));
+            let (joined, topics) = (self.roster().group(group), self.share_topics(ctx, group));
             Ok((joined.is_some() || topics.is_some()).then(|| {
-                let (epoch, members) = joined.unwrap_or_default();
+                let (epoch, mut members) = joined.unwrap_or_default();
+                for topics in members.iter_mut().filter_map(|member| member.topics.as_mut()) {
+                    topics.retain(|topic| may_describe(ctx, Resource::Topic(topic.as_str())));
+                }
                 ShareGroup { epoch, members, topics: topics.unwrap_or_default() }
             }))
         })

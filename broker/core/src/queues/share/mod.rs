@@ -21,7 +21,7 @@ use tidemill_types::PartitionId;
 
 use crate::api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareOffset, ShareSettlements};
 
-pub(super) use self::roster::Roster;
+pub(super) use self::{config::PREFIX as SETTINGS_PREFIX, roster::Roster};
 
 /// Sent between brokers, so only append variants.
 #[derive(Clone, Debug, Serialize, Deserialize)]
