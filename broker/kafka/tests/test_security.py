@@ -253,10 +253,12 @@ def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name)
     token = cluster.user(name, f"--allow=read:topic:{name}", f"--allow=read:group:{group}")
     with closing(ShareConsumer(cluster.config({"group_id": group, **credentials(name, token)}))) as reader:
         reader.subscribe([name])
-        deadline = time.monotonic() + WAIT
-        while group not in cluster.cli("queue", "list"):
-            assert time.monotonic() < deadline
+
+        def has_joined():
             reader.poll(0.1)
+            return group in cluster.cli("queue", "list")
+
+        wait_until("the share group", has_joined)
     cluster.cli("queue", "delete", name, "--yes")
     assert name not in cluster.admin.list_topics(timeout=WAIT).topics
 

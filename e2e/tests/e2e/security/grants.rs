@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use tidemill_e2e::security::{SecureCluster, with_token};
 use tidemill_proto::v1::{
     self, admin_client::AdminClient, control_client::ControlClient, groups_client::GroupsClient,
-    messages_client::MessagesClient, queues_client::QueuesClient, transactions_client::TransactionsClient,
-    users_client::UsersClient,
+    messages_client::MessagesClient, metadata_client::MetadataClient, queues_client::QueuesClient,
+    transactions_client::TransactionsClient, users_client::UsersClient,
 };
 use tidemill_runtime::net::{self, Dialer};
 use tonic::{Code, Status, transport::Channel};
@@ -176,7 +176,7 @@ fn queue(name: &str, settings: &[(&str, &str)]) -> v1::CreateQueueRequest {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_queue_of_a_reader_has_no_effect_on_the_topic() -> Result<()> {
     let (secure, [broker, _]) = start().await?;
-    let (mut queues, mut admin) = (QueuesClient::new(broker.clone()), AdminClient::new(broker));
+    let (mut queues, mut admin) = (QueuesClient::new(broker.clone()), AdminClient::new(broker.clone()));
     let reader = secure.user("reader", &["manage:group:own-*", "read:topic:orders"]).await?;
     let on_orders = [("queue.topics", "orders")];
     let fifo = v1::CreateQueueRequest { fifo: true, ..queue("own-early", &on_orders) };
@@ -192,9 +192,9 @@ async fn the_queue_of_a_reader_has_no_effect_on_the_topic() -> Result<()> {
     // Another queue would keep the topic from being deleted with its own.
     queues.create_queue(with_token(&secure.admin, queue("orders", &[]))?).await?;
     queues.delete_queue(with_token(&secure.admin, v1::DeleteQueueRequest { name: "orders".into() })?).await?;
-    let partition = v1::DescribePartitionRequest { topic: "orders".into(), partition: 0 };
-    let described = admin.describe_partition(with_token(&secure.admin, partition)?).await;
-    assert_eq!(described.err().map(|status| status.code()), Some(Code::NotFound));
+    let all = with_token(&secure.admin, v1::DescribeRequest::default())?;
+    let topics = MetadataClient::new(broker).describe(all).await?.into_inner().topics;
+    assert_eq!(topics.iter().map(|topic| topic.name.as_str()).collect::<Vec<_>>(), ["secrets"]);
     Ok(())
 }
 
