@@ -17,7 +17,8 @@ use super::{
 };
 use crate::{
     access::{
-        Permission, RequestContext, Resource, authorize, authorize_or_manage, may_describe, require_caller,
+        Permission, RequestContext, Resource, Work, authorize, authorize_or_manage, may_describe,
+        require_caller,
     },
     api::{QueueInfo, QueueSpec, QueueStats},
     error::{RequestError, quoted},
@@ -325,7 +326,9 @@ impl Queues {
                 redrive_to = Some(destination.name().clone());
             }
             let redrive = Redrive { destination: redrive_to, max: max.unwrap_or(u64::MAX) };
-            self.call_queue(ctx, queue.name(), redrive).await
+            let moved = self.call_queue(ctx, queue.name(), redrive).await?;
+            ctx.principal.charge_work(Work::Items(usize::try_from(moved).unwrap_or(usize::MAX)));
+            Ok(moved)
         })
     }
 
