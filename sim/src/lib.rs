@@ -14,5 +14,6 @@ pub mod model;
 pub mod offload;
 pub mod partition;
 pub mod queue;
+pub mod queue_changes;
 pub mod repair;
 pub mod transaction;

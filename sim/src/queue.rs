@@ -34,6 +34,8 @@ pub struct QueueModel {
     pub rules: Rules,
     /// Whether a grant is stored before it is handed out.
     pub store_grants: bool,
+    /// Whether workers can also end a visibility timeout.
+    pub visibility: bool,
 }
 
 impl Default for QueueModel {
@@ -48,6 +50,7 @@ impl Default for QueueModel {
             failovers: 1,
             rules,
             store_grants: true,
+            visibility: false,
         }
     }
 }
@@ -69,6 +72,8 @@ pub enum Step {
     Release(Grant),
     /// A worker rejects.
     Reject(Grant),
+    /// A worker sets the visibility timeout to 0.
+    Reveal(Grant),
     /// The time of a lease passes.
     Tick,
     /// The coordinator stores the identity of a move, and sends its batch.
@@ -171,8 +176,13 @@ impl QueueModel {
                 "Q3: it is delivered after it was settled"
             } else if self.fifo && earlier.is_some() {
                 "Q4: it overtakes an earlier message of its group"
-            } else if self.fifo && s.holding.iter().any(|(o, _)| group(*o) == group(offset)) {
+            } else if self.fifo
+                && !self.visibility
+                && s.holding.iter().any(|(o, _)| group(*o) == group(offset))
+            {
                 "Q4: another worker holds its group"
+            } else if grants.len() > 1 && deliveries > 1 && deliveries == self.max_deliveries {
+                "Q10: it shares its last delivery with another message"
             } else {
                 continue;
             };
@@ -186,7 +196,12 @@ impl QueueModel {
         let (now, is_ack) = (w.now(), action == Action::Acknowledge);
         let Some(queue) = w.store.partition_mut(&name(), PARTITION) else { return };
         let was_there = queue.contains(offset);
-        let result = queue.settle((offset, token), action, false, &self.options(), now);
+        let reveals = matches!(action, Action::Extend { .. });
+        let result = queue.settle((offset, token), action, reveals, &self.options(), now);
+        let is_next = reveals && queue.first() == Some(offset) && queue.reason(offset).is_none();
+        if is_next && queue.next_priority(&self.options()).is_none() {
+            w.fail(format!("Q8: offset {offset} is visible and first, but cannot be delivered"));
+        }
         w.commit();
         if w.seen.holding.remove(&(offset, token)) && (result.is_err() || !was_there) {
             w.fail(format!("Q5: the holder of offset {offset} cannot settle it"));
@@ -204,6 +219,9 @@ impl Model for QueueModel {
     fn initial(&self) -> World {
         let mut w = World { store: Store::new(self.rules), log: Vec::new(), seen: Seen::default() };
         w.store.open(&name(), PARTITION, self.fifo, (0, 0), w.now());
+        if let Some(queue) = w.store.partition_mut(&name(), PARTITION) {
+            queue.store_tally(Now::default());
+        }
         w.commit();
         w
     }
@@ -219,6 +237,9 @@ impl Model for QueueModel {
         for &(offset, token, deliveries) in &s.receipts {
             let grant = Grant { offset, token, deliveries, first_ms: 0, repeats: 0 };
             out.extend([Step::Acknowledge(grant), Step::Release(grant), Step::Reject(grant)]);
+            out.extend(
+                (self.visibility && s.holding.contains(&(offset, token))).then_some(Step::Reveal(grant)),
+            );
         }
         out.extend((s.ticks < self.ticks).then_some(Step::Tick));
         match queue.current_move() {
@@ -233,7 +254,7 @@ impl Model for QueueModel {
 
     fn apply(&self, state: &World, step: Step) -> World {
         let (mut w, options, now) = (state.clone(), self.options(), state.now());
-        let attempt = u64::from(w.seen.receives);
+        let attempt = u64::from(w.seen.receives) + 1;
         let Some(queue) = w.store.partition_mut(&name(), PARTITION) else { return w };
         match step {
             Step::Index => {
@@ -263,6 +284,7 @@ impl Model for QueueModel {
                 );
             }
             Step::Reject(grant) => self.settle(&mut w, grant, Action::Reject { error: None }),
+            Step::Reveal(grant) => self.settle(&mut w, grant, Action::Extend { lease_ms: Some(0) }),
             Step::Tick => {
                 queue.advance(&options, Now { mono: now.mono + Duration::from_millis(LEASE_MS), ..now });
                 w.seen.ticks += 1;
@@ -321,6 +343,9 @@ impl Model for QueueModel {
         let lost = (0..queue.cursor())
             .find(|o| !queue.contains(*o) && !s.acknowledged.contains(o) && !s.dead.contains(o));
         let counts = queue.counts();
+        if [counts.accounted(), counts.tally.accepted] != [queue.cursor(); 2] {
+            return Some(format!("Q9: the counts do not add up: {counts:?}"));
+        }
         let waits_for_nothing = counts.available > 0 && counts.in_flight + counts.moving == 0;
         let stuck = waits_for_nothing && queue.next_priority(&self.options()).is_none();
         let lost = lost.map(|offset| format!("Q7: offset {offset} is lost"));

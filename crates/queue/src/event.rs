@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 
-use crate::{Runs, Totals};
+use crate::{Runs, Tally, Totals};
 
 /// The first byte of every record.
 const VERSION: u8 = 1;
@@ -83,6 +83,35 @@ pub(crate) enum Change {
     Snapshot(Part),
     /// Follows `Opened`: the state is that of the queue with this ID. Needs feature level 11.
     Identified(u64),
+    /// The tally is stored from here on, beginning with these values. It and the following events need feature level 11.
+    Tallied(Totals, Tally),
+    /// `Indexed`, with the number of records that did not pass the filter.
+    Filtered {
+        to: u64,
+        time_ms: i64,
+        runs: Vec<Indexed>,
+        filtered: u64,
+    },
+    /// Reading continues at `to`. The `count` offsets before it were removed before the queue could read them.
+    Skipped {
+        to: u64,
+        cause: Cause,
+        count: u64,
+    },
+}
+
+impl Change {
+    /// The event of feature level 10 that has the same effect on the messages.
+    pub(crate) fn without_tally(self) -> Self {
+        match self {
+            Self::Filtered { to, time_ms, runs, .. } => Self::Indexed { to, time_ms, runs },
+            Self::Skipped { to, .. } => Self::Indexed { to, time_ms: 0, runs: Vec::new() },
+            Self::Removed { cause, offsets } if cause != Cause::Acknowledged => {
+                Self::Removed { cause: Cause::Dropped, offsets }
+            }
+            change => change,
+        }
+    }
 }
 
 /// The scalar state of a partition's queue.
@@ -112,7 +141,14 @@ pub(crate) struct Indexed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Cause {
     Acknowledged,
+    /// For a reason that was not stored. The following causes need feature level 11.
     Dropped,
+    Expired,
+    DeliveryLimit,
+    Rejected,
+    Unreadable,
+    Deleted,
+    Purged,
 }
 
 /// Why a message moves to another topic.
@@ -128,7 +164,7 @@ pub enum Reason {
     Redrive {
         /// Where it goes.
         topic: TopicId,
-        /// The [`stable_hash`](crate::stable_hash) of the name of the queue that it is meant for.
+        /// The ID of the queue that it is meant for, or the [`stable_hash`](crate::stable_hash) of its name if it has none.
         queue: u64,
     },
 }
@@ -181,6 +217,8 @@ pub(crate) enum Part {
     End,
     /// The queue's ID, unless it has none. Needs feature level 11.
     Identity(u64),
+    /// Needs feature level 11.
+    Tally(Tally),
 }
 
 /// A record cannot be encoded or decoded.
@@ -226,7 +264,8 @@ impl Event {
     pub(crate) fn size(&self) -> usize {
         let text = |error: &Option<String>| error.as_ref().map_or(0, String::len);
         64 + match &self.0 {
-            Change::Indexed { runs, .. } => 56 * runs.len(),
+            Change::Indexed { runs, .. } | Change::Filtered { runs, .. } => 56 * runs.len(),
+            Change::Tallied(..) | Change::Snapshot(Part::Tally(_)) => 64,
             Change::Leased { messages, .. } => 20 * messages.len(),
             Change::Released { error, .. } => text(error),
             Change::Marked { error, offsets, .. } => text(error) + 10 * offsets.len(),

@@ -16,6 +16,7 @@ mod options;
 mod partition;
 mod runs;
 mod store;
+mod tally;
 mod timers;
 mod timing;
 
@@ -31,5 +32,6 @@ pub use options::{
 };
 pub use partition::PartitionQueue;
 pub use runs::Runs;
-pub use store::{Queue, Store};
-pub use timing::{DELAY_HEADER, MESSAGE_ID_HEADER, TTL_HEADER, Undeliverable};
+pub use store::{Queue, RETIRED, Store};
+pub use tally::Tally;
+pub use timing::{DELAY_HEADER, MESSAGE_ID_HEADER, REDRIVE_TO_HEADER, TTL_HEADER, Undeliverable};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Reason;
+use crate::{Reason, Tally};
 
 /// The time of an operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -26,6 +26,10 @@ tidemill_types::safety_rules! {
         pub lock_groups: bool = true,
         /// A move that has begun is finished with the same producer and sequence number.
         pub resume_moves: bool = true,
+        /// A message that has failed is alone in its last delivery.
+        pub isolate_retries: bool = true,
+        /// Records that are removed before the queue has read them are counted.
+        pub count_unread: bool = true,
     }
 }
 
@@ -149,6 +153,8 @@ pub struct Counts {
     pub oldest_ms: Option<i64>,
     /// Those that have left.
     pub totals: Totals,
+    /// Those that have entered, and the details of how they left.
+    pub tally: Tally,
 }
 
 /// 64-bit FNV-1a. Its values are stored, so it must never change.

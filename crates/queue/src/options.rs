@@ -55,6 +55,8 @@ pub mod keys {
     pub const EARLIER: &str = "internal.earlier";
     /// Comma-separated topics that were added to the queue by a user who could not manage them.
     pub const READ_ONLY_TOPICS: &str = "internal.read.only.topics";
+    /// `true` if a topic had already lost its first records when the queue got it.
+    pub const TRIMMED_TOPICS: &str = "internal.trimmed.topics";
 }
 
 /// A queue's stored settings without the internal ones.
@@ -218,6 +220,12 @@ impl Options {
     /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
     pub(crate) fn ttl_at(&self, append_ms: i64) -> Option<u64> {
         self.earlier.ttl_ms(append_ms, self.ttl_ms?)
+    }
+
+    /// Whether delivery number `delivery` of a message follows a failed one, and is the last that the limit allows.
+    #[must_use]
+    pub fn is_last_retry(&self, delivery: u32) -> bool {
+        delivery > 1 && self.max_deliveries.is_some_and(|max| delivery >= max)
     }
 
     /// The delay after a release of a message that has had `deliveries` deliveries.

@@ -2,15 +2,18 @@
 
 use std::{collections::BTreeMap, ops::Bound, time::Duration};
 
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_types::{GroupName, PartitionId, TopicId};
 
 use crate::{
     Event, Grant, GrantRequest, Now, Options, PartitionQueue, Record, Rules,
-    event::{Change, Header, Part},
+    event::{Cause, Change, Header, Part},
 };
 
 /// A record takes no further event once it has this many bytes.
 const RECORD_BYTES: usize = 512 << 10;
+
+/// Stands for the partitions that a queue no longer reads. It has their counts and no messages. No topic has its ID.
+pub const RETIRED: PartitionId = PartitionId { topic: TopicId(0), index: 0 };
 
 /// The state of one queue.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +37,8 @@ impl Queue {
         self.partitions.values().any(|p| p.next_priority(options).is_some())
     }
 
-    /// Leases messages, highest priority first, from each partition in turn. A repeated attempt gets its earlier leases.
+    /// Leases messages, highest priority first, from each partition in turn. A repeated attempt gets its earlier leases. A
+    /// message that keeps failing is leased alone.
     pub fn receive(
         &mut self,
         request: GrantRequest,
@@ -49,11 +53,20 @@ impl Queue {
         if !grants.is_empty() {
             return grants;
         }
-        while grants.len() < request.max
-            && let Some((id, partition)) = self.next_partition(options)
-        {
+        while grants.len() < request.max {
+            let served = self.served;
+            let Some((id, partition)) = self.next_partition(options) else { break };
+            let alone = partition.next_goes_alone(options);
+            if alone && !grants.is_empty() {
+                // The partition keeps its turn, so the next request begins with this message.
+                self.served = served;
+                break;
+            }
             let rest = GrantRequest { max: request.max - grants.len(), ..request };
             grants.extend(partition.grant(rest, options, now).into_iter().map(|grant| (id, grant)));
+            if alone && !grants.is_empty() {
+                break;
+            }
         }
         grants
     }
@@ -151,6 +164,25 @@ impl Store {
         Some(Record { queue: name.clone(), partition: id, events: vec![Event(Change::Closed)] })
     }
 
+    /// [`Self::close`] for a queue that continues. If the partition stores its tally, its counts go to [`RETIRED`], and its
+    /// messages count as `deleted` or else as purged.
+    pub fn retire(&mut self, name: &GroupName, id: PartitionId, deleted: bool) -> Vec<Record> {
+        let mut sum = match self.partition(name, RETIRED) {
+            Some(sum) => sum.clone(),
+            None => PartitionQueue::new(Header::default(), self.rules),
+        };
+        let Some(closed) =
+            self.partition(name, id).filter(|p| p.stores_tally() && p.counts().tally.accepted > 0)
+        else {
+            return self.close(name, id).into_iter().collect();
+        };
+        sum.absorb(closed, if deleted { Cause::Deleted } else { Cause::Purged });
+        let mut records: Vec<Record> = self.close(name, id).into_iter().collect();
+        pack(name, RETIRED, sum.snapshot(), &mut records);
+        self.queues.entry(name.clone()).or_default().partitions.insert(RETIRED, Box::new(sum));
+        records
+    }
+
     /// Whether the state under this name is that of a queue with another [ID](Options::id).
     #[must_use]
     pub fn belongs_to_another(&self, name: &GroupName, queue_id: u64) -> bool {
@@ -234,9 +266,12 @@ impl Store {
 }
 
 fn pack(name: &GroupName, partition: PartitionId, events: Vec<Event>, records: &mut Vec<Record>) {
-    let mut bytes = RECORD_BYTES;
+    let (mut bytes, mut after_release) = (RECORD_BYTES, false);
     for event in events {
-        if bytes >= RECORD_BYTES {
+        // A lease that is replaced must not be lost if the log ends after this record.
+        let replaces_lease = after_release && matches!(event.0, Change::Extended { .. });
+        after_release = matches!(event.0, Change::Released { .. });
+        if bytes >= RECORD_BYTES && !replaces_lease {
             records.push(Record { queue: name.clone(), partition, events: Vec::new() });
             bytes = 0;
         }

@@ -8,6 +8,8 @@ pub const DELAY_HEADER: &str = "tidemill-delay-ms";
 pub const TTL_HEADER: &str = "tidemill-ttl-ms";
 /// The record header with the ID of a message that was moved from another topic.
 pub const MESSAGE_ID_HEADER: &str = "tidemill-message-id";
+/// The last header of a redriven message. It names, as a decimal number, the only queue that takes the message.
+pub const REDRIVE_TO_HEADER: &str = "tidemill-redrive-to";
 
 /// A message would be removed before its delay ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

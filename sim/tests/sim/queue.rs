@@ -1,7 +1,11 @@
 //! Queues: explored completely with every rule on; each rule that is off is caught.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test")]
 
-use tidemill_sim::{explore::explore, queue::QueueModel};
+use tidemill_sim::{
+    explore::{Model, explore},
+    queue::QueueModel,
+    queue_changes::ChangesModel,
+};
 
 const LIMIT: usize = 2_000_000;
 
@@ -9,16 +13,29 @@ fn fifo() -> QueueModel {
     QueueModel { fifo: true, groups: vec![1, 1], ..QueueModel::default() }
 }
 
-fn holds(model: &QueueModel) {
+fn removals() -> ChangesModel {
+    ChangesModel {
+        records: vec![true, false],
+        ticks: 0,
+        tightens: false,
+        removals: 2,
+        ..ChangesModel::default()
+    }
+}
+
+fn holds(model: &impl Model) {
     let found = explore(model, LIMIT);
     println!("{} states, depth {}", found.states, found.depth);
     assert!(found.violation.is_none() && found.complete && found.states > 100, "{found:#?}");
 }
 
-fn breaks(mut model: QueueModel, off: impl FnOnce(&mut QueueModel), invariants: &[&str]) {
+fn breaks<M: Model>(mut model: M, off: impl FnOnce(&mut M), invariants: &[&str]) {
     off(&mut model);
     let (what, steps) = explore(&model, LIMIT).violation.expect("a violation");
-    assert!(invariants.iter().any(|invariant| what.starts_with(invariant)), "{what}: {steps:#?}");
+    assert!(
+        invariants.iter().any(|invariant| what.starts_with(&format!("{invariant}:"))),
+        "{what}: {steps:#?}"
+    );
 }
 
 #[test]
@@ -31,6 +48,13 @@ fn a_standard_queue_keeps_its_invariants() {
 fn a_fifo_queue_keeps_its_invariants() {
     holds(&fifo());
     holds(&QueueModel { groups: vec![1, 2, 1], ticks: 0, failovers: 0, ..fifo() });
+    holds(&QueueModel { visibility: true, ticks: 0, ..fifo() });
+}
+
+#[test]
+fn changes_and_removals_keep_every_message_accounted_for() {
+    holds(&ChangesModel::default());
+    holds(&removals());
 }
 
 #[test]
@@ -40,4 +64,12 @@ fn each_rule_is_needed() {
     breaks(QueueModel::default(), |m| m.rules.check_tokens = false, &["Q1", "Q5"]);
     breaks(QueueModel::default(), |m| m.rules.resume_moves = false, &["Q6"]);
     breaks(fifo(), |m| m.rules.lock_groups = false, &["Q4"]);
+    breaks(
+        QueueModel { failovers: 0, ..QueueModel::default() },
+        |m| m.rules.isolate_retries = false,
+        &["Q10"],
+    );
+    breaks(removals(), |m| m.rules.count_unread = false, &["Q9"]);
+    breaks(ChangesModel::default(), |m| m.keep_limits = false, &["Q11"]);
+    breaks(removals(), |m| m.check_identity = false, &["Q12"]);
 }

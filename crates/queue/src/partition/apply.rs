@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{PartitionQueue, Running};
 use crate::{
     Reason,
-    event::{Cause, Change, Delivery, Lease},
+    event::{Cause, Change, Delivery, Indexed, Lease},
 };
 
 impl PartitionQueue {
@@ -14,11 +14,19 @@ impl PartitionQueue {
             // The store handles these.
             Change::Opened(_) | Change::Closed | Change::Snapshot(_) => {}
             Change::Identified(queue_id) => self.queue_id = *queue_id,
-            Change::Indexed { to, time_ms, runs } => {
-                for run in runs {
-                    self.backlog.add(run, *time_ms);
-                }
+            Change::Tallied(totals, tally) => {
+                (self.header.totals, self.tally, self.stores_tally) = (*totals, *tally, true);
+            }
+            Change::Indexed { to, time_ms, runs } => self.add(runs, *time_ms, *to),
+            Change::Filtered { to, time_ms, runs, filtered } => {
+                self.add(runs, *time_ms, *to);
+                self.tally.accepted += filtered;
+                self.tally.filtered += filtered;
+            }
+            Change::Skipped { to, cause, count } => {
                 self.header.cursor = *to;
+                self.tally.accepted += count;
+                self.count(*cause, *count);
             }
             Change::Leased { token, attempt, time_ms, duration_ms, messages } => {
                 self.header.next_token = token.saturating_add(1);
@@ -49,10 +57,7 @@ impl PartitionQueue {
             }
             Change::Removed { cause, offsets } => {
                 let removed = offsets.iter().filter(|offset| self.remove(**offset)).count() as u64;
-                match cause {
-                    Cause::Acknowledged => self.header.totals.acknowledged += removed,
-                    Cause::Dropped => self.header.totals.dropped += removed,
-                }
+                self.count(*cause, removed);
             }
             Change::Expired { before, dead_letter } => self.expire_before(*before, *dead_letter),
             Change::Truncated { before, purged } => self.remove_before(*before, *purged),
@@ -60,11 +65,24 @@ impl PartitionQueue {
             Change::MoveEnded { written } => {
                 let ended = self.header.current_move.take().filter(|_| *written);
                 for offset in ended.into_iter().flat_map(|m| m.offsets) {
-                    let is_dead_letter = !matches!(self.reason(offset), Some(Reason::Redrive { .. }));
-                    self.header.totals.dead_lettered += u64::from(self.remove(offset) && is_dead_letter);
+                    let is_redrive = matches!(self.reason(offset), Some(Reason::Redrive { .. }));
+                    let moved = u64::from(self.remove(offset));
+                    if is_redrive {
+                        self.tally.redriven += moved;
+                    } else {
+                        self.header.totals.dead_lettered += moved;
+                    }
                 }
             }
         }
+    }
+
+    fn add(&mut self, runs: &[Indexed], time_ms: i64, to: u64) {
+        for run in runs {
+            self.backlog.add(run, time_ms);
+            self.tally.accepted += run.len;
+        }
+        self.header.cursor = to;
     }
 
     fn deliver(&mut self, offset: u64, token: u64, time_ms: i64) {
@@ -142,7 +160,7 @@ impl PartitionQueue {
             self.backlog.hold_all(&expired, before);
             *self.marked.entry(Reason::Expired).or_default() |= expired;
         } else {
-            self.header.totals.dropped += expired.len();
+            self.count(Cause::Expired, expired.len());
             self.deliveries.retain(|offset, _| !expired.contains(*offset));
             self.backlog.remove_all(&expired, before);
         }
@@ -164,8 +182,6 @@ impl PartitionQueue {
         });
         self.backlog.remove_all(&gone, before);
         self.header.cursor = self.header.cursor.max(before);
-        if !purged {
-            self.header.totals.dropped += gone.len();
-        }
+        self.count(if purged { Cause::Purged } else { Cause::Deleted }, gone.len());
     }
 }

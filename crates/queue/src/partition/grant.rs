@@ -6,6 +6,9 @@ use crate::{
     event::{Change, MAX_ITEMS},
 };
 
+/// After so many deliveries without a reported error, a message is suspected of crashing its workers.
+const SILENT_FAILURES: u32 = 4;
+
 impl PartitionQueue {
     /// The priority of the next message, unless there is none or too many are in flight.
     #[must_use]
@@ -23,9 +26,24 @@ impl PartitionQueue {
         (options.max_in_flight as usize).saturating_sub(self.leases.len())
     }
 
+    /// Whether a message must be the only one in its next delivery. A worker that fails on one message fails all that it holds,
+    /// so that the others would otherwise be given up with it, or never be processed.
+    fn goes_alone(&self, offset: u64, options: &Options) -> bool {
+        self.backlog.rules.isolate_retries
+            && self.deliveries.get(&offset).is_some_and(|delivery| {
+                options.is_last_retry(delivery.count.saturating_add(1))
+                    || delivery.count >= SILENT_FAILURES && delivery.error.is_none()
+            })
+    }
+
+    /// Whether the next grant must not share a response with another.
+    pub(crate) fn next_goes_alone(&self, options: &Options) -> bool {
+        self.backlog.next(1).first().is_some_and(|(offset, _)| self.goes_alone(*offset, options))
+    }
+
     /// Leases messages of the top priority. It may return none although there are more, after giving some up.
     pub(crate) fn grant(&mut self, request: GrantRequest, options: &Options, now: Now) -> Vec<Grant> {
-        let messages = self.backlog.next(request.max.min(self.room(options)).min(MAX_ITEMS));
+        let mut messages = self.backlog.next(request.max.min(self.room(options)).min(MAX_ITEMS));
         // The limit on deliveries may have been lowered since they were released.
         let spent: Vec<u64> = messages.iter().map(|m| m.0).filter(|o| self.is_spent(*o, options)).collect();
         if messages.is_empty() || !spent.is_empty() {
@@ -33,6 +51,9 @@ impl PartitionQueue {
                 .into_iter()
                 .for_each(|offset| self.give_up(offset, Reason::MaxDeliveries, None, options, now));
             return Vec::new();
+        }
+        if let Some(position) = messages.iter().position(|(offset, _)| self.goes_alone(*offset, options)) {
+            messages.truncate(position.max(1));
         }
         let offsets: Vec<u64> = messages.iter().map(|(offset, _)| *offset).collect();
         let (token, attempt, duration_ms) = (self.header.next_token, request.attempt, request.lease_ms);

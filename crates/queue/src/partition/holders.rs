@@ -30,8 +30,15 @@ impl Queue {
         for id in sooner.iter().chain(later) {
             let Some(partition) = self.partitions.get_mut(id) else { continue };
             while grants.len() < request.max && partition.next_priority(options).is_some() {
+                let alone = partition.next_goes_alone(options);
+                if alone && !grants.is_empty() {
+                    break;
+                }
                 let rest = GrantRequest { max: request.max - grants.len(), ..request };
                 grants.extend(partition.grant(rest, options, now).into_iter().map(|grant| (*id, grant)));
+                if alone && !grants.is_empty() {
+                    return grants;
+                }
             }
         }
         grants

@@ -1,5 +1,7 @@
 //! Follows the partition: takes in new messages, and lets go of those that expire or are deleted.
 
+use std::ops::Range;
+
 use super::PartitionQueue;
 use crate::{
     MAX_PRIORITY, Message, Now, Options, Reason,
@@ -9,6 +11,19 @@ use crate::{
 impl PartitionQueue {
     /// Takes in the messages of one batch, in ascending order, and continues at `to`. Those before the cursor are ignored.
     pub fn index(&mut self, messages: &[Message], time_ms: i64, to: u64, options: &Options, now: Now) {
+        self.index_filtered(messages, &[], time_ms, to, options, now);
+    }
+
+    /// [`Self::index`] for a batch whose records at the offsets `filtered` did not pass the filter.
+    pub fn index_filtered(
+        &mut self,
+        messages: &[Message],
+        filtered: &[u64],
+        time_ms: i64,
+        to: u64,
+        options: &Options,
+        now: Now,
+    ) {
         if to <= self.header.cursor {
             return;
         }
@@ -36,16 +51,30 @@ impl PartitionQueue {
                 }
                 _ => {
                     if runs.len() == MAX_ITEMS {
-                        self.record(
-                            Change::Indexed { to: m.offset, time_ms, runs: std::mem::take(&mut runs) },
-                            now,
-                        );
+                        self.read_to(m.offset, time_ms, std::mem::take(&mut runs), filtered, now);
                     }
                     runs.push(run);
                 }
             }
         }
-        self.record(Change::Indexed { to, time_ms, runs }, now);
+        self.read_to(to, time_ms, runs, filtered, now);
+    }
+
+    fn read_to(&mut self, to: u64, time_ms: i64, runs: Vec<Indexed>, filtered: &[u64], now: Now) {
+        let new = self.header.cursor..to;
+        let change = match filtered.iter().filter(|offset| new.contains(*offset)).count() as u64 {
+            0 => Change::Indexed { to, time_ms, runs },
+            filtered => Change::Filtered { to, time_ms, runs, filtered },
+        };
+        self.record(change, now);
+    }
+
+    /// Continues after offsets whose records are lost or malformed, and counts each as a dropped message.
+    pub fn skip_unreadable(&mut self, offsets: Range<u64>, now: Now) {
+        let count = offsets.end.saturating_sub(offsets.start.max(self.header.cursor));
+        if count > 0 {
+            self.record(Change::Skipped { to: offsets.end, cause: Cause::Unreadable, count }, now);
+        }
     }
 
     /// Removes all messages before `before`, leased or not, and returns their number. Records that were not read yet count
@@ -56,23 +85,40 @@ impl PartitionQueue {
         had - self.backlog.live.len() + unread
     }
 
-    /// The partition now starts at `log_start`.
+    /// The partition now starts at `log_start`. Each offset that was not read yet counts as a dropped message.
     pub fn trim(&mut self, log_start: u64, now: Now) {
         self.truncate(log_start, false, now);
     }
 
     fn truncate(&mut self, before: u64, purged: bool, now: Now) {
-        let mut earlier = self.backlog.live.iter().take_while(|offset| *offset < before);
-        if before > self.header.cursor || earlier.any(|offset| !self.is_in_move(offset)) {
-            self.record(Change::Truncated { before, purged }, now);
+        let cursor = self.header.cursor;
+        if self
+            .backlog
+            .live
+            .iter()
+            .take_while(|offset| *offset < before)
+            .any(|offset| !self.is_in_move(offset))
+        {
+            self.record(Change::Truncated { before: before.min(cursor), purged }, now);
+        }
+        if before <= cursor {
+            return;
+        }
+        let cause = if purged { Cause::Purged } else { Cause::Deleted };
+        let count = if self.backlog.rules.count_unread { before - cursor } else { 0 };
+        self.record(Change::Skipped { to: before, cause, count }, now);
+        if !purged && !self.stores_tally {
+            // No event of feature level 10 holds the count. A snapshot does, and it is small because no message waits.
+            let snapshot = self.snapshot();
+            self.journal.extend(snapshot);
         }
     }
 
-    /// Drops messages, such as those whose records no longer exist.
+    /// Drops messages whose records no longer exist.
     pub fn discard(&mut self, offsets: &[u64], now: Now) {
         let there = offsets.iter().copied().filter(|o| self.contains(*o) && !self.is_in_move(*o));
         for offsets in there.collect::<Vec<_>>().chunks(MAX_ITEMS) {
-            self.record(Change::Removed { cause: Cause::Dropped, offsets: offsets.to_vec() }, now);
+            self.record(Change::Removed { cause: Cause::Unreadable, offsets: offsets.to_vec() }, now);
         }
     }
 
@@ -93,7 +139,7 @@ impl PartitionQueue {
         for offsets in due.collect::<Vec<_>>().chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
             let change = match dead_letter {
                 true => Change::Marked { reason: Reason::Expired, error: None, offsets },
-                false => Change::Removed { cause: Cause::Dropped, offsets },
+                false => Change::Removed { cause: Cause::Expired, offsets },
             };
             self.record(change, now);
         }

@@ -2,6 +2,7 @@
 //!
 //! Operations decide and then call `record`. Only `apply` changes what is stored, so a replay cannot differ from the original.
 
+mod accounts;
 mod apply;
 mod grant;
 mod holders;
@@ -18,7 +19,7 @@ use std::{
 use roaring::RoaringTreemap;
 
 use crate::{
-    Counts, Now, Reason, Rules, Runs,
+    Counts, Now, Reason, Rules, Runs, Tally,
     backlog::Backlog,
     event::{Change, Delivery, Event, Header, MAX_ITEMS},
 };
@@ -29,6 +30,9 @@ pub struct PartitionQueue {
     header: Header,
     /// The ID of the queue that opened the partition, or 0.
     queue_id: u64,
+    tally: Tally,
+    /// Whether the events and snapshots include the tally.
+    stores_tally: bool,
     backlog: Backlog,
     deliveries: BTreeMap<u64, Delivery>,
     /// The messages that wait to be moved.
@@ -54,6 +58,8 @@ impl PartitionQueue {
             backlog: Backlog::new(header.fifo, rules),
             header,
             queue_id: 0,
+            tally: Tally::default(),
+            stores_tally: false,
             deliveries: BTreeMap::new(),
             marked: BTreeMap::new(),
             leases: BTreeMap::new(),
@@ -70,6 +76,7 @@ impl PartitionQueue {
 
     fn record(&mut self, change: Change, now: Now) {
         self.apply(&change, now.mono);
+        let change = if self.stores_tally { change } else { change.without_tally() };
         if let (
             Some(Event(Change::Removed { cause, offsets })),
             Change::Removed { cause: next, offsets: more },
@@ -159,6 +166,7 @@ impl PartitionQueue {
             moving: held - self.leases.len() as u64,
             oldest_ms: self.backlog.oldest_ms(),
             totals: self.header.totals,
+            tally: self.tally,
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Moves messages to another topic exactly once: mark them, store the batch's identity, append it, and remove them.
 
+use roaring::RoaringTreemap;
+
 use super::PartitionQueue;
 use crate::{Move, Now, Pending, Reason, event::Change};
 
@@ -8,6 +10,13 @@ impl PartitionQueue {
     #[must_use]
     pub fn has_pending(&self) -> bool {
         !self.marked.is_empty()
+    }
+
+    /// The number of messages that wait to be moved, and the number that have been moved.
+    #[must_use]
+    pub fn move_counts(&self) -> (u64, u64) {
+        let waiting = self.marked.values().map(RoaringTreemap::len).sum();
+        (waiting, self.header.totals.dead_lettered + self.tally.redriven)
     }
 
     /// The move that has begun and not ended. It must end before another begins.

@@ -3,14 +3,15 @@
 use super::PartitionQueue;
 use crate::{
     Action, MAX_LEASE_MS, Now, Options, Reason, SettleError,
-    event::{Cause, Change},
+    event::{Cause, Change, Lease},
 };
 
 impl PartitionQueue {
     /// Applies a worker's action to the delivery that `token` identifies. Repeating a successful action succeeds.
     ///
-    /// With `visibility_rules`, a queue that is not FIFO accepts any token of the message for an acknowledgement, and extends a
-    /// lease that has run out if the message was not delivered again.
+    /// With `visibility_rules`, a queue that is not FIFO accepts any token of the message for an acknowledgement or an
+    /// extension, and extends a lease that has run out. In a FIFO queue, an extension lets the message's group be delivered up
+    /// to its first leased message.
     ///
     /// # Errors
     /// [`SettleError`]; nothing has changed.
@@ -28,7 +29,8 @@ impl PartitionQueue {
         }
         let delivery = self.deliveries.get(&offset).ok_or(SettleError::Expired)?;
         let lenient = visibility_rules && !self.header.fifo;
-        let any_token = lenient && action == Action::Acknowledge || !self.backlog.rules.check_tokens;
+        let any_token = lenient && matches!(action, Action::Acknowledge | Action::Extend { .. })
+            || !self.backlog.rules.check_tokens;
         if token != delivery.token && !(any_token && (delivery.first_token..delivery.token).contains(&token))
         {
             return Err(SettleError::Expired);
@@ -59,6 +61,9 @@ impl PartitionQueue {
                 if visibility_rules && duration_ms.saturating_add(held_ms / 1_000 * 1_000) > MAX_LEASE_MS {
                     return Err(SettleError::TooLong);
                 }
+                if let Some(lease) = delivery.lease.filter(|_| visibility_rules) {
+                    self.unlock_group(lease, now);
+                }
                 match duration_ms {
                     0 => self.release(offset, 0, None, options, now),
                     _ => self.record(Change::Extended { offset, duration_ms }, now),
@@ -69,6 +74,31 @@ impl PartitionQueue {
             }
         }
         Ok(())
+    }
+
+    /// Replaces the leases that were granted together with `lease` in its FIFO group by ones that belong to no group. They
+    /// keep their tokens and deadlines, and each hides only its own message and those after it.
+    fn unlock_group(&mut self, lease: Lease, now: Now) {
+        if lease.group == 0 {
+            return;
+        }
+        let in_group = |&(_, offset): &(u64, u64)| {
+            let same = self.deliveries.get(&offset)?.lease?.group == lease.group;
+            let left = self.leases.get(&offset)?.deadline.saturating_sub(now.mono);
+            same.then_some((
+                offset,
+                u64::try_from(left.as_nanos().div_ceil(1_000_000)).unwrap_or(MAX_LEASE_MS),
+            ))
+        };
+        let granted = self.attempts.range((lease.attempt, 0)..=(lease.attempt, u64::MAX));
+        let leases: Vec<(u64, u64)> = granted.filter_map(in_group).collect();
+        if leases.len() < 2 {
+            return;
+        }
+        for (offset, duration_ms) in leases {
+            self.record(Change::Released { offset, due_ms: None, refund: false, error: None }, now);
+            self.record(Change::Extended { offset, duration_ms }, now);
+        }
     }
 
     /// Ends a delivery that counts.
@@ -103,9 +133,10 @@ impl PartitionQueue {
         options: &Options,
         now: Now,
     ) {
+        let cause = if reason == Reason::Rejected { Cause::Rejected } else { Cause::DeliveryLimit };
         let change = match options.dead_letter_topic {
             Some(_) => Change::Marked { reason, error, offsets: vec![offset] },
-            None => Change::Removed { cause: Cause::Dropped, offsets: vec![offset] },
+            None => Change::Removed { cause, offsets: vec![offset] },
         };
         self.record(change, now);
     }

@@ -36,6 +36,9 @@ impl PartitionQueue {
         if self.queue_id != 0 {
             parts.push(Part::Identity(self.queue_id));
         }
+        if self.stores_tally {
+            parts.push(Part::Tally(self.tally));
+        }
         parts.extend(runs(&backlog.live).map(Part::Live));
         for (priority, set) in &backlog.priorities {
             parts.extend(runs(set).map(|runs| Part::Priority(*priority, runs)));
@@ -61,6 +64,7 @@ impl PartitionQueue {
         match part {
             Part::Begin(_) => {}
             Part::Identity(queue_id) => self.queue_id = queue_id,
+            Part::Tally(tally) => (self.tally, self.stores_tally) = (tally, true),
             Part::Live(runs) => insert(&mut backlog.live, &runs),
             Part::Priority(priority, runs) => insert(backlog.priorities.entry(priority).or_default(), &runs),
             Part::Marked(reason, runs) => {
@@ -87,7 +91,12 @@ impl PartitionQueue {
                     }
                 }
             }
-            Part::End => backlog.refresh_all(),
+            Part::End => {
+                backlog.refresh_all();
+                if !self.stores_tally {
+                    self.tally.accepted = self.counts().accounted();
+                }
+            }
         }
     }
 

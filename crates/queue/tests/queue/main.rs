@@ -1,11 +1,13 @@
 //! The state machine with a log in memory.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
+mod accounts;
 mod changes;
 mod format;
 mod holders;
 mod known_bugs;
 mod replay;
+mod retries;
 mod rules;
 mod scale;
 mod world;

@@ -13,7 +13,7 @@ fn step(w: &mut World, held: &mut Vec<Grant>, (kind, n): (u8, u8)) {
     match (kind, grant) {
         (0..=3, _) => {
             let (delay_ms, ttl_ms) = (sometimes(8, 3_000), sometimes(16, 40_000));
-            let message = Message { offset: 0, priority: n % 2, delay_ms, ttl_ms, group: number % 3 };
+            let message = Message { offset: 0, priority: n % 2, delay_ms, ttl_ms, group: 1 + number % 3 };
             w.send(&vec![message; 1 + usize::from(n >> 6)]);
         }
         (4..=6, _) => held.extend(w.receive(1 + usize::from(n % 3))),
@@ -74,8 +74,9 @@ fn drain(mut w: World) -> Vec<(u64, u32)> {
             w.settle(grant, Action::Acknowledge).unwrap();
         }
     }
-    let totals = w.queue().counts().totals;
-    assert!(totals.acknowledged + totals.dropped + totals.dead_lettered <= w.end);
+    let counts = w.queue().counts();
+    assert_eq!((counts.accounted(), counts.tally.accepted), (w.end, w.end));
+    assert_eq!(counts.tally.explained(), counts.totals.dropped);
     delivered
 }
 
@@ -94,8 +95,10 @@ proptest! {
             (keys::DEAD_LETTER_EXPIRED, flag.as_str()),
         ];
         let (mut w, mut held) = (World::new(fifo, &settings), Vec::new());
+        w.run(|queue, _, now| queue.store_tally(now));
         for one in steps {
             step(&mut w, &mut held, one);
+            prop_assert_eq!(w.queue().counts().accounted(), w.end);
         }
         w.pass(0);
         let mut replayed = w.clone();
