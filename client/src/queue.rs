@@ -133,7 +133,7 @@ impl Queues {
                 // A wrong name is reported even if there is nothing to move.
                 self.describe(destination).await?;
             }
-            let (max, mut total) = (max.unwrap_or(counts.available + counts.unread), 0);
+            let (max, mut total) = (max.unwrap_or(counts.available + counts.unread + counts.delayed), 0);
             while total < max {
                 let destination = destination.unwrap_or_default().to_owned();
                 let request =

@@ -35,6 +35,7 @@ export function queue(name) {
       ["Oldest", age(q.oldestMs)],
       ["Acknowledged", count(q.acknowledged)],
       ["Dead-lettered", [count(q.deadLettered), q.deadLetterTopic && [" to ", link(q.deadLetterIsQueue ? "queues" : "topics", q.deadLetterTopic)]]],
+      ["Dropped", count(q.dropped)],
       ["Lease", duration(q.leaseMs)],
       ["Delivery limit", q.maxDeliveries ?? "none"],
       ["Topics", q.topics.map((topic) => [link("topics", topic), " "])],

@@ -68,6 +68,11 @@ fn a_failing_command_makes_a_dead_letter_that_can_be_redriven() -> Result<()> {
     let back = json(&cluster, "receive jobs --wait 60s --ack")?;
     assert_eq!((&back["id"], &back["deliveries"]), (&dead["id"], &1.into()));
 
+    stdout(&cluster, "send dead stray")?;
+    fails(&cluster, "redrive dead", 4, "no queue to return to")?;
+    let counts = json(&cluster, "describe dead")?;
+    assert_eq!(["accepted", "redriven", "available"].map(|key| counts[key].as_u64()), [2, 1, 1].map(Some));
+
     stdout(&cluster, "send jobs c")?;
     fails(&cluster, "work jobs -- /no/such/program", 2, "/no/such/program")?;
     assert_eq!(json(&cluster, "receive jobs --wait 60s")?["deliveries"], 1, "the failed start did not count");
@@ -89,6 +94,9 @@ fn messages_are_settled_by_receipt_and_bad_input_is_refused() -> Result<()> {
     fails(&cluster, &format!("ack q {}", first.trim()), 4, "RECEIPT_EXPIRED")?;
     stdout(&cluster, &format!("reject q {}", second.trim()))?;
     assert_eq!(stdout(&cluster, "purge q")?, "queue q: 1 messages purged\n");
+    let counts = json(&cluster, "describe q")?;
+    let outcomes = [&counts["accepted"], &counts["purged"], &counts["droppedBy"]["rejected"]];
+    assert_eq!(outcomes.map(|count| count.as_u64().unwrap_or(0)), [3, 1, 1]);
 
     fails(&cluster, "ack q nonsense", 2, "INVALID_RECEIPT")?;
     fails(&cluster, "create q", 4, "QUEUE_EXISTS")?;

@@ -28,6 +28,7 @@ fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
         "oldestMs": stats.and_then(|s| s.oldest_ms),
         "acknowledged": stats.map(|s| s.acknowledged),
         "deadLettered": stats.map(|s| s.dead_lettered),
+        "dropped": stats.map(|s| s.dropped),
     })
 }
 
@@ -78,7 +79,7 @@ pub(super) async fn purge(call: &Call<'_>) -> Reply {
 /// Moves at most the messages that are there now, because they may fail again and come back.
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
     let (_, stats) = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await?;
-    let moved = match stats.available + stats.unread {
+    let moved = match stats.available + stats.unread + stats.delayed {
         0 => 0,
         waiting => {
             call.broker.queues().redrive_queue(&call.ctx, call.text("name"), None, Some(waiting)).await?

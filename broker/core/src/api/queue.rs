@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-pub use tidemill_queue::{Options as QueueOptions, keys as queue_keys};
+pub use tidemill_queue::{Options as QueueOptions, Tally as QueueTally, keys as queue_keys};
 use tidemill_types::{Offset, Settings, StartAt, TopicId, Version};
 
 use super::produce::Header;
@@ -76,7 +76,7 @@ pub struct QueueStats {
     pub available: u64,
     /// Leased to a worker.
     pub in_flight: u64,
-    /// Waiting for a delay or a backoff to end.
+    /// Waiting for a delay, a backoff or an open transaction to end.
     pub delayed: u64,
     /// Being moved to the dead-letter topic, or back from it.
     pub moving: u64,
@@ -90,6 +90,33 @@ pub struct QueueStats {
     pub dead_lettered: u64,
     /// Messages that expired or were given up without going to a dead-letter topic, or that the topic deleted first.
     pub dropped: u64,
+}
+
+/// All counts of a queue, which account for every message that it has accepted. Brokers send it to each other, so its
+/// fields cannot change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueAccounts {
+    /// The messages by state, and the main outcomes.
+    pub stats: QueueStats,
+    /// The other outcomes, and the reasons of drops.
+    pub tally: QueueTally,
+    /// The part of [`QueueStats::delayed`] that is offsets from the start of an open transaction on.
+    pub blocked: u64,
+}
+
+impl QueueAccounts {
+    /// The sum of all states and outcomes. It includes the offsets that are not read yet, and some of those may turn out to
+    /// hold no message.
+    #[must_use]
+    pub fn accepted(&self) -> u64 {
+        self.tally.accepted + self.stats.unread + self.blocked
+    }
+
+    /// The dropped messages whose reason was not stored, because that needs feature level 11.
+    #[must_use]
+    pub fn unexplained(&self) -> u64 {
+        self.stats.dropped.saturating_sub(self.tally.explained())
+    }
 }
 
 /// A message to send.

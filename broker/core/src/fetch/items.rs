@@ -18,6 +18,8 @@ use crate::{
 pub(super) struct Item {
     pub(super) request: FetchPartition,
     pub(super) isolation: Isolation,
+    /// Whether batches of redriven messages are skipped.
+    pub(super) hides_redriven: bool,
     pub(super) state: Result<Reading, RequestError>,
 }
 
@@ -35,8 +37,11 @@ impl Item {
         ctx: &RequestContext,
         request: FetchPartition,
         isolation: Isolation,
+        for_client: bool,
     ) -> Self {
-        Self { state: open(reads, ctx, &request), request, isolation }
+        let state = open(reads, ctx, &request);
+        let hides_redriven = for_client && state.as_ref().is_ok_and(|reading| !reading.topic.compacted);
+        Self { request, isolation, hides_redriven, state }
     }
 
     /// The most bytes that this partition may return.
@@ -61,7 +66,7 @@ impl Item {
             .map_or(true, |r| r.found.as_ref().is_some_and(|f| f.gap.is_some() || self.only_skips(f)))
     }
 
-    /// Whether a read passed only markers and aborted batches.
+    /// Whether a read passed only markers, aborted batches and redriven messages.
     fn only_skips(&self, found: &ReadResult) -> bool {
         found.batches.is_empty() && found.next_offset > self.request.offset
     }

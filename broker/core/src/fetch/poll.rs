@@ -12,7 +12,7 @@ use tidemill_record::Limits;
 use super::{Reads, items::Item, read, records, room::Room};
 use crate::{
     access::{Patience, ReadTurn, RequestContext, Work},
-    api::{FetchRequest, FetchResponse, FetchedPartition},
+    api::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition},
     deadline::Deadline,
     error::RequestError,
     limits,
@@ -35,7 +35,7 @@ impl Reads {
         ctx: &'a RequestContext,
         request: FetchRequest,
     ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
-        Box::pin(async move { self.fetch_with(ctx, request, None).await })
+        Box::pin(async move { self.fetch_with(ctx, request, None, !ctx.forwarded).await })
     }
 
     /// As [`Self::fetch`], but it first waits for the caller's quota of bytes out, and charges what it reads.
@@ -48,14 +48,16 @@ impl Reads {
         request: FetchRequest,
         patience: Patience,
     ) -> BoxFuture<'a, Result<FetchResponse, RequestError>> {
-        Box::pin(async move { self.fetch_with(ctx, request, Some(patience)).await })
+        Box::pin(async move { self.fetch_with(ctx, request, Some(patience), !ctx.forwarded).await })
     }
 
+    /// Unless it is `for_client`, the result includes redriven messages.
     async fn fetch_with(
         &self,
         ctx: &RequestContext,
         request: FetchRequest,
         pacing: Option<Patience>,
+        for_client: bool,
     ) -> Result<FetchResponse, RequestError> {
         /// Each fetch starts at another partition, so that the size limit does not starve the last ones.
         static TURN: AtomicUsize = AtomicUsize::new(0);
@@ -67,8 +69,9 @@ impl Reads {
         }
         let wait = ctx.deadline.at_most(Duration::from_millis(request.max_wait_ms.into()));
         let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
-        let mut items: Vec<Item> =
-            request.partitions.into_iter().map(|p| Item::new(self, ctx, p, request.isolation)).collect();
+        let isolation = request.isolation;
+        let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
+        let mut items: Vec<Item> = request.partitions.into_iter().map(item).collect();
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
         let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
@@ -90,7 +93,7 @@ impl Reads {
                 break (partitions, room);
             }
             // Start again with nothing held, so that two such fetches cannot wait for each other's memory.
-            items = requests.into_iter().map(|p| Item::new(self, ctx, p, request.isolation)).collect();
+            items = requests.into_iter().map(item).collect();
             inflate_limit = Limits::DEFAULT.inflated;
         };
         self.node.metrics().fetch_calls.inc();
@@ -207,6 +210,7 @@ fn size_limits(r: &FetchRequest) -> Result<(usize, usize), RequestError> {
     Ok((size(max), size(r.min_bytes.clamp(1, max))))
 }
 
+/// A caller that reads for a client passes the result through `Reads::hide_redriven`.
 impl Call for FetchRequest {
     type Response = Vec<FetchedPartition>;
 
@@ -219,6 +223,8 @@ impl Serve for FetchRequest {
     type Part = Reads;
 
     fn serve<'a>(self, reads: &'a Reads, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { reads.fetch(ctx, self).await.map(|response| response.partitions) })
+        Box::pin(
+            async move { reads.fetch_with(ctx, self, None, false).await.map(|response| response.partitions) },
+        )
     }
 }

@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, stream::FuturesOrdered};
 
-use super::{Reads, items::Item, room::Room, share};
+use super::{Reads, items::Item, redriven::is_redriven, room::Room, share};
 
 /// Concurrent reads; catch-up reads wait for bookies.
 const CONCURRENCY: usize = 16;
@@ -32,7 +32,11 @@ pub(super) async fn round(reads: &Reads, items: &mut [Item], start: usize, room:
         }
         let found: Vec<_> = pending.collect().await;
         for (i, read) in found {
+            let hides_redriven = items[i].hides_redriven;
             let read = read.map(|mut r| {
+                if hides_redriven {
+                    r.batches.retain(|batch| !is_redriven(batch));
+                }
                 largest = largest.max(r.batches.iter().map(|b| b.bytes.len()).sum());
                 room.admit(&reads.memory.responses().budget, &mut r);
                 r

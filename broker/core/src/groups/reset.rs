@@ -30,7 +30,8 @@ impl Groups {
     /// Plans a reset of a group that this broker coordinates, and applies it if the request says so.
     ///
     /// # Errors
-    /// `INVALID_ARGUMENT`, `UNKNOWN_GROUP`, the group has members, or another broker coordinates it.
+    /// `INVALID_ARGUMENT`, `UNKNOWN_GROUP`, the group has members, another broker coordinates it, or an open transaction
+    /// hides the end that it should move to.
     pub fn reset_offsets<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -125,6 +126,11 @@ impl Groups {
             ResetTarget::Timestamp(ms) => OffsetSpec::Timestamp(ms),
         };
         let ids = self.reset_partitions(ctx, r, before)?;
+        if spec == OffsetSpec::Latest {
+            self.reads
+                .wait_for_transactions(ctx, &ids, &format!("reset group {} to the end", r.group))
+                .await?;
+        }
         let queries: Vec<_> = ids.iter().map(|id| (*id, spec)).collect();
         plan(ids, self.reads.partition_offsets(ctx, &queries).await.into_iter())
     }

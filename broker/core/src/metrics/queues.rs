@@ -13,7 +13,7 @@ use prometheus_client::{
 };
 use tidemill_types::GroupName;
 
-use crate::api::QueueStats;
+use crate::api::{QueueAccounts, QueueStats};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ByQueue {
@@ -32,6 +32,12 @@ struct ByOutcome {
     outcome: &'static str,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ByReason {
+    queue: String,
+    reason: &'static str,
+}
+
 /// The metrics. Clones share the values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueMetrics {
@@ -39,7 +45,9 @@ pub(crate) struct QueueMetrics {
     queues: Gauge,
     messages: Family<ByState, Gauge>,
     oldest: Family<ByQueue, Gauge>,
+    accepted: Family<ByQueue, Counter>,
     settled: Family<ByOutcome, Counter>,
+    dropped: Family<ByReason, Counter>,
     exported: Arc<Mutex<BTreeSet<GroupName>>>,
 }
 
@@ -54,9 +62,28 @@ fn states(name: &GroupName, s: &QueueStats) -> [(ByState, u64); 5] {
     all.map(|(state, count)| (ByState { queue: name.to_string(), state }, count))
 }
 
-fn outcomes(name: &GroupName, s: &QueueStats) -> [(ByOutcome, u64); 3] {
-    let all = [("acknowledged", s.acknowledged), ("dead_lettered", s.dead_lettered), ("dropped", s.dropped)];
+fn outcomes(name: &GroupName, a: &QueueAccounts) -> [(ByOutcome, u64); 6] {
+    let all = [
+        ("acknowledged", a.stats.acknowledged),
+        ("dead_lettered", a.stats.dead_lettered),
+        ("dropped", a.stats.dropped),
+        ("redriven", a.tally.redriven),
+        ("filtered", a.tally.filtered),
+        ("purged", a.tally.purged),
+    ];
     all.map(|(outcome, count)| (ByOutcome { queue: name.to_string(), outcome }, count))
+}
+
+fn reasons(name: &GroupName, a: &QueueAccounts) -> [(ByReason, u64); 6] {
+    let all = [
+        ("expired", a.tally.expired),
+        ("delivery_limit", a.tally.delivery_limit),
+        ("rejected", a.tally.rejected),
+        ("deleted", a.tally.deleted),
+        ("unreadable", a.tally.unreadable),
+        ("unknown", a.unexplained()),
+    ];
+    all.map(|(reason, count)| (ByReason { queue: name.to_string(), reason }, count))
 }
 
 impl QueueMetrics {
@@ -69,7 +96,9 @@ impl QueueMetrics {
             Unit::Seconds,
             self.oldest.clone(),
         );
+        r.register("queue_accepted", "Messages that have entered a queue", self.accepted.clone());
         r.register("queue_settled", "Messages that have left a queue, by outcome", self.settled.clone());
+        r.register("queue_dropped", "Messages that a queue has dropped, by reason", self.dropped.clone());
         r.register(
             "queue_duplicates",
             "Messages that a deduplication window suppressed",
@@ -78,26 +107,36 @@ impl QueueMetrics {
     }
 
     /// Replaces all series. `count` includes the queues that have none.
-    pub(crate) fn replace(&self, all: &BTreeMap<GroupName, QueueStats>, count: usize, now_ms: i64) {
+    pub(crate) fn replace(&self, all: &BTreeMap<GroupName, QueueAccounts>, count: usize, now_ms: i64) {
         let mut exported = self.exported.lock();
         for gone in exported.iter().filter(|name| !all.contains_key(*name)) {
             for (labels, _) in states(gone, &QueueStats::default()) {
                 self.messages.remove(&labels);
             }
-            for (labels, _) in outcomes(gone, &QueueStats::default()) {
+            for (labels, _) in outcomes(gone, &QueueAccounts::default()) {
                 self.settled.remove(&labels);
             }
+            for (labels, _) in reasons(gone, &QueueAccounts::default()) {
+                self.dropped.remove(&labels);
+            }
+            self.accepted.remove(&ByQueue { queue: gone.to_string() });
             self.oldest.remove(&ByQueue { queue: gone.to_string() });
         }
-        for (name, stats) in all {
+        for (name, accounts) in all {
+            let stats = &accounts.stats;
             for (labels, count) in states(name, stats) {
                 self.messages.get_or_create(&labels).set(count.cast_signed());
             }
-            for (labels, count) in outcomes(name, stats) {
+            for (labels, count) in outcomes(name, accounts) {
                 self.settled.get_or_create(&labels).inner().store(count, Ordering::Relaxed);
             }
+            for (labels, count) in reasons(name, accounts) {
+                self.dropped.get_or_create(&labels).inner().store(count, Ordering::Relaxed);
+            }
+            let queue = ByQueue { queue: name.to_string() };
+            self.accepted.get_or_create(&queue).inner().store(accounts.tally.accepted, Ordering::Relaxed);
             let age_ms = stats.oldest_ms.map_or(0, |oldest_ms| now_ms.saturating_sub(oldest_ms).max(0));
-            self.oldest.get_or_create(&ByQueue { queue: name.to_string() }).set(age_ms / 1_000);
+            self.oldest.get_or_create(&queue).set(age_ms / 1_000);
         }
         *exported = all.keys().cloned().collect();
         self.queues.set(i64::try_from(count).unwrap_or(i64::MAX));

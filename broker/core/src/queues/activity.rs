@@ -44,6 +44,8 @@ pub(super) struct Activity {
     pub(super) reading: tokio::sync::Mutex<()>,
     /// Held by the task that moves messages.
     pub(super) mover: Arc<tokio::sync::Mutex<Option<Producer>>>,
+    /// Whether that task has found messages that cannot move until somebody changes the configuration.
+    pub(super) moves_blocked: tokio::sync::watch::Sender<bool>,
     /// The average size of the messages that were delivered last, or 0.
     pub(super) message_bytes: AtomicUsize,
 }
@@ -175,6 +177,7 @@ impl Queues {
             waiting: tokio::sync::Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             mover: Arc::default(),
+            moves_blocked: tokio::sync::watch::Sender::new(false),
             message_bytes: AtomicUsize::new(0),
         });
         active.insert(name.clone(), Arc::downgrade(&activity));

@@ -12,7 +12,7 @@ use super::{
     checks::compacted,
     definition::{self, Definition, is_queue, topic_names, unknown_queue},
     grants::{authorize_config, authorize_sources, check_visible},
-    requests::{Describe, Forget, GroupUsage, Purge, Redrive},
+    requests::{Forget, GroupUsage, Purge, Redrive},
     trim::DELETE_ON_ACK,
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
         Permission, RequestContext, Resource, Work, authorize, authorize_or_manage, may_describe,
         require_caller,
     },
-    api::{QueueInfo, QueueSpec, QueueStats},
+    api::{QueueAccounts, QueueInfo, QueueSpec, QueueStats},
     error::{RequestError, quoted},
     names::group_name,
     routing::with_retry_deadline,
@@ -265,13 +265,25 @@ impl Queues {
         ctx: &'a RequestContext,
         name: &'a str,
     ) -> BoxFuture<'a, Result<(QueueInfo, QueueStats), RequestError>> {
+        Box::pin(async move { self.queue_accounts(ctx, name).await.map(|(info, all)| (info, all.stats)) })
+    }
+
+    /// [`Self::describe_queue`] with all counts.
+    ///
+    /// # Errors
+    /// As [`Self::describe_queue`].
+    pub fn queue_accounts<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(QueueInfo, QueueAccounts), RequestError>> {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Group(name))?;
             let name = group_name(name)?;
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;
-            let stats = self.call_queue(ctx, &name, Describe).await?;
-            Ok((queue.info_for(ctx, self), stats))
+            let accounts = self.fetch_accounts(ctx, &queue).await?;
+            Ok((queue.info_for(ctx, self), accounts))
         })
     }
 
@@ -280,7 +292,8 @@ impl Queues {
     /// truncates the topics, if they delete on acknowledgement and no other queue reads them.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`, `DISK_FULL`, or the coordinator or a partition did not respond in time.
+    /// `UNKNOWN_QUEUE`, `DISK_FULL`, `WRONG_STATE` while an earlier transaction stays open, or the coordinator or a
+    /// partition did not respond in time.
     pub fn purge_queue<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,
@@ -301,7 +314,8 @@ impl Queues {
     /// gave it up, and returns their number. It stops early if time runs short, so repeat it until it returns 0.
     ///
     /// # Errors
-    /// `UNKNOWN_QUEUE`. After `OUTCOME_UNKNOWN` some messages may have moved or still move; none is lost or duplicated.
+    /// `UNKNOWN_QUEUE`, or `WRONG_STATE` while an earlier transaction stays open. After `OUTCOME_UNKNOWN` some messages
+    /// may have moved or still move; none is lost or duplicated.
     pub fn redrive_queue<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,

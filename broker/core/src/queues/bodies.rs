@@ -7,7 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_partition_log::StoredBatch;
+use tidemill_partition_log::{GapKind, StoredBatch};
 use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Record};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
@@ -32,6 +32,8 @@ pub(super) struct Chunk {
     /// The offset after it.
     pub(super) end: u64,
     pub(super) records: Vec<(u64, Record)>,
+    /// If set, the records from this offset to the end are lost or malformed.
+    pub(super) unreadable_from: Option<u64>,
 }
 
 /// The result of a read.
@@ -67,7 +69,16 @@ impl Chunk {
                 records.push(record.map(|record| (at(record.offset_delta), record))?);
             }
         }
-        Ok(Self { append_ms: batch.append_time_ms, end: at(header.last_offset_delta) + 1, records })
+        Ok(Self {
+            append_ms: batch.append_time_ms,
+            end: at(header.last_offset_delta) + 1,
+            records,
+            unreadable_from: None,
+        })
+    }
+
+    fn unreadable(from: u64, end: u64) -> Arc<Self> {
+        Arc::new(Self { append_ms: 0, end, records: Vec::new(), unreadable_from: Some(from) })
     }
 
     fn get(&self, offset: u64) -> Option<&Record> {
@@ -138,6 +149,9 @@ fn decode(id: PartitionId, batches: &[StoredBatch], max_bytes: usize) -> (Vec<Ar
             // No retry can help, and it must not stop the queue.
             Err(error) => {
                 tracing::error!(partition = %id, offset = %batch.base_offset, %error, "queues skip a malformed batch");
+                let from = unsigned(batch.base_offset);
+                let delta = BatchHeader::parse(&batch.bytes).map_or(0, |header| header.last_offset_delta);
+                chunks.push(Chunk::unreadable(from, from + u64::from(delta.unsigned_abs()) + 1));
             }
         }
     }
@@ -185,7 +199,7 @@ impl Queues {
             };
         }
         let (batches, max_bytes) = (fetched.batches, 4 * max_bytes as usize);
-        let (chunks, rest) = if batches.iter().any(is_compressed) {
+        let (mut chunks, rest) = if batches.iter().any(is_compressed) {
             let decoded = tidemill_runtime::work::blocking(move || decode(id, &batches, max_bytes)).await;
             decoded.map_err(|e| RequestError::internal("decode records", &e.to_string()))?
         } else {
@@ -193,6 +207,9 @@ impl Queues {
         };
         for chunk in &chunks {
             self.bodies.insert(id, chunk);
+        }
+        if let Some(lost) = fetched.gap.filter(|gap| gap.kind == GapKind::DataLoss) {
+            chunks.insert(0, Chunk::unreadable(unsigned(lost.from), unsigned(lost.to)));
         }
         let next = rest.unwrap_or(unsigned(fetched.next_offset)).max(offset);
         Ok(Read { chunks, next, log_start: unsigned(fetched.log_start) })
@@ -220,6 +237,10 @@ impl Queues {
                 "cannot read {} at offset {offset}",
                 name_of(topic, id)
             )));
+        }
+        if read.log_start > offset {
+            // The message counts as deleted, before the caller discards it as unreadable.
+            activity.trim(id, read.log_start)?;
         }
         Ok(read.chunks.iter().find_map(|chunk| chunk.get(offset)).cloned())
     }

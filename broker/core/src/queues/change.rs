@@ -53,6 +53,7 @@ impl Queues {
                     Some(old) => affects_messages = self.prepare_change(ctx, old, &mut config).await?,
                     None => self.prepare_creation(ctx, name, &mut config).await?,
                 }
+                self.mark_trimmed(name, old.as_ref().map(|old| &*old.options), &mut config);
                 self.mark_read_only(ctx, name, old.as_ref().map(|old| &*old.record), &mut config).await?;
             }
             let version =

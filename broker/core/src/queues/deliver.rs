@@ -19,6 +19,7 @@ use super::{
     full::disk_full,
     headers,
     machine::{Changes, queue_time},
+    move_wait::Moves,
     receipt::{Receipt, Receipts},
     receive::DEFAULT_BYTES,
     wire::Receive,
@@ -83,7 +84,7 @@ impl Queues {
             let max = fitting.clamp(1, receive.max_messages.max(1) as usize);
             let request = GrantRequest { max, lease_ms, attempt: receive.attempt };
             let (options, holder) = (queue.options.clone(), activity.clone());
-            let (leases, full) = if activity.handle.disks_are_full() {
+            let (leases, full, moves) = if activity.handle.disks_are_full() {
                 // No lease can be stored, but a queue without messages to deliver needs none.
                 let is_ready = activity.observe(ctx.deadline, move |store, name, now| {
                     store.queue_mut(name).is_some_and(|state| {
@@ -94,22 +95,33 @@ impl Queues {
                 if is_ready.await? {
                     return Err(disk_full(&activity.name));
                 }
-                (Undelivered { activity: holder, grants: Vec::new() }, false)
+                (
+                    Undelivered { activity: holder, grants: Vec::new() },
+                    false,
+                    (Moves::default(), Moves::default()),
+                )
             } else {
                 let granted = activity.update(ctx.deadline, move |store, name, now| {
+                    let before = Moves::of(store, name);
                     let (grants, full) = store.queue_mut(name).map_or((Vec::new(), false), |state| {
                         (
                             state.receive(request, &options, now),
                             state.partitions.values().any(|p| p.is_full(&options)),
                         )
                     });
-                    (Undelivered { activity: holder, grants }, full)
+                    (Undelivered { activity: holder, grants }, full, (before, Moves::of(store, name)))
                 });
                 granted.await?
             };
             let found = !leases.grants.is_empty();
+            let ((before, after), gives_up) = (moves, !found && wait.passed());
+            // A caller that finds the queue empty expects its messages in the dead-letter topic.
+            if found || gives_up {
+                self.finish_moves(ctx, activity, if found { after.if_more_than(before) } else { after })
+                    .await;
+            }
             let messages = self.read_messages(ctx, &queue, leases, receive.max_bytes as usize).await?;
-            if !messages.is_empty() || (!found && wait.passed()) {
+            if !messages.is_empty() || gives_up {
                 let in_flight_limit = full && messages.is_empty();
                 let lease = Duration::from_millis(lease_ms);
                 return Ok(Received { messages, lease, in_flight_limit });
@@ -264,14 +276,15 @@ impl Queues {
     }
 
     pub(super) async fn settle(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Activity,
+        activity: &Arc<Activity>,
         items: Vec<(Receipt, Action)>,
         visibility_rules: bool,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let options = self.definition(&activity.name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
+            let before = Moves::of(store, name);
             if let Some(queue) = store.queue_mut(name) {
                 queue.advance(&options, now);
             }
@@ -279,8 +292,11 @@ impl Queues {
                 let partition = store.partition_mut(name, receipt.partition).ok_or(SettleError::Expired)?;
                 partition.settle((receipt.offset, receipt.token), action, visibility_rules, &options, now)
             };
-            items.into_iter().map(settle).collect()
+            let results: Vec<_> = items.into_iter().map(settle).collect();
+            (results, Moves::of(store, name).if_more_than(before))
         });
-        settled.await
+        let (results, moves) = settled.await?;
+        self.finish_moves(ctx, activity, moves).await;
+        Ok(results)
     }
 }

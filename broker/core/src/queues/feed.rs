@@ -3,17 +3,18 @@
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use tidemill_partition_log::{LogState, OffsetSpec};
-use tidemill_queue::{Message, PartitionQueue, stable_hash};
+use tidemill_queue::{Message, Now, Options, PartitionQueue};
 use tidemill_types::{PartitionId, StartAt};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     Queues,
     activity::{Activity, step_context},
-    bodies::{Read, signed, unsigned},
+    bodies::{Chunk, Read, signed, unsigned},
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
+    start,
 };
 use crate::{access::RequestContext, api::Isolation, error::RequestError, routing::BACKOFF};
 
@@ -49,7 +50,7 @@ impl Feeds {
 
 impl Activity {
     /// Removes the messages before `log_start` ahead of every later operation. A feed would notice only at its next read.
-    fn trim(&self, id: PartitionId, log_start: u64) -> Result<(), RequestError> {
+    pub(super) fn trim(&self, id: PartitionId, log_start: u64) -> Result<(), RequestError> {
         let mut feeds = self.feeds.lock();
         if log_start <= feeds.log_starts.get(&id).copied().unwrap_or(0) {
             return Ok(());
@@ -143,6 +144,50 @@ impl Queues {
     }
 }
 
+/// What a queue takes from one chunk.
+struct Selection {
+    messages: Vec<Message>,
+    /// The offsets that its filter skips. Those that were redriven to another queue are not its messages.
+    filtered: Vec<u64>,
+    append_ms: i64,
+    end: u64,
+    unreadable_from: Option<u64>,
+}
+
+impl Selection {
+    fn of(chunk: &Chunk, recipient: u64, options: &Options) -> Self {
+        let (mut messages, mut filtered) = (Vec::new(), Vec::new());
+        for (offset, record) in &chunk.records {
+            match headers::message(record, *offset, recipient, options) {
+                Some(message) => messages.push(message),
+                None if headers::is_redriven(record) => {}
+                None => filtered.push(*offset),
+            }
+        }
+        Self {
+            messages,
+            filtered,
+            append_ms: chunk.append_ms,
+            end: chunk.end,
+            unreadable_from: chunk.unreadable_from,
+        }
+    }
+
+    fn add_to(&self, partition: &mut PartitionQueue, options: &Options, now: Now) {
+        match self.unreadable_from {
+            Some(from) => partition.skip_unreadable(from..self.end, now),
+            None => partition.index_filtered(
+                &self.messages,
+                &self.filtered,
+                self.append_ms,
+                self.end,
+                options,
+                now,
+            ),
+        }
+    }
+}
+
 struct Feed {
     queues: Arc<Queues>,
     activity: Arc<Activity>,
@@ -231,7 +276,9 @@ impl Feed {
             Some(StartAt::Earliest) | None => OffsetSpec::Earliest,
         };
         let mut starts = vec![(id, 0)];
-        if spec != OffsetSpec::Earliest {
+        // From offset 0, everything that was deleted before this moment is counted. That is right if the topic was whole
+        // when the queue got it.
+        if spec != OffsetSpec::Earliest || !(knows_topic || start::has_whole_topics(queue)) {
             let queries: Vec<_> =
                 queue.partitions().filter(|p| p.topic == id.topic).map(|p| (p, spec)).collect();
             let found = self.queues.reads.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);
@@ -261,24 +308,19 @@ impl Feed {
             .queues
             .definition_for(&self.activity)
             .map_or_else(|_| queue.options.clone(), |now| now.options);
-        let hash = stable_hash(queue.name().as_str().as_bytes());
-        let batches: Vec<(Vec<Message>, i64, u64)> = (chunks.iter())
-            .map(|chunk| {
-                let records = chunk.records.iter();
-                let messages =
-                    records.filter_map(|(offset, record)| headers::message(record, *offset, hash, &options));
-                (messages.collect(), chunk.append_ms, chunk.end)
-            })
-            .collect();
+        let recipient = headers::recipient(queue.name(), &queue.options);
+        let selections: Vec<Selection> =
+            chunks.iter().map(|chunk| Selection::of(chunk, recipient, &options)).collect();
         // The events stay in the journal until the next grant or tick, which saves a write before each delivery.
         let indexed = self.activity.apply(ctx.deadline, move |machine, name, now| {
             let cursor = machine.store.partition_mut(&name, id).map(|partition| {
                 if partition.cursor() >= from {
-                    for (messages, append_ms, end) in &batches {
-                        partition.index(messages, *append_ms, *end, &options, now);
+                    // First, because reading on would pass the deleted offsets without counting them.
+                    partition.trim(log_start, now);
+                    for selection in &selections {
+                        selection.add_to(partition, &options, now);
                     }
                     partition.index(&[], now.wall_ms, next, &options, now);
-                    partition.trim(log_start, now);
                 }
                 partition.cursor()
             });

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tidemill_queue::{Message, Options, Pending, Reason, stable_hash};
 use tidemill_record::Record as Stored;
-use tidemill_types::{ClusterId, Offset, PartitionId};
+use tidemill_types::{ClusterId, GroupName, Offset, PartitionId};
 
 use crate::api::{DeadLetter, Header, Record};
 
@@ -25,8 +25,8 @@ const ORIGIN_OFFSET: &str = "tidemill-origin-offset";
 const DELIVERIES: &str = "tidemill-deliveries";
 const REASON: &str = "tidemill-dead-letter-reason";
 const LAST_ERROR: &str = "tidemill-last-error";
-/// The hash of the name of the only queue that takes a redriven message.
-const REDRIVE_TO: &str = "tidemill-redrive-to";
+/// The [`recipient`] of a redriven message. Fetches recognise it only as the last header.
+const REDRIVE_TO: &str = tidemill_queue::REDRIVE_TO_HEADER;
 
 /// The longest error that is kept for a dead letter.
 pub(super) const MAX_ERROR_BYTES: usize = 1 << 10;
@@ -52,7 +52,17 @@ pub(super) fn of_user(record: &Stored) -> Vec<Header> {
     own.map(|h| Header { key: h.key_str().into_owned(), value: h.value.clone() }).collect()
 }
 
-/// What the queue whose name has the hash `queue` needs to know about a record, unless it does not take it.
+/// The number that addresses redriven messages to a queue. With an ID, a later queue with its name does not take them.
+pub(super) fn recipient(name: &GroupName, options: &Options) -> u64 {
+    if options.id == 0 { stable_hash(name.as_str().as_bytes()) } else { options.id }
+}
+
+/// Whether the record is meant for one queue only.
+pub(super) fn is_redriven(record: &Stored) -> bool {
+    number::<u64>(record, REDRIVE_TO).is_some()
+}
+
+/// What the queue with the [`recipient`] number `queue` needs to know about a record, unless it does not take it.
 pub(super) fn message(record: &Stored, offset: u64, queue: u64, options: &Options) -> Option<Message> {
     let has_header = |name: &str, value: &[u8]| {
         record.headers.iter().any(|h| h.key == name.as_bytes() && h.value.as_deref() == Some(value))

@@ -11,11 +11,11 @@ use tidemill_queue::PartitionQueue;
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{
-    Queues, activity::step_context, bodies::unsigned, definition::Definition, machine::QueueMachine,
-    maintain, state_topic, trim,
+    Queues, activity::step_context, bodies::unsigned, counts, definition::Definition, machine::QueueMachine,
+    state_topic, trim,
 };
 use crate::{
-    api::QueueStats,
+    api::QueueAccounts,
     coordinator::{self, handle::Handle},
     error::RequestError,
     metadata::Topic,
@@ -23,7 +23,7 @@ use crate::{
 
 /// How often idle queues look for new records, and the metrics are updated.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Series that the metrics have for each queue.
+/// Each queue in the metrics counts as this many series against `group-lag-series`.
 const SERIES: u64 = 9;
 
 /// Runs until the broker stops.
@@ -77,11 +77,12 @@ async fn inspect(queues: &Arc<Queues>) {
 }
 
 /// Starts the feeds of the queues that are behind their partitions, and returns the counts of all that are coordinated here.
-async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueStats>, RequestError> {
+async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueAccounts>, RequestError> {
     let (records, mut all) = (queues.queue_records(), BTreeMap::new());
     if records.is_empty() {
         return Ok(all);
     }
+    queues.check_tally_level(&records).await;
     let topic = state_topic::get(queues, &step_context()).await?;
     let (handles, mut by_partition) =
         (serving(queues), BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new());
@@ -114,7 +115,7 @@ async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueSt
                 };
                 let behind: Vec<PartitionId> = known().filter(is_behind).map(|(id, _)| id).collect();
                 let stats =
-                    maintain::stats(machine.store.queue(&name), known().map(|(id, (_, end))| (id, end)));
+                    counts::accounts(machine.store.queue(&name), known().map(|(id, (_, end))| (id, end)));
                 (name, behind, stats)
             };
             hosted.into_iter().map(inspect).collect::<Vec<_>>()

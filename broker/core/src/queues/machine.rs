@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemill_partition_log::StoredBatch;
-use tidemill_queue::{Now, Options, Record, Store};
+use tidemill_queue::{Now, Options, RETIRED, Record, Store};
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId};
 
@@ -75,6 +75,15 @@ pub(super) struct Opening {
     pub(super) revision: u64,
 }
 
+/// Why a partition's state is no longer needed.
+#[derive(Clone, Copy)]
+enum Departure {
+    QueueDeleted,
+    TopicDeleted,
+    /// The queue no longer lists the topic.
+    TopicRemoved,
+}
+
 /// The queues of one partition of the state topic.
 pub(crate) struct QueueMachine {
     pub(super) store: Store,
@@ -101,19 +110,22 @@ impl QueueMachine {
         self.store.open(name, id, opening.fifo, (start, opening.revision), now);
         if let Some(partition) = self.store.partition_mut(name, id) {
             partition.identify(opening.queue_id, now);
+            if self.queues.allows_tally(opening.queue_id) {
+                partition.store_tally(now);
+            }
         }
         self.reconciled = None;
     }
 
     /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
-    /// with its name.
+    /// with its name. A queue that continues keeps their counts.
     pub(super) fn reconcile(&mut self) -> Changes {
         let table = self.queues.metadata.mirror().table();
         let revision = table.revision().0;
         if self.reconciled.replace(revision) == Some(revision) {
             return Changes::default();
         }
-        let mut gone: Vec<(GroupName, PartitionId)> = Vec::new();
+        let mut gone: Vec<(GroupName, PartitionId, Departure)> = Vec::new();
         for (name, queue) in self.store.queues() {
             match table.group(name).filter(|record| is_queue(record)) {
                 Some(record) if self.options.get(name).is_some_and(|(old, _)| Arc::ptr_eq(old, record)) => {}
@@ -123,25 +135,35 @@ impl QueueMachine {
                 }
                 None => drop(self.options.remove(name)),
             }
-            // A tombstone counts, because it can be restored.
-            let belongs = |id: &PartitionId, queue_id: u64| {
-                let topic = table.topic(id.topic).filter(|topic| !topic.deleting);
-                topic.zip(self.options.get(name)).is_some_and(|(topic, (_, options))| {
-                    options.id == queue_id
-                        && topic_names(name, options).any(|listed| listed == topic.name.as_str())
-                })
+            let departure = |id: PartitionId, queue_id: u64| {
+                let Some((_, options)) = self.options.get(name).filter(|(_, options)| options.id == queue_id)
+                else {
+                    return Some(Departure::QueueDeleted);
+                };
+                // A tombstone counts as a topic, because it can be restored.
+                match table.topic(id.topic).filter(|topic| !topic.deleting) {
+                    None if id == RETIRED => None,
+                    None => Some(Departure::TopicDeleted),
+                    Some(topic) if topic_names(name, options).any(|listed| listed == topic.name.as_str()) => {
+                        None
+                    }
+                    Some(_) => Some(Departure::TopicRemoved),
+                }
             };
             // A mirror that is behind may not know the queue yet.
-            let deleted = queue
-                .partitions
-                .iter()
-                .filter(|(id, p)| p.revision() <= revision && !belongs(id, p.queue_id()));
-            gone.extend(deleted.map(|(id, _)| (name.clone(), *id)));
+            let known = queue.partitions.iter().filter(|(_, p)| p.revision() <= revision);
+            gone.extend(
+                known.filter_map(|(id, p)| departure(*id, p.queue_id()).map(|why| (name.clone(), *id, why))),
+            );
         }
         drop(table);
         let mut changes = Changes::default();
-        for (name, id) in gone {
-            changes.records.extend(self.store.close(&name, id));
+        for (name, id, departure) in gone {
+            match departure {
+                Departure::QueueDeleted => changes.records.extend(self.store.close(&name, id)),
+                Departure::TopicDeleted => changes.records.extend(self.store.retire(&name, id, true)),
+                Departure::TopicRemoved => changes.records.extend(self.store.retire(&name, id, false)),
+            }
             self.queues.active.lock().remove(&name);
             if self.store.queue(&name).is_none() {
                 self.options.remove(&name);
@@ -187,7 +209,11 @@ impl StateMachine for QueueMachine {
     fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
         let mut changes = self.reconcile();
         let queues = &self.queues;
+        let tallies = queues.allows_tally(0);
         let records = self.store.sweep(|name, queue| {
+            if tallies {
+                queue.partitions.values_mut().for_each(|p| p.store_tally(queue_time(now)));
+            }
             if queue.partitions.values().all(|p| p.is_empty()) {
                 return;
             }

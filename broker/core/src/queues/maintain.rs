@@ -1,15 +1,14 @@
-//! Describing, purging and redriving at the queue's coordinator.
+//! Purging and redriving at the queue's coordinator.
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_queue::{PartitionQueue, Queue, Reason, Runs, stable_hash};
+use tidemill_queue::{PartitionQueue, Reason, Runs};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers, start};
+use super::{Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize_or_manage},
-    api::QueueStats,
     error::RequestError,
 };
 
@@ -17,26 +16,6 @@ use crate::{
 const REDRIVE_STEP: u64 = 1_000;
 /// The most runs of needed offsets in a response. Everything after them counts as needed.
 const MAX_NEEDED_RUNS: usize = 100_000;
-
-/// Adds up the partitions of a queue. `ends` has the end offsets of those that it should read.
-pub(super) fn stats(queue: Option<&Queue>, ends: impl Iterator<Item = (PartitionId, u64)>) -> QueueStats {
-    let mut stats = QueueStats::default();
-    for (id, end) in ends {
-        let partition = queue.and_then(|queue| queue.partitions.get(&id));
-        stats.unread += end.saturating_sub(partition.map_or(0, |p| p.cursor()));
-    }
-    for counts in queue.iter().flat_map(|queue| queue.partitions.values()).map(|p| p.counts()) {
-        stats.available += counts.available;
-        stats.in_flight += counts.in_flight;
-        stats.delayed += counts.delayed;
-        stats.moving += counts.moving;
-        stats.oldest_ms = stats.oldest_ms.into_iter().chain(counts.oldest_ms).min();
-        stats.acknowledged += counts.totals.acknowledged;
-        stats.dead_lettered += counts.totals.dead_lettered;
-        stats.dropped += counts.totals.dropped;
-    }
-    stats
-}
 
 /// The messages in any state, and the unread records before `end`.
 pub(super) fn messages_before(partition: &PartitionQueue, end: u64) -> u64 {
@@ -64,7 +43,7 @@ impl Activity {
 
 impl Queues {
     /// The queue and the ends of its partitions, once it has caught up with them.
-    async fn caught_up(
+    pub(super) async fn caught_up(
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
@@ -76,21 +55,15 @@ impl Queues {
         Ok((queue, ends))
     }
 
-    pub(super) async fn count_messages(
-        self: &Arc<Self>,
+    /// Makes sure that no open transaction hides a message that was sent before the call from `command`.
+    pub(super) async fn wait_for_transactions(
+        &self,
         ctx: &RequestContext,
-        activity: &Arc<Activity>,
-    ) -> Result<QueueStats, RequestError> {
-        let (Definition { options, record, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
-        let start_known = !start::is_relative(record.config.start_at);
-        let counted = activity.observe(ctx.deadline, move |store, name, now| {
-            if let Some(queue) = store.queue_mut(name) {
-                queue.advance(&options, now);
-            }
-            let all_open = ends.iter().all(|(id, _)| store.partition(name, *id).is_some());
-            (start_known || all_open).then(|| stats(store.queue(name), ends.into_iter()))
-        });
-        counted.await?.ok_or_else(|| RequestError::not_ready("the queue is being opened"))
+        name: &GroupName,
+        command: &str,
+    ) -> Result<(), RequestError> {
+        let ids: Vec<PartitionId> = self.definition(name)?.partitions().collect();
+        self.reads.wait_for_transactions(ctx, &ids, &format!("{command} queue {name}")).await
     }
 
     pub(super) async fn purge(
@@ -117,6 +90,7 @@ impl Queues {
     ) -> Result<u64, RequestError> {
         // No step begins in the second half of the time, so that the last one can end.
         let last_step = ctx.deadline.at_most(ctx.deadline.remaining().unwrap_or(Duration::from_secs(20)) / 2);
+        self.wait_for_transactions(ctx, &activity.name, "redrive").await?;
         let (queue, ends) = self.caught_up(ctx, activity, u64::MAX).await?;
         let mut moved = 0;
         for (id, end) in ends {
@@ -183,16 +157,15 @@ impl Queues {
         Ok((count, idle.last().map(|last| last + 1)))
     }
 
-    /// `None` leaves the message where it is, because it is no dead letter or its queue is gone.
+    /// `None` leaves the message where it is, because it is no dead letter or its queue is gone. It also stays if the
+    /// target is compacted: there it would replace a later record with its key for all readers.
     fn redrive_target(&self, record: &Record, destination: Option<&GroupName>) -> Option<(Arc<str>, Reason)> {
         let origin = headers::dead_letter(record);
         let name = destination.cloned().or_else(|| GroupName::new(&origin.as_ref()?.queue).ok())?;
         let queue = self.definition(&name).ok()?;
         let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
-        let topic = same.or(queue.topics.first())?;
-        Some((
-            topic.name.clone(),
-            Reason::Redrive { topic: topic.id, queue: stable_hash(name.as_str().as_bytes()) },
-        ))
+        let topic = same.or(queue.topics.first()).filter(|topic| !topic.compacted)?;
+        let reason = Reason::Redrive { topic: topic.id, queue: headers::recipient(&name, &queue.options) };
+        Some((topic.name.clone(), reason))
     }
 }

@@ -15,6 +15,7 @@ mod bodies;
 mod call;
 mod change;
 mod checks;
+mod counts;
 mod dedup;
 mod definition;
 mod deliver;
@@ -26,6 +27,7 @@ mod headers;
 pub(crate) mod host;
 mod machine;
 mod maintain;
+mod move_wait;
 mod mover;
 mod read_only;
 mod receipt;
@@ -46,7 +48,10 @@ mod wire;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Weak, atomic::AtomicU64},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, AtomicU64},
+    },
 };
 
 use parking_lot::Mutex;
@@ -83,6 +88,8 @@ pub struct Queues {
     appenders: Appenders,
     started: Started,
     share_members: Mutex<share::Roster>,
+    /// Whether this broker has seen a feature level that lets queues without an ID store their tally.
+    tally_level: AtomicBool,
     /// Numbers this broker's requests.
     requests: AtomicU64,
 }
@@ -110,6 +117,7 @@ impl Queues {
             appenders: Appenders::new(bytes),
             share_members: Mutex::default(),
             started: Started::default(),
+            tally_level: AtomicBool::new(false),
             requests: AtomicU64::new(0),
             node,
             metadata,

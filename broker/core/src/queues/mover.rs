@@ -38,6 +38,7 @@ impl Queues {
     /// Moves the marked messages of a queue, unless a task is doing that already.
     pub(super) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
         let Ok(mut producer) = activity.mover.clone().try_lock_owned() else { return };
+        activity.moves_blocked.send_replace(false);
         let (queues, running) = (self.clone(), activity.clone());
         self.spawn_for(activity, async move {
             let Ok(queue) = queues.definition(&running.name) else { return };
@@ -55,6 +56,7 @@ impl Queues {
                     }
                 }
             }
+            running.moves_blocked.send_replace(pause == BLOCKED_DELAY);
             // A change of the metadata, such as a new dead-letter topic, may help.
             tokio::time::sleep(pause.min(RETRY_DELAY)).await;
             let changed = || queues.metadata.mirror().table().revision().0 > queue.revision;
@@ -154,6 +156,7 @@ impl Mover<'_> {
     /// Collects the messages that go to the same partition as the first, as many as fit one batch.
     async fn plan(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Plan, RequestError> {
         let (mut plan, mut batch_bytes, mut read_bytes) = (Plan::default(), HEADER_BYTES, 0);
+        let mut is_redrive = None;
         for message in pending {
             let routed = match self.target_topic(message.reason) {
                 Ok(Some(topic)) => {
@@ -183,7 +186,11 @@ impl Mover<'_> {
                     {
                         break;
                     }
-                    if *plan.target.get_or_insert(target) == target {
+                    // Consumers skip a batch of redriven messages, so it must hold no dead letter.
+                    let redrives = matches!(message.reason, Reason::Redrive { .. });
+                    if *plan.target.get_or_insert(target) == target
+                        && *is_redrive.get_or_insert(redrives) == redrives
+                    {
                         batch_bytes += size;
                         plan.messages.push((message.offset, record));
                     }

@@ -79,7 +79,7 @@ impl Queues {
                 return Err(RedriveError::AlreadyRunning);
             }
             let (destination, label) = destination.map(|to| (to.queue.name, to.label)).unzip();
-            let total = stats.available + stats.unread;
+            let total = stats.available + stats.unread + stats.delayed;
             let task = RedriveTask::new(earlier.first(), label, rate, total, now_ms).started_by(ctx);
             let forgotten = earlier.iter().skip(MAX_REDRIVE_TASKS as usize - 1).map(|old| (old.key(), None));
             let changes: Vec<_> = forgotten.chain([task.change()]).collect();
@@ -160,6 +160,13 @@ impl From<RequestError> for Failure {
     }
 }
 
+fn left_behind(messages: u64) -> Failure {
+    Failure(format!(
+        "Messages that were not moved: {messages}. They are in flight, have no queue to return to, or their destination \
+         cannot take them. Start another task, with a destination if they have no queue."
+    ))
+}
+
 fn is_missing_queue(error: &RequestError) -> bool {
     matches!(
         error.code(),
@@ -197,7 +204,7 @@ impl Job {
     /// Returns the final status, or `None` if the queue was deleted.
     async fn work(&self, task: &mut RedriveTask) -> Result<Option<RedriveStatus>, Failure> {
         let (name, destination) = (&self.source.name, self.destination.as_deref());
-        let mut reported = Instant::now();
+        let (mut reported, mut stalled) = (Instant::now(), false);
         loop {
             let began = Instant::now();
             let Some(current) = self.current_source().await? else { return Ok(None) };
@@ -212,9 +219,20 @@ impl Job {
                 step => self.queues.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
             };
             task.moved += moved;
-            if moved == 0 || task.moved >= task.total {
+            if task.moved >= task.total {
                 return Ok(Some(RedriveStatus::Completed));
             }
+            if moved == 0 {
+                let (_, stats) = self.queues.describe_queue(&self.fresh(), name).await?;
+                match stats.available + stats.unread + stats.delayed + stats.in_flight + stats.moving {
+                    // Others have removed the rest.
+                    0 => return Ok(Some(RedriveStatus::Completed)),
+                    left if stalled => return Err(left_behind(left.min(task.total - task.moved))),
+                    // They may have arrived after the step, so the task tries once more.
+                    _ => {}
+                }
+            }
+            stalled = moved == 0;
             if reported.elapsed() >= REPORT_INTERVAL {
                 self.report(task).await?;
                 reported = Instant::now();

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     access::RequestContext,
     api::{
-        AcquireRequest, AcquiredBatch, QueueStats, Received, Record, ShareHolder, ShareOffset,
+        AcquireRequest, AcquiredBatch, QueueAccounts, QueueStats, Received, Record, ShareHolder, ShareOffset,
         ShareSettlements,
     },
     peers::Forwarded,
@@ -35,6 +35,10 @@ pub(super) struct Settle {
 /// Counts the queue's messages.
 #[derive(Clone)]
 pub(super) struct Describe;
+
+/// Returns all counts of the queue. It needs feature level 11.
+#[derive(Clone)]
+pub(super) struct Account;
 
 /// Removes all messages, and returns how many there were.
 #[derive(Clone)]
@@ -150,6 +154,9 @@ wire_forms! {
     ToQueue<Describe> => QueueStats,
         [ToQueue(queue, Describe)] = [Operation::Queue(queue, Q::Describe)],
         [stats] = [Response::Stats(stats)];
+    ToQueue<Account> => QueueAccounts,
+        [ToQueue(queue, Account)] = [Operation::Queue(queue, Q::Account)],
+        [accounts] = [Response::Accounts(accounts)];
     ToQueue<Purge> => u64,
         [ToQueue(queue, Purge)] = [Operation::Queue(queue, Q::Purge)],
         [count] = [Response::Count(count)];

@@ -7,7 +7,7 @@ use tidemill_types::{GroupName, PartitionId};
 use super::{
     Queues,
     requests::{
-        Append, Describe, Forget, GroupUsage, Needed, OpenShare, Peek, Purge, ReadShare, Redrive,
+        Account, Append, Describe, Forget, GroupUsage, Needed, OpenShare, Peek, Purge, ReadShare, Redrive,
         ReleaseShare, ResetShare, Settle, SettleShare, ToQueue, WireForm,
     },
     wire::Receive,
@@ -87,7 +87,17 @@ impl QueueRequest for ToQueue<Describe> {
         let Self(queue, Describe) = self;
         Box::pin(async move {
             let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.count_messages(ctx, &activity).await
+            Ok(queues.count_messages(ctx, &activity, false).await?.stats)
+        })
+    }
+}
+
+impl QueueRequest for ToQueue<Account> {
+    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        let Self(queue, Account) = self;
+        Box::pin(async move {
+            let activity = queues.activity(&queue, ctx.deadline).await?;
+            queues.count_messages(ctx, &activity, true).await
         })
     }
 }
@@ -96,6 +106,7 @@ impl QueueRequest for ToQueue<Purge> {
     fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
         let Self(queue, Purge) = self;
         Box::pin(async move {
+            queues.wait_for_transactions(ctx, &queue, "purge").await?;
             if queues.state_log(&queue, ctx.deadline).await?.1.disks_are_full() {
                 return queues.purge_by_truncation(ctx, &queue).await;
             }

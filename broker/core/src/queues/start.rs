@@ -1,7 +1,8 @@
 //! Fixes where a queue starts in its topics.
 //!
 //! The coordinator resolves `latest` when it opens a topic, and skips everything that was stored before. So it must have opened
-//! the topic before a request that declares the queue, or sends to it, succeeds.
+//! the topic before a request that declares the queue, or sends to it, succeeds. The same holds for `earliest` in a topic that
+//! has lost records before, because the queue must count only those that are deleted later.
 
 use std::{
     collections::BTreeMap,
@@ -9,9 +10,14 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{GroupName, GroupRecord, StartAt, TopicId};
+use tidemill_queue::{Options, keys};
+use tidemill_types::{GroupConfig, GroupName, GroupRecord, Offset, StartAt, TopicId};
 
-use super::{Queues, definition::Definition, requests::Describe};
+use super::{
+    Queues,
+    definition::{Definition, topic_names},
+    requests::Describe,
+};
 use crate::{access::RequestContext, error::RequestError};
 
 /// A queue's record, and its topics that are open.
@@ -40,7 +46,30 @@ pub(super) fn is_relative(start_at: Option<StartAt>) -> bool {
     matches!(start_at, Some(StartAt::Latest | StartAt::Timestamp(_)))
 }
 
+/// Whether every topic still began at offset 0 when the queue got it. That is not known of a queue without an ID.
+pub(super) fn has_whole_topics(queue: &Definition) -> bool {
+    queue.options.id != 0 && !has_trimmed_topics(queue)
+}
+
+fn has_trimmed_topics(queue: &Definition) -> bool {
+    queue.record.config.settings.get(keys::TRIMMED_TOPICS).is_some()
+}
+
 impl Queues {
+    /// Notes in `config` whether it adds a topic that has lost its first records.
+    pub(super) fn mark_trimmed(&self, name: &GroupName, old: Option<&Options>, config: &mut GroupConfig) {
+        let new = Options::stored(&config.settings);
+        let is_added = |topic: &str| old.is_none_or(|old| topic_names(name, old).all(|known| known != topic));
+        let is_trimmed = |topic: &str| {
+            let Ok(topic) = self.metadata.any_topic(topic) else { return false };
+            let table = self.metadata.mirror().table();
+            topic.partitions().any(|id| table.partition(id).is_some_and(|p| p.log_start > Offset(0)))
+        };
+        if new.id != 0 && topic_names(name, &new).any(|topic| is_added(topic) && is_trimmed(topic)) {
+            config.settings.set(keys::TRIMMED_TOPICS, Some(true.to_string()));
+        }
+    }
+
     /// Returns once the queue is certain to read every record that is stored from now on.
     pub(super) async fn fix_start(
         self: &Arc<Self>,
@@ -48,7 +77,8 @@ impl Queues {
         queue: &Definition,
     ) -> Result<(), RequestError> {
         let started = &self.started;
-        if !is_relative(queue.record.config.start_at) || queue.topics.is_empty() || started.contains(queue) {
+        let can_move = is_relative(queue.record.config.start_at) || has_trimmed_topics(queue);
+        if !can_move || queue.topics.is_empty() || started.contains(queue) {
             return Ok(());
         }
         Box::pin(self.call_queue(ctx, queue.name(), Describe)).await?;

@@ -10,7 +10,7 @@ use super::{
     share::{ShareOperation, ShareResponse},
 };
 use crate::{
-    api::{QueueStats, Received, Record},
+    api::{QueueAccounts, QueueStats, Received, Record},
     error::RequestError,
 };
 
@@ -53,6 +53,8 @@ pub(super) enum QueueOperation {
     Forget,
     Peek(u32),
     Share(ShareOperation),
+    /// Needs feature level 11.
+    Account,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -82,6 +84,7 @@ pub(super) enum Response {
         consumed: bool,
     },
     Share(ShareResponse),
+    Accounts(QueueAccounts),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {

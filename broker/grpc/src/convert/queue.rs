@@ -5,8 +5,8 @@ use std::time::Duration;
 use tidemill_broker_core::{
     RequestError,
     api::{
-        Header, OutgoingMessage, QueueInfo, QueueSpec, QueueStats, ReceiveRequest, Received, ReceivedMessage,
-        SentMessage, queue_keys,
+        Header, OutgoingMessage, QueueAccounts, QueueInfo, QueueSpec, ReceiveRequest, Received,
+        ReceivedMessage, SentMessage, queue_keys,
     },
 };
 use tidemill_proto::v1;
@@ -31,7 +31,7 @@ pub(crate) fn spec(r: v1::CreateQueueRequest) -> Result<QueueSpec, RequestError>
     })
 }
 
-pub(crate) fn queue(q: QueueInfo, stats: Option<QueueStats>) -> v1::Queue {
+pub(crate) fn queue(q: QueueInfo, accounts: Option<QueueAccounts>) -> v1::Queue {
     v1::Queue {
         name: q.name,
         fifo: q.fifo,
@@ -41,17 +41,33 @@ pub(crate) fn queue(q: QueueInfo, stats: Option<QueueStats>) -> v1::Queue {
         lease_ms: count(q.options.lease_ms),
         max_deliveries: q.options.max_deliveries.unwrap_or(0),
         dead_letter_topic: q.options.dead_letter_topic.as_ref().map(ToString::to_string).unwrap_or_default(),
-        counts: stats.map(|s| v1::QueueCounts {
-            available: s.available,
-            in_flight: s.in_flight,
-            delayed: s.delayed,
-            moving: s.moving,
-            unread: s.unread,
-            oldest_ms: s.oldest_ms,
-            acknowledged: s.acknowledged,
-            dead_lettered: s.dead_lettered,
-            dropped: s.dropped,
-        }),
+        counts: accounts.as_ref().map(counts),
+    }
+}
+
+fn counts(accounts: &QueueAccounts) -> v1::QueueCounts {
+    let QueueAccounts { stats, tally, blocked } = *accounts;
+    v1::QueueCounts {
+        available: stats.available,
+        in_flight: stats.in_flight,
+        delayed: stats.delayed,
+        moving: stats.moving,
+        unread: stats.unread,
+        oldest_ms: stats.oldest_ms,
+        acknowledged: stats.acknowledged,
+        dead_lettered: stats.dead_lettered,
+        dropped: stats.dropped,
+        accepted: accounts.accepted(),
+        blocked,
+        redriven: tally.redriven,
+        filtered: tally.filtered,
+        purged: tally.purged,
+        dropped_expired: tally.expired,
+        dropped_delivery_limit: tally.delivery_limit,
+        dropped_rejected: tally.rejected,
+        dropped_deleted: tally.deleted,
+        dropped_unreadable: tally.unreadable,
+        dropped_unknown: accounts.unexplained(),
     }
 }
 

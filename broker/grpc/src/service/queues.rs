@@ -10,7 +10,7 @@ use std::{
 use futures::{FutureExt, StreamExt, future::BoxFuture, stream::BoxStream};
 use tidemill_broker_core::{
     Broker, BrokerSlot, Patience, RequestContext, RequestError,
-    api::{ReceiveRequest, Received, SettleRequest, Settlement},
+    api::{QueueOptions, ReceiveRequest, Received, SettleRequest, Settlement},
 };
 use tidemill_proto::{
     inspect,
@@ -50,6 +50,8 @@ const MAX_ITEMS: usize = 10_000;
 const MAX_ERROR: usize = 1_024;
 /// One long poll of a stream.
 const STREAM_WAIT: Duration = Duration::from_secs(20);
+/// How long a stream waits for its worker to grant credit after a message's last delivery.
+const LAST_DELIVERY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The service.
 #[derive(Clone)]
@@ -103,12 +105,21 @@ struct Subscription {
     requests: Streaming<v1::ReceiveStreamRequest>,
     request: ReceiveRequest,
     credit: u32,
+    /// The queue's options when the stream began.
+    options: Arc<QueueOptions>,
+    /// Whether the previous response was a last delivery, which a bad message in the next one must not spoil.
+    pauses: bool,
     charges: Charges,
 }
 
 impl Subscription {
     /// Waits for credit and then for messages. Returns `None` when no more credit can come.
     async fn next(&mut self) -> Result<Option<v1::ReceiveResponse>, RequestError> {
+        if std::mem::take(&mut self.pauses)
+            && let Ok(Some(request)) = tokio::time::timeout(LAST_DELIVERY_PAUSE, self.requests.next()).await
+        {
+            self.credit = self.credit.saturating_add(request.map_err(|e| broken_stream(&e))?.credit);
+        }
         loop {
             self.read_credit().await?;
             if self.credit == 0 {
@@ -123,6 +134,7 @@ impl Subscription {
                 self.broker.queues().receive_paced(&self.ctx, request, Patience::Unlimited).await?;
             if !received.messages.is_empty() {
                 self.credit = self.credit.saturating_sub(count(received.messages.len()));
+                self.pauses = received.messages.iter().any(|m| self.options.is_last_retry(m.deliveries));
                 return respond(&self.broker, &self.ctx, received, &self.charges).await.map(Some);
             }
             // A wait ends early near the deadline, and another one would return at once.
@@ -174,7 +186,7 @@ impl Queues for QueuesService {
         let (broker, ctx, mut requests) = self.begin(request)?;
         let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
         ctx.require(Permission::Read, ResourceKind::Group, &first.queue).map_err(status)?;
-        broker.queues().queue_info(&ctx, &first.queue).await.map_err(status)?;
+        let options = broker.queues().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
         let request = ReceiveRequest {
             queue: first.queue,
             wait: STREAM_WAIT,
@@ -183,7 +195,16 @@ impl Queues for QueuesService {
         };
         let charges = Charges::default();
         let (broker, credit) = (broker.clone(), first.credit);
-        let subscription = Subscription { broker, ctx, requests, request, credit, charges: charges.clone() };
+        let subscription = Subscription {
+            broker,
+            ctx,
+            requests,
+            request,
+            credit,
+            options,
+            pauses: false,
+            charges: charges.clone(),
+        };
         let responses = futures::stream::try_unfold(subscription, |mut subscription| async move {
             Ok(subscription.next().await.map_err(end_of_stream)?.map(|response| (response, subscription)))
         });
@@ -239,9 +260,9 @@ impl Queues for QueuesService {
         reply(
             broker
                 .queues()
-                .describe_queue(&ctx, &r.name)
+                .queue_accounts(&ctx, &r.name)
                 .await
-                .map(|(q, stats)| queue::queue(q, Some(stats))),
+                .map(|(q, accounts)| queue::queue(q, Some(accounts))),
         )
     }
 

@@ -2,6 +2,7 @@
 
 mod numbers;
 mod receive;
+mod redrive;
 mod settings;
 mod show;
 mod work;
@@ -160,10 +161,7 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
             let purged = queues.purge(&queue.name).await.map_err(|e| failed(&e))?;
             output::print(&format!("queue {}: {purged} messages purged\n", queue.name))
         }
-        Request::Redrive { name, to, max } => {
-            let moved = queues.redrive(&name, to.as_deref(), max).await.map_err(|e| failed(&e))?;
-            output::print(&format!("queue {name}: {moved} messages moved\n"))
-        }
+        Request::Redrive { name, to, max } => redrive::run(&queues, &name, to.as_deref(), max).await,
         Request::Delete(queue) => {
             queue.confirm(&client, "deletes").await?;
             queues.delete(&queue.name).await.map_err(|e| failed(&e))?;

@@ -39,6 +39,18 @@ fn age(counts: &v1::QueueCounts) -> String {
     age_ms(counts).map_or_else(|| "none".to_owned(), |ms| format_millis(ms / 1_000 * 1_000))
 }
 
+/// The dropped messages by reason, each with its JSON key and its label.
+fn reasons(counts: &v1::QueueCounts) -> [(&'static str, &'static str, u64); 6] {
+    [
+        ("expired", "expired", counts.dropped_expired),
+        ("deliveryLimit", "at the delivery limit", counts.dropped_delivery_limit),
+        ("rejected", "rejected", counts.dropped_rejected),
+        ("deleted", "deleted from the topic", counts.dropped_deleted),
+        ("unreadable", "unreadable", counts.dropped_unreadable),
+        ("unknown", "for an unknown reason", counts.dropped_unknown),
+    ]
+}
+
 fn json_of(queue: &v1::Queue) -> Value {
     let mut value = json!({
         "name": queue.name,
@@ -59,6 +71,12 @@ fn json_of(queue: &v1::Queue) -> Value {
         value["acknowledged"] = json!(counts.acknowledged);
         value["deadLettered"] = json!(counts.dead_lettered);
         value["dropped"] = json!(counts.dropped);
+        value["droppedBy"] = reasons(counts).into_iter().map(|(key, _, count)| (key, count)).collect();
+        value["accepted"] = json!(counts.accepted);
+        value["blocked"] = json!(counts.blocked);
+        value["redriven"] = json!(counts.redriven);
+        value["filtered"] = json!(counts.filtered);
+        value["purged"] = json!(counts.purged);
     }
     value
 }
@@ -118,6 +136,7 @@ pub(super) fn describe(form: Output, queue: &v1::Queue) -> Result<(), CliError> 
         ("lease", format_millis(queue.lease_ms.into())),
         ("max deliveries", max_deliveries(queue)),
         ("dead-letter topic", or_none(&queue.dead_letter_topic)),
+        ("accepted", counts.accepted.to_string()),
         ("available", (counts.available + counts.unread).to_string()),
         ("in flight", counts.in_flight.to_string()),
         ("delayed", counts.delayed.to_string()),
@@ -125,10 +144,19 @@ pub(super) fn describe(form: Output, queue: &v1::Queue) -> Result<(), CliError> 
         ("oldest message", age(&counts)),
         ("acknowledged", counts.acknowledged.to_string()),
         ("dead letters", counts.dead_lettered.to_string()),
+        ("redriven", counts.redriven.to_string()),
+        ("filtered", counts.filtered.to_string()),
+        ("purged", counts.purged.to_string()),
         ("dropped", counts.dropped.to_string()),
     ];
     let mut text: String =
         lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
+    for (_, label, count) in reasons(&counts).into_iter().filter(|(.., count)| *count > 0) {
+        text.push_str(&format!("  {label}: {count}\n"));
+    }
+    if counts.blocked > 0 {
+        text.push_str(&format!("delayed by an open transaction: up to {}\n", counts.blocked));
+    }
     if !queue.settings.is_empty() {
         text.push_str("settings:\n");
     }

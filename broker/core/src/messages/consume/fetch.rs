@@ -126,7 +126,8 @@ async fn read(
         Err(e) => return Err(e),
     };
     let (mut parts, mut failed) = (Vec::new(), Vec::new());
-    for ((id, topic, from), found) in wanted.iter().zip(found) {
+    for ((id, topic, from), mut found) in wanted.iter().zip(found) {
+        messages.reads.hide_redriven(&mut found);
         let FetchedPartition { error, batches, next_offset, gap, log_start, .. } = found;
         let chunk = |end, gap| Chunk::new(*id, topic.clone(), *from, end, gap);
         match error {

@@ -8,7 +8,7 @@ use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::ShareOffset,
+    api::{Isolation, ShareOffset},
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
     queues::{
@@ -46,8 +46,8 @@ impl Queues {
         })
     }
 
-    /// Lets a share group without members start again at these offsets, or at the end of a partition that is shorter. It
-    /// forgets its leases and delivery counts there. The group is created, or gets more topics, if necessary.
+    /// Lets a share group without members start again at these offsets, or at the nearest ones that exist. The messages
+    /// that it holds there count as purged. The group is created, or gets more topics, if necessary.
     ///
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP` if a consumer group has the name, or as [`Self::share_offsets`].
@@ -146,18 +146,24 @@ impl Queues {
         self.open_partitions(ctx, activity).await?;
         let queue = self.definition(&activity.name)?;
         starts.retain(|(id, _)| queue.topic(id.topic).is_some());
-        let queries: Vec<_> = starts.iter().map(|(id, _)| (*id, OffsetSpec::Latest)).collect();
-        for ((_, start), end) in starts.iter_mut().zip(self.reads.partition_offsets(ctx, &queries).await) {
-            *start = unsigned(end?).min(*start);
+        let queries: Vec<_> = starts
+            .iter()
+            .flat_map(|(id, _)| [(*id, OffsetSpec::Earliest), (*id, OffsetSpec::Latest)])
+            .collect();
+        // An open transaction must not move the start back from the requested offset.
+        let found = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
+        for ((_, start), [first, end]) in starts.iter_mut().zip(found.as_chunks::<2>().0) {
+            *start = (*start).min(unsigned(end.clone()?)).max(unsigned(first.clone()?));
         }
         let opening = activity.opening(&queue);
         let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
+            let mut records = Vec::new();
             for (id, start) in starts {
-                // The event that opens it replaces the old state in a replay, so the closing need not be stored.
-                machine.store.close(&name, id);
+                records.extend(machine.store.retire(&name, id, false));
                 machine.open(&name, (id, start), opening, now);
             }
-            (Changes { records: machine.store.drain(&name), touched: vec![name] }, ())
+            records.extend(machine.store.drain(&name));
+            (Changes { records, touched: vec![name] }, ())
         });
         reopened.await
     }

@@ -24,6 +24,7 @@ use crate::{
         definition::Definition,
         deliver::Undelivered,
         machine::QueueMachine,
+        move_wait::Moves,
         requests::{ReleaseShare, SettleShare, ToQueue},
     },
 };
@@ -242,22 +243,26 @@ impl Queues {
     }
 
     pub(in crate::queues) async fn settle_records(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
-        activity: &Activity,
+        activity: &Arc<Activity>,
         holder: ShareHolder,
         items: Vec<ShareSettlements>,
     ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
         let options = self.definition(&activity.name)?.options;
         let settled = activity.update(ctx.deadline, move |store, name, now| {
+            let before = Moves::of(store, name);
             let settle = |(id, ranges): ShareSettlements| {
                 let partition = store.partition_mut(name, id).ok_or(SettleError::Expired)?;
                 partition.advance(&options, now);
                 partition.settle_held(&holder.attempts_of_member(), &ranges, &options, now)
             };
-            items.into_iter().map(settle).collect()
+            let results: Vec<_> = items.into_iter().map(settle).collect();
+            (results, Moves::of(store, name).if_more_than(before))
         });
-        settled.await
+        let (results, moves) = settled.await?;
+        self.finish_moves(ctx, activity, moves).await;
+        Ok(results)
     }
 
     pub(in crate::queues) async fn release_records(

@@ -1,5 +1,6 @@
 //! Queues through the core's methods, on two brokers, so that every operation runs both directly and forwarded.
 
+mod accounts;
 mod admin;
 mod changes;
 mod dedup;

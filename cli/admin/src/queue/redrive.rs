@@ -1,0 +1,38 @@
+//! `tidemill queue redrive`.
+
+use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_client::{ErrorCode, Queues, v1};
+
+/// The messages that a redrive moves: all that are neither leased nor moving already.
+fn waiting(counts: &v1::QueueCounts) -> u64 {
+    counts.available + counts.unread + counts.delayed
+}
+
+async fn counts(queues: &Queues, name: &str) -> Result<v1::QueueCounts, CliError> {
+    Ok(queues.describe(name).await.map_err(|e| failed(&e))?.counts.unwrap_or_default())
+}
+
+/// Fails if it leaves messages behind that it was asked to move.
+pub(super) async fn run(
+    queues: &Queues,
+    name: &str,
+    to: Option<&str>,
+    max: Option<u64>,
+) -> Result<(), CliError> {
+    let wanted = waiting(&counts(queues, name).await?).min(max.unwrap_or(u64::MAX));
+    let moved = queues.redrive(name, to, max).await.map_err(|e| failed(&e))?;
+    output::print(&format!("queue {name}: {moved} messages moved\n"))?;
+    let after = counts(queues, name).await?;
+    if after.in_flight > 0 && max.is_none_or(|max| moved < max) {
+        output::note(&format!("warning: {} messages are leased, and were not moved", after.in_flight));
+    }
+    let left = wanted.saturating_sub(moved).min(waiting(&after));
+    if left == 0 {
+        return Ok(());
+    }
+    let why = format!(
+        "{left} messages have no queue to return to, or its topic is compacted or cannot take their size"
+    );
+    Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState)
+        .help("name a destination with --to, or receive the messages"))
+}
