@@ -142,10 +142,9 @@ pub(crate) fn base_type(data_type: &str) -> Option<&str> {
 
 /// The rule for the names of users' attributes.
 pub(crate) fn check_name(name: &str) -> Result<(), &'static str> {
-    let is_part = |part: &str| {
-        !part.is_empty() && part.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_'))
-    };
-    if name.len() > MAX_LABEL || !name.split('.').all(is_part) {
+    let is_part =
+        |part: &str| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_'));
+    if name.chars().count() > MAX_LABEL || !name.split('.').all(is_part) {
         return Err(
             "A name has 1 to 256 letters, digits, hyphens, underscores and single periods between them",
         );
@@ -209,10 +208,12 @@ mod tests {
 
     #[test]
     fn invalid_names_types_and_values_are_rejected() {
-        for name in ["", ".a", "a.", "a..b", "a b", "aWs.x", "Amazon.x", "é", &"x".repeat(257)] {
+        for name in ["", ".a", "a.", "a..b", "a b", "aWs.x", "Amazon.x", "€", "a:b", &"x".repeat(257)] {
             assert!(check_name(name).is_err(), "{name}");
         }
-        assert_eq!(check_name("AWSome.a-b_c"), Ok(()));
+        for name in ["AWSome.a-b_c", "größe", &"é".repeat(256)] {
+            assert_eq!(check_name(name), Ok(()), "{name}");
+        }
         for (data_type, field, value) in [
             ("Strings", "StringValue", "x"),
             ("String", "StringValue", ""),

@@ -140,6 +140,7 @@ impl Service {
             ctx,
             endpoint: Endpoint::of(head, is_encrypted, self.public_url.as_deref(), &self.listen),
             tokens: self.context.tokens.clone(),
+            trace: head.headers.get("x-amzn-trace-id").cloned(),
         };
         let text = {
             let output = Box::pin(actions::run(&call, action, params, charge, output_pause)).await?;

@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 from cluster import WAIT_LIMIT_SECONDS, wait_until
-from support import BINARY, Queue, bodies, fails, finish_request, redrive_policy, start_json, string
+from support import BINARY, Queue, bodies, fails, finish_request, post_json, redrive_policy, start_json, string
 
 pytestmark = pytest.mark.parametrize("sqs", ["json"], indirect=True)
 
@@ -87,6 +87,16 @@ def test_a_message_that_would_expire_before_its_delay_ends_is_refused(create):
     with fails("InvalidParameterValue", "could never be delivered"):
         queue.send("late", DelaySeconds=60)
     queue.expect_counts(0)
+
+
+def test_the_trace_header_of_a_request_applies_to_messages_without_their_own(cluster, create):
+    queue = create()
+    own = {"MessageSystemAttributes": {"AWSTraceHeader": string("Root=own")}}
+    entries = [{"Id": "a", "MessageBody": "a"}, {"Id": "b", "MessageBody": "b", **own}]
+    request = {"QueueUrl": queue.url, "Entries": entries}
+    status, _, output = post_json(cluster.sqs, "SendMessageBatch", request, **{"X-Amzn-Trace-Id": "Root=request"})
+    assert status == 200 and "MD5OfMessageSystemAttributes" not in output["Successful"][0]
+    assert [m["Attributes"]["AWSTraceHeader"] for m in queue.take(2)] == ["Root=request", "Root=own"]
 
 
 def test_any_broker_serves_any_queue_and_stops_in_order(connect, create, second_broker):

@@ -158,6 +158,19 @@ def test_a_fifo_group_is_never_delivered_past_an_invisible_message(create):
     assert bodies(queue.receive()) == ["a", "b", "c"]
 
 
+def test_the_first_message_of_a_fifo_group_is_retried_while_later_ones_are_invisible(create):
+    queue = create(fifo=True)
+    for body in "abc":
+        queue.send(body, MessageGroupId="g")
+    first, second, third = queue.receive()
+    queue.hide(first, 0)
+    [retried] = queue.receive()
+    assert retried["Body"] == "a"
+    for message in (retried, second, third):
+        queue.delete(message)
+    queue.expect_counts(0)
+
+
 def test_a_long_poll_wakes_when_a_message_is_visible_again(create):
     queue = create(ReceiveMessageWaitTimeSeconds=20)
     queue.send("a")

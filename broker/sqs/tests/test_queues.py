@@ -187,3 +187,24 @@ def test_a_move_task_can_be_cancelled(sqs, create):
     destination.expect_counts(moved - 1, in_flight=1)
     with fails("ResourceNotFoundException"):
         sqs.cancel_message_move_task(TaskHandle=handle)
+
+
+def test_a_dead_letter_is_there_for_the_next_receive(create):
+    dead = create()
+    queue = create(RedrivePolicy=redrive_policy(dead, 1))
+    assert dead.receive() == []
+    queue.send("poison")
+    queue.take(1, VisibilityTimeout=0)
+    assert queue.receive() == []
+    assert bodies(dead.receive()) == ["poison"]
+
+
+def test_a_move_task_that_leaves_a_message_behind_fails(sqs, create):
+    dead = create()
+    create(RedrivePolicy=redrive_policy(dead, 1))
+    dead.send("it has no queue to return to")
+    sqs.start_message_move_task(SourceArn=dead.arn)
+    task = wait_for_task(sqs, dead, "FAILED")
+    assert (task["ApproximateNumberOfMessagesMoved"], task["ApproximateNumberOfMessagesToMove"]) == (0, 1)
+    assert "not moved: 1" in task["FailureReason"]
+    dead.expect_counts(1)

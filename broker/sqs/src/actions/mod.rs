@@ -12,6 +12,7 @@ mod tags;
 
 use std::sync::Arc;
 
+use axum::http::HeaderValue;
 use serde_json::Value;
 use tidemill_broker_core::{Broker, Pause, RequestCharge, RequestContext, StopTokens, api::QueueInfo};
 use tidemill_runtime::{Clock, SystemClock};
@@ -32,6 +33,8 @@ pub(crate) struct Call {
     pub(crate) ctx: RequestContext,
     pub(crate) endpoint: Endpoint,
     pub(crate) tokens: StopTokens,
+    /// The request's header `X-Amzn-Trace-Id`.
+    pub(crate) trace: Option<HeaderValue>,
 }
 
 /// `charge` covers `params`. `pause` is what the quota of bytes out asks for; only a receive waits for it.

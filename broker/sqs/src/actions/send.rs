@@ -55,8 +55,11 @@ pub(super) async fn batch(call: &Call, params: &mut Params) -> Result<Value> {
 
 async fn send(call: &Call, queue: &QueueInfo, messages: Vec<Result<Message>>) -> Result<Vec<Result<Value>>> {
     let limit = queue.settings.parse(&stored_key("MaximumMessageSize")).unwrap_or(MAX_MESSAGE_BYTES);
+    // A proxy may have added the header, so one that cannot be stored does not fail the send.
+    let trace = call.trace.as_ref().and_then(|value| value.to_str().ok());
+    let trace = trace.filter(|text| (1..=MAX_TRACE_BYTES).contains(&text.len()));
     let (outgoing, digests) =
-        batch::split(messages.into_iter().map(|m| m?.encode(queue.fifo, limit)).collect());
+        batch::split(messages.into_iter().map(|m| m?.encode(queue.fifo, limit, trace)).collect());
     let sent = if outgoing.is_empty() {
         Vec::new()
     } else {
@@ -126,8 +129,13 @@ impl Message {
         Ok(())
     }
 
-    /// The message for the core, and the digests for the client.
-    fn encode(mut self, fifo: bool, limit: usize) -> Result<(OutgoingMessage, Value)> {
+    /// The message for the core, and the digests for the client. `request_trace` applies unless it has its own.
+    fn encode(
+        mut self,
+        fifo: bool,
+        limit: usize,
+        request_trace: Option<&str>,
+    ) -> Result<(OutgoingMessage, Value)> {
         if self.size() > limit {
             let reason = format!("Message must be shorter than {limit} bytes, including its attributes");
             return Err(SqsError::invalid("MessageBody", format!("of {} bytes", self.size()), reason));
@@ -137,10 +145,12 @@ impl Message {
             ("MD5OfMessageAttributes", self.attributes.md5().into()),
             ("MD5OfMessageSystemAttributes", self.system.md5().into()),
         ]);
+        let own_trace = self.system.0.remove(TRACE).map(|trace| trace.value);
+        let trace = own_trace.or_else(|| request_trace.map(|text| Bytes::copy_from_slice(text.as_bytes())));
         let message = OutgoingMessage {
             body: self.body.into(),
             key: self.group.map(Bytes::from),
-            headers: headers::encode(self.attributes, self.system.0.remove(TRACE).map(|trace| trace.value)),
+            headers: headers::encode(self.attributes, trace),
             delay: self.delay.filter(|_| !fifo).map(|seconds| Duration::from_secs(seconds.into())),
             dedup_id: self.dedup_id,
             ..OutgoingMessage::default()
