@@ -1,4 +1,4 @@
-"""Lets Prometheus scrape real clusters. Every query must return data, and five alerts must fire when provoked.
+"""Lets Prometheus scrape real clusters. Every query must return data, and six alerts must fire when provoked.
 
 The rules are loaded without their `for` durations, so that the check does not take a quarter of an hour.
 """
@@ -102,6 +102,10 @@ def provoke(cluster: Cluster, prometheus: str, folder: Path) -> None:
     wait_until("the lag alert", lambda: fires("TidemillGroupLagHigh", "demo"))
     for alert in ("TidemillUnderReplicated", "TidemillPartitionsUnavailable", "TidemillQuorumHasNoLeader"):
         wait_until(f"{alert} to be quiet on a healthy cluster", partial(is_quiet, alert))
+    if fires("TidemillQueueLostMessages", "demo"):
+        raise CheckError("TidemillQueueLostMessages fires although the queue has lost nothing")
+    cluster.cli("topic", "truncate", "jobs", "--before=latest", "--yes")
+    wait_until("the alert for the truncated queue", lambda: fires("TidemillQueueLostMessages", "demo"))
     cluster.kill("bookie-2")
     cluster.cli("produce", "orders", f"--file={folder / 'records'}")
     wait_until("the under-replication alert", lambda: fires("TidemillUnderReplicated", "demo"))
@@ -131,7 +135,7 @@ def main() -> None:
             server += [f"--web.listen-address={prometheus}"]
             with running(full, folder / "full.log"), running(server, folder / "prometheus.log"):
                 provoke(cluster, prometheus, folder)
-    print(f"{len(expressions())} queries returned data, and five alerts fired")
+    print(f"{len(expressions())} queries returned data, and six alerts fired")
 
 
 if __name__ == "__main__":

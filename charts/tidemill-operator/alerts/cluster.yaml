@@ -114,6 +114,15 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} has a backlog, and its oldest message is over an hour old."
           runbook_url: docs/ops/alerts.md#tidemillqueueisstale
+      - alert: TidemillQueueLostMessages
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_dropped_total{reason="deleted"})
+          > min by (namespace, tidemill_dev_cluster, queue) (min_over_time(tidemill_broker_queue_dropped_total{reason="deleted"}[15m]))
+        labels:
+          severity: warning
+        annotations:
+          summary: "Retention or a truncation deleted messages that queue {{ $labels.queue }} had not settled."
+          runbook_url: docs/ops/alerts.md#tidemillqueuelostmessages
       - alert: TidemillDeadLetters
         expr: >-
           sum by (namespace, tidemill_dev_cluster, queue) (increase(tidemill_broker_queue_settled_total{outcome="dead_lettered"}[15m])) > 0
