@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Parser;
+use tidemill_sim_cluster::plan::Plan;
 
 /// One simulated run of a whole cluster.
 #[derive(Parser)]
@@ -10,6 +11,9 @@ pub(crate) struct Args {
     /// What decides everything
     #[arg(long)]
     pub(crate) seed: u64,
+    /// Run the mixed scenario
+    #[arg(long)]
+    pub(crate) mixed: bool,
     /// Nothing goes wrong
     #[arg(long)]
     pub(crate) calm: bool,
@@ -28,4 +32,15 @@ pub(crate) struct Args {
     /// What of the logs belongs to the trace
     #[arg(long, default_value = "info,turmoil=off,openraft=warn,tidemill_rare=debug")]
     pub(crate) logs: String,
+}
+
+impl Args {
+    pub(crate) fn plan(&self) -> Plan {
+        let faults = !self.calm && !self.sabotage;
+        let mut plan = if self.mixed { Plan::mixed(self.seed, faults) } else { Plan::new(self.seed, faults) };
+        if self.sabotage {
+            plan.sabotage();
+        }
+        plan
+    }
 }

@@ -92,7 +92,11 @@ impl Clients {
         if self.plan.transactions {
             transactions::create_topics(&client).await.context("the topics for transactions")?;
         }
+        if self.plan.mixed {
+            Box::pin(load::mixed::create(&client)).await.context("the mixed scenario")?;
+        }
         self.stage.send_replace(Stage::Loaded);
+        let loaded = crate::now();
         let (stop, trace, seed) = (CancellationToken::new(), self.trace.clone(), self.plan.seed);
         let mut used = Vec::new();
         for topic in topics {
@@ -130,6 +134,10 @@ impl Clients {
         }
         if self.plan.transactions {
             others.spawn(transactions::run(load::client(&brokers).await?, seed, stop.clone(), trace.clone()));
+        }
+        if self.plan.mixed {
+            let own = load::client(&brokers).await?;
+            others.spawn(load::mixed::run(own, self.plan.clone(), loaded, stop.clone(), trace.clone()));
         }
         self.seen.wait_for(|s| *s == Stage::Healed).await?;
         if let Some(group) = &group {

@@ -9,7 +9,7 @@ use std::{fs::File, process::ExitCode};
 use clap::Parser;
 use mad_turmoil::{rand::set_rng, time::SimClocksGuard};
 use rand::{SeedableRng, rngs::StdRng};
-use tidemill_sim_cluster::{plan::Plan, run::run, trace::Trace};
+use tidemill_sim_cluster::{run::run, trace::Trace};
 
 use args::Args;
 
@@ -26,10 +26,7 @@ fn main() -> ExitCode {
     let _clocks = SimClocksGuard::init();
     let trace = Trace::new(file, args.loud);
     trace.take_logs(&args.logs);
-    let mut plan = Plan::new(args.seed, !args.calm && !args.sabotage);
-    if args.sabotage {
-        plan.sabotage();
-    }
+    let plan = args.plan();
     trace.line(format_args!("plan: {plan:?}"));
     let outcome = run(&plan, &trace);
     if args.sometimes {
@@ -40,11 +37,11 @@ fn main() -> ExitCode {
         eprintln!("error: the trace was not written: {e}");
         return ExitCode::from(2);
     }
+    let (seed, (kind, flag)) = (args.seed, if args.mixed { ("mixed ", " --mixed") } else { ("", "") });
     match outcome {
         Ok(o) => {
             println!(
-                "seed {}: ok, {} s, {} records, {} copies, trace {digest:016x} of {lines} lines",
-                args.seed,
+                "{kind}seed {seed}: ok, {} s, {} records, {} copies, trace {digest:016x} of {lines} lines",
                 o.took.as_secs(),
                 o.records,
                 o.copies
@@ -52,7 +49,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(e) => {
-            println!("seed {}: FAILED: {e:#}; again with: cargo xtask sim --seed {}", args.seed, args.seed);
+            println!("{kind}seed {seed}: FAILED: {e:#}; again with: cargo xtask sim{flag} --seed {seed}");
             ExitCode::FAILURE
         }
     }

@@ -10,6 +10,9 @@ use crate::{
     schedule::{self, FAULTS_FOR},
 };
 
+/// How long faults occur in the mixed scenario, whose many partitions cost more CPU time per second.
+const MIXED_FAULTS_FOR: Duration = Duration::from_secs(15);
+
 /// A run.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -45,6 +48,8 @@ pub struct Plan {
     pub offload: bool,
     /// Transactional producers and a pipeline run as well.
     pub transactions: bool,
+    /// The clients run the mixed scenario.
+    pub mixed: bool,
     /// Connections can be late.
     pub late: bool,
     /// Ledgers are rolled after this time.
@@ -84,6 +89,7 @@ impl Plan {
             offload: faults && seed % 6 == 4,
             // Not drawn from `rng`, and true for none of the kept seeds, so that those keep their runs.
             transactions: faults && seed % 5 == 1,
+            mixed: false,
             late: rng.random_bool(0.4),
             patience: Duration::from_millis(if rng.random_bool(0.3) {
                 rng.random_range(1_500..=10_000)
@@ -106,6 +112,34 @@ impl Plan {
             plan.faults.extend(crate::bucket::faults(seed));
         }
         plan.faults.sort_by_key(|(at, _)| *at);
+        plan
+    }
+
+    /// The mixed scenario of a seed: queues, a group, transactions, compaction, retention and offload in one run. It has its own
+    /// random numbers, and little other load.
+    #[must_use]
+    pub fn mixed(seed: u64, faults: bool) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed ^ 0x6d69_7865);
+        let mut plan = Self {
+            bookies: rng.random_range(3..=4),
+            partitions: 1,
+            producers: 1,
+            pause: Duration::from_secs(1),
+            members: 0,
+            keys: 0,
+            kept_bytes: 0,
+            operators: false,
+            offload: true,
+            mixed: true,
+            roll: Duration::from_millis(rng.random_range(2_000..=8_000)),
+            heal_at: MIXED_FAULTS_FOR,
+            ..Self::new(seed, false)
+        };
+        if faults {
+            plan.faults = schedule::faults(&plan, rng);
+            plan.faults.extend(crate::bucket::faults(seed));
+            plan.faults.sort_by_key(|(at, _)| *at);
+        }
         plan
     }
 

@@ -3,6 +3,7 @@
 pub mod churn;
 pub mod group;
 pub mod kept;
+pub(crate) mod mixed;
 pub mod operator;
 mod produce;
 pub(crate) mod queues;

@@ -95,7 +95,7 @@ async fn read_all(client: &Client, topic: &Topic) -> Result<Views> {
 }
 
 /// Timeouts that faults outlast.
-fn config(id: &str) -> TransactionConfig {
+pub(super) fn config(id: &str) -> TransactionConfig {
     let mut config = TransactionConfig::new(id);
     config.timeout = Duration::from_secs(8);
     config.commit_interval = PAUSE;
@@ -105,7 +105,9 @@ fn config(id: &str) -> TransactionConfig {
 }
 
 /// Repeats a request while its failure is temporary. The run's own time limit bounds this.
-async fn retried<T, F: Future<Output = Result<T, ClientError>>>(request: impl Fn() -> F) -> Result<T> {
+pub(super) async fn retried<T, F: Future<Output = Result<T, ClientError>>>(
+    request: impl Fn() -> F,
+) -> Result<T> {
     loop {
         match request().await {
             Err(e) if e.retryable => sleep(PAUSE).await,
