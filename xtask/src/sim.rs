@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    fs,
+    fmt, fs,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::{
@@ -18,9 +18,13 @@ use crate::workspace::Workspace;
 
 /// Seeds that once failed, one a line with what it showed.
 const KEPT: &str = "sim/cluster/seeds.txt";
+/// The seeds of the mixed scenario that every run includes, in the same format.
+const KEPT_MIXED: &str = "sim/cluster/mixed-seeds.txt";
 
 /// How a run tells of a rare situation.
 const SOMETIMES: &str = "sometimes: ";
+/// Begins the names of the rare situations of the mixed scenario.
+const MIXED: &str = "mixed: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
 
@@ -30,6 +34,9 @@ pub(crate) struct Args {
     /// Seeds that are run, besides those that once failed
     #[arg(long, default_value_t = 20)]
     seeds: u64,
+    /// Use the mixed scenario for --seeds and --seed, and skip the other regression seeds
+    #[arg(long)]
+    mixed: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -47,40 +54,76 @@ pub(crate) struct Args {
     release: bool,
 }
 
+/// One run of the simulation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Seed {
+    mixed: bool,
+    number: u64,
+}
+
+impl Seed {
+    /// The flags that select it, for this command and for the simulation.
+    fn flags(self) -> Vec<String> {
+        let mixed = self.mixed.then(|| "--mixed".to_owned());
+        mixed.into_iter().chain(["--seed".to_owned(), self.number.to_string()]).collect()
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}seed {}", if self.mixed { "mixed " } else { "" }, self.number)
+    }
+}
+
 /// Runs the seeds and says whether all of them held.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let program = build(workspace, args)?;
-    if let Some(seed) = args.seed {
+    if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
-        command.args(["--seed", &seed.to_string()]);
+        command.args(Seed { mixed: args.mixed, number }.flags());
         if let Some(trace) = &args.trace {
             command.arg("--trace").arg(trace);
         }
         return Ok(command.status().context("cannot start the simulation")?.success());
     }
-    let mut seeds = kept(&workspace.root().join(KEPT))?;
+    let mut seeds = fixed(workspace, args.mixed)?;
     let regressions = seeds.len();
-    let others = args.from..args.from.saturating_add(args.seeds);
+    let others =
+        (args.from..args.from.saturating_add(args.seeds)).map(|number| Seed { mixed: args.mixed, number });
     seeds.extend(others.filter(|seed| !seeds.contains(seed)).collect::<Vec<_>>());
-    ensure!(!seeds.is_empty(), "there is no seed to run");
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(Into::into)).unwrap_or(1);
     let begin = Instant::now();
     let (passed, seen) = run_all(&program.0, &seeds, jobs);
-    let failed: Vec<u64> = seeds.iter().copied().filter(|seed| !passed.contains(seed)).collect();
+    let failed: Vec<String> =
+        seeds.iter().filter(|seed| !passed.contains(*seed)).map(ToString::to_string).collect();
     println!(
-        "{} of {} seeds passed in {} s; {regressions} are regression seeds",
+        "{} of {} seeds passed in {} s; {regressions} are from the fixed lists",
         seeds.len() - failed.len(),
         seeds.len(),
         begin.elapsed().as_secs()
     );
-    let never: Vec<_> = all_rare(workspace)?.into_iter().filter(|name| !seen.contains(name)).collect();
-    println!("rare situations: {} came, {} did not: {}", seen.len(), never.len(), never.join(", "));
-    ensure!(failed.is_empty(), "these seeds failed or did not run: {failed:?}");
+    let rare = all_rare(workspace)?.into_iter().filter(|name| name.starts_with(MIXED) == args.mixed);
+    let (came, never): (Vec<String>, Vec<String>) = rare.partition(|name| seen.contains(name));
+    println!("rare situations: {} came, {} did not: {}", came.len(), never.len(), never.join(", "));
+    ensure!(failed.is_empty(), "these seeds failed or did not run: {}", failed.join(", "));
     Ok(never.is_empty() || seeds.len() < LONG)
 }
 
+/// The seeds that every run includes.
+fn fixed(workspace: &Workspace, only_mixed: bool) -> anyhow::Result<Vec<Seed>> {
+    let mut seeds = Vec::new();
+    for (file, mixed) in [(KEPT, false), (KEPT_MIXED, true)] {
+        let numbers = kept(&workspace.root().join(file))?;
+        ensure!(!numbers.is_empty(), "{file} lists no seed");
+        if mixed || !only_mixed {
+            seeds.extend(numbers.into_iter().map(|number| Seed { mixed, number }));
+        }
+    }
+    Ok(seeds)
+}
+
 /// Runs `seeds` in `jobs` processes at a time. Returns the seeds that passed and the rare situations that occurred.
-fn run_all(program: &Path, seeds: &[u64], jobs: usize) -> (BTreeSet<u64>, BTreeSet<String>) {
+fn run_all(program: &Path, seeds: &[Seed], jobs: usize) -> (BTreeSet<Seed>, BTreeSet<String>) {
     let next = AtomicUsize::new(0);
     let results = Mutex::new((BTreeSet::new(), BTreeSet::new()));
     std::thread::scope(|scope| {
@@ -92,7 +135,7 @@ fn run_all(program: &Path, seeds: &[u64], jobs: usize) -> (BTreeSet<u64>, BTreeS
                     let verdict = verdict.map_or("no result", String::as_str);
                     println!("{verdict}");
                     let (passed, seen) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
-                    if exited_ok && verdict.starts_with(&format!("seed {seed}: ok,")) {
+                    if exited_ok && verdict.starts_with(&format!("{seed}: ok,")) {
                         passed.insert(seed);
                     }
                     seen.extend(
@@ -133,9 +176,9 @@ impl Drop for Program {
 }
 
 /// What a run said, and whether it held.
-fn one(program: &Path, seed: u64) -> (Vec<String>, bool) {
+fn one(program: &Path, seed: Seed) -> (Vec<String>, bool) {
     let mut command = Command::new(program);
-    command.args(["--sometimes", "--seed", &seed.to_string()]).stdin(Stdio::null());
+    command.arg("--sometimes").args(seed.flags()).stdin(Stdio::null());
     match command.output() {
         Ok(out) => {
             let text = String::from_utf8_lossy(&out.stdout);
@@ -145,13 +188,14 @@ fn one(program: &Path, seed: u64) -> (Vec<String>, bool) {
                 let why: Vec<&str> = why.lines().filter(|l| !l.is_empty()).take(2).collect();
                 let why = why.join(" ");
                 lines.push(format!(
-                    "seed {seed}: FAILED: {}: {why}; again with: cargo xtask sim --seed {seed}",
-                    out.status
+                    "{seed}: FAILED: {}: {why}; again with: cargo xtask sim {}",
+                    out.status,
+                    seed.flags().join(" ")
                 ));
             }
             (lines, out.status.success())
         }
-        Err(e) => (vec![format!("seed {seed}: FAILED: cannot be started: {e}")], false),
+        Err(e) => (vec![format!("{seed}: FAILED: cannot be started: {e}")], false),
     }
 }
 
@@ -180,12 +224,22 @@ mod tests {
 
     #[test]
     fn a_program_that_exits_without_a_result_passes_no_seed() {
-        assert!(run_all(Path::new("true"), &[1, 2], 2).0.is_empty());
+        let seeds = [false, true].map(|mixed| Seed { mixed, number: 1 });
+        assert!(run_all(Path::new("true"), &seeds, 2).0.is_empty());
     }
 
     #[test]
     fn the_regression_seeds_are_read() {
         let seeds = kept(&Workspace::find().unwrap().root().join(KEPT)).unwrap();
         assert!(seeds.contains(&5) && seeds.contains(&849), "{seeds:?}");
+    }
+
+    #[test]
+    fn every_run_includes_the_fixed_mixed_seeds() {
+        let workspace = Workspace::find().unwrap();
+        let (all, only_mixed) = (fixed(&workspace, false).unwrap(), fixed(&workspace, true).unwrap());
+        assert!(all.len() > only_mixed.len() && all.ends_with(&only_mixed), "{all:?}");
+        assert_eq!(only_mixed[0].to_string(), "mixed seed 1");
+        assert_eq!(only_mixed[0].flags(), ["--mixed", "--seed", "1"]);
     }
 }
