@@ -96,4 +96,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("mixed: message expired", "fate Expired"),
     ("mixed: message deleted", "fate Deleted in"),
     ("mixed: message purged", "fate Purged"),
+    ("mixed: messages counted behind an open transaction", "has blocked messages"),
+    ("mixed: messages counted while they move", "has moving messages"),
+    ("mixed: message compacted after it was read", "quotes has unreadable messages"),
 ];

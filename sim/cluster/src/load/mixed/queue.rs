@@ -1,7 +1,7 @@
 //! The queues and topics of the scenario.
 
 use anyhow::Result;
-use tidemill_client::{Client, ClientError, ErrorCode, v1};
+use tidemill_client::{Client, ClientError, v1};
 
 /// Keeps everything. Two queues, a consumer group and the re-created queues read it, and transactions write to it too.
 pub(super) const ORDERS: &str = "orders";
@@ -82,6 +82,7 @@ impl Queue {
             fifo: self == Self::Payments,
             settings: settings.into_iter().collect(),
             if_not_exists: true,
+            allow_compacted: self == Self::Quotes,
             ..Default::default()
         }
     }
@@ -115,14 +116,7 @@ pub(crate) async fn create(client: &Client) -> Result<()> {
     }
     let queues = client.queues();
     for queue in Queue::ALL {
-        let mut request = queue.request();
-        match queues.create(request.clone()).await {
-            Err(e) if queue == Queue::Quotes && e.code == Some(ErrorCode::InvalidArgument) => {
-                request.settings.extend([setting("queue.allow.compacted", true)]);
-                queues.create(request).await?
-            }
-            created => created?,
-        };
+        queues.create(queue.request()).await?;
     }
     Ok(())
 }

@@ -4,11 +4,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use rand::{RngExt, rngs::StdRng};
-use tidemill_client::{At, OffsetQuery, Settlement, v1};
+use tidemill_client::{At, Isolation, OffsetQuery, Settlement, v1};
 use tokio::time::{Instant, sleep};
 
 use super::{
-    PATIENCE, PAUSE, Run,
+    PATIENCE, PAUSE, Run, counts,
     history::{Action, Change, Delivery, Violation},
     queue::{EVENTS, Queue},
     timing::Span,
@@ -19,6 +19,8 @@ pub(super) struct End {
     /// No count was read before this time.
     pub(super) counted: Duration,
     pub(super) counts: BTreeMap<Queue, v1::QueueCounts>,
+    /// The offsets in each queue's topic afterwards, unless that may have been deleted.
+    pub(super) offsets: BTreeMap<Queue, u64>,
     /// The log start of [`EVENTS`] afterwards. `i64::MAX` if that topic may have been deleted.
     pub(super) log_start: i64,
 }
@@ -35,6 +37,9 @@ pub(super) async fn work(run: Arc<Run>, queue: Queue, mut rng: StdRng) {
         run.stop.cancelled().await;
     }
     while !run.done.is_cancelled() {
+        if !run.stop.is_cancelled() && rng.random_bool(0.3) {
+            counts::sample(&run, queue).await;
+        }
         // Fewer than are sent, so that there is a backlog.
         let max = if run.pause(&mut rng, 400..1_200).await { rng.random_range(1..=3) } else { 200 };
         let (span, received) = run.timed(run.queues.receive(queue.name(), max, PAUSE)).await;
@@ -138,7 +143,8 @@ pub(super) async fn wait_until_drained(run: &Run) -> Result<Option<End>> {
         let busy = Queue::ALL.into_iter().find(|q| !counts.get(q).is_some_and(|c| is_drained(*q, c)));
         // Messages move between the queues, so one round alone could miss some.
         if busy.is_none() && counts == previous {
-            return Ok(Some(End { counted, counts, log_start: log_start(run).await? }));
+            let (offsets, log_start) = (offsets(run).await?, log_start(run).await?);
+            return Ok(Some(End { counted, counts, offsets, log_start }));
         }
         if let Some(queue) = busy.filter(|_| Instant::now() >= deadline) {
             run.report(
@@ -155,6 +161,24 @@ pub(super) async fn wait_until_drained(run: &Run) -> Result<Option<End>> {
 fn is_drained(queue: Queue, counts: &v1::QueueCounts) -> bool {
     counts.available + counts.unread + counts.in_flight + counts.moving == 0
         && (counts.delayed == 0 || queue == Queue::Routed)
+}
+
+async fn offsets(run: &Run) -> Result<BTreeMap<Queue, u64>> {
+    let (client, mut all) = (run.client.with_isolation(Isolation::ReadUncommitted), BTreeMap::new());
+    for queue in Queue::ALL {
+        let deletion = if queue == Queue::MailDead { Change::DeleteDeadLetters } else { Change::DeleteTopic };
+        if run.history.lock().has_requested(queue.origin(), deletion) {
+            continue;
+        }
+        // Not the client's cached number, because the topic may have grown.
+        let partitions = run.queues.describe(queue.name()).await?.partitions;
+        let queries: Vec<OffsetQuery> = (0..partitions)
+            .map(|partition| OffsetQuery { topic: queue.topic().into(), partition, at: At::Latest })
+            .collect();
+        let ends = client.list_offsets(&queries).await?;
+        all.insert(queue, u64::try_from(ends.iter().filter_map(|end| end.offset).sum::<i64>())?);
+    }
+    Ok(all)
 }
 
 async fn log_start(run: &Run) -> Result<i64> {
