@@ -1,6 +1,6 @@
 //! The messages of one partition that are still in the queue, and which of them can be delivered.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use roaring::RoaringTreemap;
 
@@ -8,6 +8,20 @@ use crate::{Rules, event::Indexed, groups::Groups, timers::Timers};
 
 /// Messages that are appended within this time share one entry of [`Backlog::ages`].
 const AGE_STEP_MS: i64 = 1_000;
+/// The memory of one entry of [`Backlog::ages`].
+const AGE_BYTES: u64 = 56;
+
+/// The approximate memory of a bitmap. Its vectors have spare capacity.
+pub(crate) fn bitmap_memory(set: &RoaringTreemap) -> u64 {
+    set.serialized_size() as u64 * 3 / 2
+}
+
+/// The members of `set` in `range`.
+pub(crate) fn within(set: &RoaringTreemap, range: Range<u64>) -> impl Iterator<Item = u64> {
+    let mut members = set.iter();
+    members.advance_to(range.start);
+    members.take_while(move |offset| *offset < range.end)
+}
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backlog {
@@ -15,9 +29,12 @@ pub(crate) struct Backlog {
     pub(crate) live: RoaringTreemap,
     /// Leased, or waiting to be moved.
     pub(crate) held: RoaringTreemap,
+    /// Leased at least once.
+    pub(crate) delivered: RoaringTreemap,
     /// The messages of each priority above 0.
     pub(crate) priorities: BTreeMap<u8, RoaringTreemap>,
     pub(crate) delayed: Timers,
+    /// A run stays whole until its last message has left, so it also covers offsets that are not live.
     pub(crate) expiring: Timers,
     /// The first and last append time of the messages from an offset up to the next entry.
     pub(crate) ages: BTreeMap<u64, (i64, i64)>,
@@ -44,10 +61,10 @@ impl Backlog {
             None => drop(self.ages.insert(run.offset, (time_ms, time_ms))),
         }
         if let Some(at_ms) = run.due_ms {
-            range.clone().for_each(|offset| self.delayed.set(offset, at_ms));
+            self.delayed.set(range.clone(), at_ms);
         }
         if let Some(at_ms) = run.expires_ms {
-            range.clone().for_each(|offset| self.expiring.set(offset, at_ms));
+            self.expiring.set(range.clone(), at_ms);
         }
         if let Some(groups) = &mut self.groups {
             let is_head = range.fold(false, |is_head, offset| groups.push(run.group, offset) | is_head);
@@ -82,7 +99,7 @@ impl Backlog {
             return heads.into_iter().for_each(|head| self.refresh(head));
         }
         let mut rest = &self.live - &self.held;
-        rest -= self.delayed.by_offset.keys().collect::<RoaringTreemap>();
+        rest -= self.delayed.runs().flat_map(|(run, _)| run).collect::<RoaringTreemap>();
         for (priority, set) in &self.priorities {
             self.ready.insert(*priority, &rest & set);
             rest -= set;
@@ -93,14 +110,14 @@ impl Backlog {
     /// Withholds a message from delivery.
     pub(crate) fn hold(&mut self, offset: u64) {
         self.held.insert(offset);
-        self.delayed.remove(offset);
+        self.delayed.remove(offset..offset + 1);
         self.refresh(offset);
     }
 
     /// Withholds messages, which are all before `before`.
     pub(crate) fn hold_all(&mut self, set: &RoaringTreemap, before: u64) {
         self.held |= set;
-        self.delayed.remove_before(before, |offset| set.contains(offset));
+        self.cancel_delays(set, before);
         self.ready.values_mut().for_each(|ready| *ready -= set);
     }
 
@@ -108,7 +125,7 @@ impl Backlog {
     pub(crate) fn unhold(&mut self, offset: u64, due_ms: Option<i64>) {
         self.held.remove(offset);
         if let Some(at_ms) = due_ms {
-            self.delayed.set(offset, at_ms);
+            self.delayed.set(offset..offset + 1, at_ms);
         }
         self.refresh(offset);
     }
@@ -126,8 +143,11 @@ impl Backlog {
             return false;
         }
         self.held.remove(offset);
-        self.delayed.remove(offset);
-        self.expiring.remove(offset);
+        self.delivered.remove(offset);
+        self.delayed.remove(offset..offset + 1);
+        if let Some(run) = self.expiring.run_of(offset) {
+            self.prune_expiry(run);
+        }
         for set in self.ready.values_mut().chain(self.priorities.values_mut()) {
             set.remove(offset);
         }
@@ -138,10 +158,14 @@ impl Backlog {
 
     /// Removes messages, which are all before `before`.
     pub(crate) fn remove_all(&mut self, set: &RoaringTreemap, before: u64) {
-        let sets = [&mut self.live, &mut self.held].into_iter();
+        let sets = [&mut self.live, &mut self.held, &mut self.delivered].into_iter();
         sets.chain(self.ready.values_mut()).chain(self.priorities.values_mut()).for_each(|s| *s -= set);
-        self.delayed.remove_before(before, |offset| set.contains(offset));
-        self.expiring.remove_before(before, |offset| set.contains(offset));
+        self.cancel_delays(set, before);
+        let mut next = before;
+        while let Some((run, _)) = self.expiring.last_before(next) {
+            next = run.start;
+            self.prune_expiry(run);
+        }
         let heads = self.groups.as_ref().map(|groups| groups.heads_before(before)).unwrap_or_default();
         heads.into_iter().filter(|head| set.contains(*head)).for_each(|head| self.promote(head));
         self.prune_ages();
@@ -170,10 +194,59 @@ impl Backlog {
 
     /// Ends the delays that are over.
     pub(crate) fn wake(&mut self, now_ms: i64) {
-        for offset in self.delayed.due(now_ms).collect::<Vec<_>>() {
-            self.delayed.remove(offset);
-            self.refresh(offset);
+        while let Some(run) = self.delayed.pop_due(now_ms) {
+            run.for_each(|offset| self.refresh(offset));
         }
+    }
+
+    /// Ends the delays of messages, which are all before `before`.
+    fn cancel_delays(&mut self, set: &RoaringTreemap, mut before: u64) {
+        while let Some((run, _)) = self.delayed.last_before(before) {
+            before = run.start;
+            if set.range_cardinality(run.clone()) == run.end - run.start {
+                self.delayed.remove(run);
+            } else {
+                within(set, run).for_each(|offset| self.delayed.remove(offset..offset + 1));
+            }
+        }
+    }
+
+    fn prune_expiry(&mut self, run: Range<u64>) {
+        if self.live.range_cardinality(run.clone()) == 0 {
+            self.expiring.remove(run);
+        }
+    }
+
+    /// Sets the expiry time of a message from a snapshot, which lists them in order and after all live ones.
+    pub(crate) fn restore_expiry(&mut self, offset: u64, at_ms: i64) {
+        // Covering the messages that have left lets the runs join as they did before.
+        let previous_end = self.expiring.last_before(offset).map(|(run, _)| run.end);
+        let start =
+            previous_end.filter(|end| *end < offset && self.live.range_cardinality(*end..offset) == 0);
+        self.expiring.set(start.unwrap_or(offset)..offset + 1, at_ms);
+    }
+
+    /// The messages that have outlived their own time to live and are not held, earliest first.
+    pub(crate) fn expired(&self, now_ms: i64) -> impl Iterator<Item = u64> {
+        self.expiring
+            .due(now_ms)
+            .filter(|run| self.live.range_cardinality(run.clone()) > self.held.range_cardinality(run.clone()))
+            .flat_map(|run| within(&self.live, run))
+            .filter(|offset| !self.held.contains(*offset))
+    }
+
+    /// The approximate memory in bytes.
+    pub(crate) fn memory(&self) -> u64 {
+        let sets = [&self.live, &self.held, &self.delivered].into_iter();
+        let bitmaps: u64 =
+            sets.chain(self.ready.values()).chain(self.priorities.values()).map(bitmap_memory).sum();
+        let timers = self.delayed.memory() + self.expiring.memory();
+        bitmaps + timers + AGE_BYTES * self.ages.len() as u64 + self.groups.as_ref().map_or(0, Groups::memory)
+    }
+
+    /// The part of [`Self::memory`] for messages that wait for a delay, or for an earlier one of their group.
+    pub(crate) fn waiting_memory(&self) -> u64 {
+        self.delayed.memory() + self.groups.as_ref().map_or(0, Groups::list_memory)
     }
 
     /// The messages before `before`.
@@ -198,19 +271,34 @@ impl Backlog {
         self.ages.iter().find(|(_, (_, last_ms))| *last_ms > time_ms).map_or(u64::MAX, |(offset, _)| *offset)
     }
 
-    pub(crate) fn top_priority(&self) -> Option<u8> {
-        self.ready.iter().rev().find(|(_, set)| !set.is_empty()).map(|(priority, _)| *priority)
+    /// The highest priority that can be delivered. With `retries_only`, messages that were never leased do not count.
+    pub(crate) fn top_priority(&self, retries_only: bool) -> Option<u8> {
+        let has_next = |set: &RoaringTreemap| {
+            if retries_only { !set.is_disjoint(&self.delivered) } else { !set.is_empty() }
+        };
+        self.ready.iter().rev().find(|(_, set)| has_next(set)).map(|(priority, _)| *priority)
     }
 
     /// The next `max` messages of the top priority, each with its group. A group is taken up to its first message that
-    /// cannot be delivered.
-    pub(crate) fn next(&self, max: usize) -> Vec<(u64, u64)> {
-        let Some(ready) = self.top_priority().and_then(|p| self.ready.get(&p)) else { return Vec::new() };
-        let Some(groups) = &self.groups else { return ready.iter().take(max).map(|o| (o, 0)).collect() };
+    /// cannot be delivered. At most `max_new` of them were never leased.
+    pub(crate) fn next(&self, max: usize, max_new: usize) -> Vec<(u64, u64)> {
+        let Some(ready) = self.top_priority(max_new == 0).and_then(|p| self.ready.get(&p)) else {
+            return Vec::new();
+        };
+        let retries = (max_new == 0).then(|| ready & &self.delivered);
+        let ready = retries.as_ref().unwrap_or(ready);
+        let mut new = 0;
+        let fits = |(offset, _): &(u64, u64)| {
+            new += usize::from(max_new < max && !self.delivered.contains(*offset));
+            new <= max_new
+        };
+        let Some(groups) = &self.groups else {
+            return ready.iter().take(max).map(|o| (o, 0)).take_while(fits).collect();
+        };
         let of_group = ready.iter().filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
-            let live = offsets.iter().copied().filter(|offset| self.live.contains(*offset));
+            let live = offsets.iter().filter(|offset| self.live.contains(*offset));
             live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o)).map(move |o| (o, id))
         });
-        of_group.take(max).collect()
+        of_group.take(max).take_while(fits).collect()
     }
 }

@@ -195,6 +195,12 @@ pub(crate) struct Delivery {
     pub(crate) lease: Option<Lease>,
 }
 
+impl Delivery {
+    pub(crate) fn error_bytes(&self) -> u64 {
+        self.error.as_ref().map_or(0, |error| error.len() as u64)
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Lease {
     pub(crate) duration_ms: u64,

@@ -12,6 +12,7 @@ mod event;
 mod filter;
 mod groups;
 mod model;
+mod offset_list;
 mod options;
 mod partition;
 mod runs;
@@ -30,7 +31,7 @@ pub use options::{
     DEFAULT_LEASE_MS, MAX_DEDUP_WINDOW_MS, MAX_DELAY_MS, MAX_LEASE_MS, MAX_PRIORITY, OptionError, Options,
     keys, visible_settings,
 };
-pub use partition::PartitionQueue;
+pub use partition::{Admission, Footprint, PartitionQueue, Unread};
 pub use runs::Runs;
 pub use store::{Queue, RETIRED, Store};
 pub use tally::Tally;

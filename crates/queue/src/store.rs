@@ -248,21 +248,52 @@ impl Store {
     /// other follows. All earlier events must have been taken.
     #[must_use]
     pub fn snapshot(&self, after: Option<&GroupName>, max_bytes: usize) -> (Vec<Record>, Option<GroupName>) {
+        let (records, next) = self.snapshot_records(after, max_bytes);
+        (records.collect(), next)
+    }
+
+    /// [`Self::snapshot`], with each record created when it is needed. Store all of them before any other record.
+    #[must_use]
+    pub fn snapshot_records(
+        &self,
+        after: Option<&GroupName>,
+        max_bytes: usize,
+    ) -> (Box<dyn Iterator<Item = Record> + Send + '_>, Option<GroupName>) {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut queues = self.queues.range::<GroupName, _>((from, Bound::Unbounded)).peekable();
-        let (mut records, mut bytes) = (Vec::new(), 0);
+        let (mut partitions, mut bytes, mut next) = (Vec::new(), 0, None);
         while let Some((name, queue)) = queues.next() {
-            let first = records.len();
             for (id, partition) in &queue.partitions {
-                pack(name, *id, partition.snapshot(), &mut records);
+                bytes += partition.snapshot_size();
+                partitions.push((name, *id, partition));
             }
-            bytes += records[first..].iter().map(Record::size).sum::<usize>();
-            if bytes >= max_bytes && queues.peek().is_some() {
-                return (records, Some(name.clone()));
+            if bytes >= max_bytes as u64 && queues.peek().is_some() {
+                next = Some(name.clone());
+                break;
             }
         }
-        (records, None)
+        let records = partitions.into_iter().flat_map(|(name, id, partition)| {
+            let mut events = partition.snapshot_events();
+            std::iter::from_fn(move || next_record(name, id, &mut events))
+        });
+        (Box::new(records), next)
     }
+}
+
+/// Takes the events of a snapshot that fit one record.
+fn next_record(
+    name: &GroupName,
+    partition: PartitionId,
+    rest: &mut impl Iterator<Item = Event>,
+) -> Option<Record> {
+    let (mut events, mut bytes) = (Vec::new(), 0);
+    while bytes < RECORD_BYTES
+        && let Some(event) = rest.next()
+    {
+        bytes += event.size();
+        events.push(event);
+    }
+    (!events.is_empty()).then(|| Record { queue: name.clone(), partition, events })
 }
 
 fn pack(name: &GroupName, partition: PartitionId, events: Vec<Event>, records: &mut Vec<Record>) {

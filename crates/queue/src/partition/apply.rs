@@ -86,6 +86,7 @@ impl PartitionQueue {
     }
 
     fn deliver(&mut self, offset: u64, token: u64, time_ms: i64) {
+        self.backlog.delivered.insert(offset);
         let delivery = self.deliveries.entry(offset).or_insert(Delivery {
             count: 0,
             first_token: token,
@@ -133,7 +134,9 @@ impl PartitionQueue {
     fn end_lease(&mut self, offset: u64, error: Option<&String>) {
         let Some(delivery) = self.deliveries.get_mut(&offset) else { return };
         if error.is_some() {
+            self.error_bytes -= delivery.error_bytes();
             delivery.error = error.cloned();
+            self.error_bytes += delivery.error_bytes();
         }
         let Some(lease) = delivery.lease.take() else { return };
         self.attempts.remove(&(lease.attempt, offset));
@@ -147,9 +150,13 @@ impl PartitionQueue {
         self.marked.retain(|_, set| !(set.remove(offset) && set.is_empty()));
     }
 
-    fn remove(&mut self, offset: u64) -> bool {
+    fn forget_delivery(&mut self, offset: u64) {
         self.end_lease(offset, None);
-        self.deliveries.remove(&offset);
+        self.error_bytes -= self.deliveries.remove(&offset).map_or(0, |delivery| delivery.error_bytes());
+    }
+
+    fn remove(&mut self, offset: u64) -> bool {
+        self.forget_delivery(offset);
         self.unmark(offset);
         self.backlog.remove(offset)
     }
@@ -161,7 +168,9 @@ impl PartitionQueue {
             *self.marked.entry(Reason::Expired).or_default() |= expired;
         } else {
             self.count(Cause::Expired, expired.len());
-            self.deliveries.retain(|offset, _| !expired.contains(*offset));
+            for offset in &expired & &self.backlog.delivered {
+                self.forget_delivery(offset);
+            }
             self.backlog.remove_all(&expired, before);
         }
     }
@@ -171,10 +180,8 @@ impl PartitionQueue {
         for offset in self.header.current_move.iter().flat_map(|m| &m.offsets) {
             gone.remove(*offset);
         }
-        let delivered = self.deliveries.range(..before).map(|(offset, _)| *offset);
-        for offset in delivered.filter(|offset| gone.contains(*offset)).collect::<Vec<_>>() {
-            self.end_lease(offset, None);
-            self.deliveries.remove(&offset);
+        for offset in &gone & &self.backlog.delivered {
+            self.forget_delivery(offset);
         }
         self.marked.retain(|_, set| {
             *set -= &gone;

@@ -13,13 +13,14 @@ impl PartitionQueue {
     /// The priority of the next message, unless there is none or too many are in flight.
     #[must_use]
     pub fn next_priority(&self, options: &Options) -> Option<u8> {
-        self.backlog.top_priority().filter(|_| self.room(options) > 0)
+        let retries_only = self.first_deliveries_left() == 0;
+        self.backlog.top_priority(retries_only).filter(|_| self.room(options) > 0 && !self.expiry_is_behind)
     }
 
-    /// Whether the limit on leases is reached.
+    /// Whether the limit on leases is reached, or that on the memory of delivered messages.
     #[must_use]
     pub fn is_full(&self, options: &Options) -> bool {
-        self.room(options) == 0
+        self.room(options) == 0 || self.first_deliveries_left() == 0
     }
 
     fn room(&self, options: &Options) -> usize {
@@ -38,12 +39,16 @@ impl PartitionQueue {
 
     /// Whether the next grant must not share a response with another.
     pub(crate) fn next_goes_alone(&self, options: &Options) -> bool {
-        self.backlog.next(1).first().is_some_and(|(offset, _)| self.goes_alone(*offset, options))
+        self.backlog
+            .next(1, self.first_deliveries_left())
+            .first()
+            .is_some_and(|(offset, _)| self.goes_alone(*offset, options))
     }
 
     /// Leases messages of the top priority. It may return none although there are more, after giving some up.
     pub(crate) fn grant(&mut self, request: GrantRequest, options: &Options, now: Now) -> Vec<Grant> {
-        let mut messages = self.backlog.next(request.max.min(self.room(options)).min(MAX_ITEMS));
+        let max = request.max.min(self.room(options)).min(MAX_ITEMS);
+        let mut messages = self.backlog.next(max, self.first_deliveries_left());
         // The limit on deliveries may have been lowered since they were released.
         let spent: Vec<u64> = messages.iter().map(|m| m.0).filter(|o| self.is_spent(*o, options)).collect();
         if messages.is_empty() || !spent.is_empty() {

@@ -8,6 +8,9 @@ use crate::{
     event::{Cause, Change, Indexed, MAX_ITEMS},
 };
 
+/// The most messages that one call expires by their own time to live, because the events list each of them.
+const MAX_EXPIRED: usize = 10 * MAX_ITEMS;
+
 impl PartitionQueue {
     /// Takes in the messages of one batch, in ascending order, and continues at `to`. Those before the cursor are ignored.
     pub fn index(&mut self, messages: &[Message], time_ms: i64, to: u64, options: &Options, now: Now) {
@@ -124,6 +127,7 @@ impl PartitionQueue {
 
     /// Ends the leases and delays that are over, and expires messages. A message does not expire while it is leased.
     pub fn advance(&mut self, options: &Options, now: Now) {
+        self.expiry_is_behind = false;
         if self.is_empty() {
             return;
         }
@@ -134,9 +138,9 @@ impl PartitionQueue {
         self.backlog.wake(now.wall_ms);
 
         let dead_letter = options.dead_letters_expired();
-        let due =
-            self.backlog.expiring.due(now.wall_ms).filter(|offset| !self.backlog.held.contains(*offset));
-        for offsets in due.collect::<Vec<_>>().chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
+        let due: Vec<u64> = self.backlog.expired(now.wall_ms).take(MAX_EXPIRED).collect();
+        self.expiry_is_behind = due.len() == MAX_EXPIRED;
+        for offsets in due.chunks(MAX_ITEMS).map(<[u64]>::to_vec) {
             let change = match dead_letter {
                 true => Change::Marked { reason: Reason::Expired, error: None, offsets },
                 false => Change::Removed { cause: Cause::Expired, offsets },

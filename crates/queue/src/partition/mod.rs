@@ -7,6 +7,7 @@ mod apply;
 mod grant;
 mod holders;
 mod index;
+mod memory;
 mod moves;
 mod settle;
 mod snapshot;
@@ -18,6 +19,7 @@ use std::{
 
 use roaring::RoaringTreemap;
 
+pub use self::memory::{Admission, Footprint, Unread};
 use crate::{
     Counts, Now, Reason, Rules, Runs, Tally,
     backlog::Backlog,
@@ -35,6 +37,11 @@ pub struct PartitionQueue {
     stores_tally: bool,
     backlog: Backlog,
     deliveries: BTreeMap<u64, Delivery>,
+    /// The length of all errors in `deliveries`.
+    error_bytes: u64,
+    limits: Footprint,
+    /// More messages have expired than one call removes. Nothing is delivered until they are gone.
+    expiry_is_behind: bool,
     /// The messages that wait to be moved.
     marked: BTreeMap<Reason, RoaringTreemap>,
     /// The running leases by offset, by deadline, and by the request that got them.
@@ -61,6 +68,9 @@ impl PartitionQueue {
             tally: Tally::default(),
             stores_tally: false,
             deliveries: BTreeMap::new(),
+            error_bytes: 0,
+            limits: Footprint::UNLIMITED,
+            expiry_is_behind: false,
             marked: BTreeMap::new(),
             leases: BTreeMap::new(),
             deadlines: BTreeSet::new(),
@@ -158,7 +168,7 @@ impl PartitionQueue {
     /// The messages by state.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        let (held, delayed) = (self.backlog.held.len(), self.backlog.delayed.by_offset.len() as u64);
+        let (held, delayed) = (self.backlog.held.len(), self.backlog.delayed.len());
         Counts {
             available: self.backlog.live.len() - held - delayed,
             in_flight: self.leases.len() as u64,

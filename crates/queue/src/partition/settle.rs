@@ -46,7 +46,7 @@ impl PartitionQueue {
             Action::Reject { error } if owned => self.give_up(offset, Reason::Rejected, error, options, now),
             Action::Reject { .. } if marked => {}
             Action::Release { not_started: true, delay_ms, error } if leased => {
-                let due_ms = due(delay_ms.unwrap_or(0), now);
+                let (due_ms, error) = (due(delay_ms.unwrap_or(0), now), self.fitting_error(error));
                 self.record(Change::Released { offset, due_ms, refund: true, error }, now);
             }
             Action::Release { delay_ms, error, .. } if leased => {
@@ -113,6 +113,7 @@ impl PartitionQueue {
         if self.is_spent(offset, options) {
             return self.give_up(offset, Reason::MaxDeliveries, error, options, now);
         }
+        let error = self.fitting_error(error);
         self.record(Change::Released { offset, due_ms: due(delay_ms, now), refund: false, error }, now);
     }
 
@@ -135,7 +136,7 @@ impl PartitionQueue {
     ) {
         let cause = if reason == Reason::Rejected { Cause::Rejected } else { Cause::DeliveryLimit };
         let change = match options.dead_letter_topic {
-            Some(_) => Change::Marked { reason, error, offsets: vec![offset] },
+            Some(_) => Change::Marked { reason, error: self.fitting_error(error), offsets: vec![offset] },
             None => Change::Removed { cause, offsets: vec![offset] },
         };
         self.record(change, now);

@@ -1,12 +1,13 @@
 //! The whole state as events, so that older events can be deleted.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use roaring::RoaringTreemap;
 
 use super::PartitionQueue;
 use crate::{
     Runs,
+    backlog::within,
     event::{Change, Event, MAX_ITEMS, Part},
     groups::Groups,
 };
@@ -18,9 +19,8 @@ fn runs(set: &RoaringTreemap) -> impl Iterator<Item = Runs> {
     Runs::split(set.iter(), MAX_ITEMS)
 }
 
-fn chunks<T: Clone>(map: &BTreeMap<u64, T>, max: usize) -> impl Iterator<Item = Vec<(u64, T)>> {
-    let mut pairs = map.iter().map(|(offset, value)| (*offset, value.clone()));
-    std::iter::from_fn(move || Some(pairs.by_ref().take(max).collect::<Vec<_>>()).filter(|c| !c.is_empty()))
+fn chunks<T>(mut items: impl Iterator<Item = T>, max: usize) -> impl Iterator<Item = Vec<T>> {
+    std::iter::from_fn(move || Some(items.by_ref().take(max).collect::<Vec<_>>()).filter(|c| !c.is_empty()))
 }
 
 fn insert(set: &mut RoaringTreemap, runs: &Runs) {
@@ -31,31 +31,49 @@ fn insert(set: &mut RoaringTreemap, runs: &Runs) {
 
 impl PartitionQueue {
     pub(crate) fn snapshot(&self) -> Vec<Event> {
+        self.snapshot_events().collect()
+    }
+
+    /// Creates each event when it is needed, because all of them together can be far larger than the state.
+    pub(crate) fn snapshot_events(&self) -> Box<dyn Iterator<Item = Event> + Send + '_> {
         let backlog = &self.backlog;
-        let mut parts = vec![Part::Begin(self.header.clone())];
-        if self.queue_id != 0 {
-            parts.push(Part::Identity(self.queue_id));
-        }
-        if self.stores_tally {
-            parts.push(Part::Tally(self.tally));
-        }
-        parts.extend(runs(&backlog.live).map(Part::Live));
-        for (priority, set) in &backlog.priorities {
-            parts.extend(runs(set).map(|runs| Part::Priority(*priority, runs)));
-        }
-        for (reason, set) in &self.marked {
-            parts.extend(runs(set).map(|runs| Part::Marked(*reason, runs)));
-        }
-        parts.extend(chunks(&backlog.delayed.by_offset, MAX_ITEMS).map(Part::Delayed));
-        parts.extend(chunks(&backlog.expiring.by_offset, MAX_ITEMS).map(Part::Expiring));
-        parts.extend(chunks(&backlog.ages, MAX_ITEMS).map(Part::Ages));
-        for (id, offsets) in backlog.groups.iter().flat_map(Groups::iter) {
-            let live = offsets.iter().copied().filter(|offset| backlog.live.contains(*offset));
-            parts.extend(Runs::split(live, MAX_ITEMS).map(|runs| Part::Group(id, runs)));
-        }
-        parts.extend(chunks(&self.deliveries, MAX_DELIVERIES).map(Part::Deliveries));
-        parts.push(Part::End);
-        parts.into_iter().map(|part| Event(Change::Snapshot(part))).collect()
+        let head = [
+            Some(Part::Begin(self.header.clone())),
+            (self.queue_id != 0).then_some(Part::Identity(self.queue_id)),
+            self.stores_tally.then_some(Part::Tally(self.tally)),
+        ];
+        let priorities = backlog
+            .priorities
+            .iter()
+            .flat_map(|(priority, set)| runs(set).map(move |runs| Part::Priority(*priority, runs)));
+        let marked = self
+            .marked
+            .iter()
+            .flat_map(|(reason, set)| runs(set).map(move |runs| Part::Marked(*reason, runs)));
+        let delayed = backlog.delayed.runs().flat_map(|(run, at_ms)| run.map(move |offset| (offset, at_ms)));
+        let expiring = backlog
+            .expiring
+            .runs()
+            .flat_map(move |(run, at_ms)| within(&backlog.live, run).map(move |offset| (offset, at_ms)));
+        let ages = backlog.ages.iter().map(|(offset, times)| (*offset, *times));
+        let groups = backlog.groups.iter().flat_map(Groups::iter).flat_map(move |(id, offsets)| {
+            let live = offsets.iter().filter(move |offset| backlog.live.contains(*offset));
+            Runs::split(live, MAX_ITEMS).map(move |runs| Part::Group(id, runs))
+        });
+        let deliveries = self.deliveries.iter().map(|(offset, delivery)| (*offset, delivery.clone()));
+        let parts = head
+            .into_iter()
+            .flatten()
+            .chain(runs(&backlog.live).map(Part::Live))
+            .chain(priorities)
+            .chain(marked)
+            .chain(chunks(delayed, MAX_ITEMS).map(Part::Delayed))
+            .chain(chunks(expiring, MAX_ITEMS).map(Part::Expiring))
+            .chain(chunks(ages, MAX_ITEMS).map(Part::Ages))
+            .chain(groups)
+            .chain(chunks(deliveries, MAX_DELIVERIES).map(Part::Deliveries))
+            .chain([Part::End]);
+        Box::new(parts.map(|part| Event(Change::Snapshot(part))))
     }
 
     /// Reads a part of a snapshot into a queue that was created from its first part.
@@ -71,9 +89,11 @@ impl PartitionQueue {
                 insert(self.marked.entry(reason).or_default(), &runs);
                 insert(&mut backlog.held, &runs);
             }
-            Part::Delayed(timers) => timers.into_iter().for_each(|(o, at_ms)| backlog.delayed.set(o, at_ms)),
+            Part::Delayed(timers) => {
+                timers.into_iter().for_each(|(o, at_ms)| backlog.delayed.set(o..o + 1, at_ms))
+            }
             Part::Expiring(timers) => {
-                timers.into_iter().for_each(|(o, at_ms)| backlog.expiring.set(o, at_ms));
+                timers.into_iter().for_each(|(o, at_ms)| backlog.restore_expiry(o, at_ms));
             }
             Part::Ages(ages) => backlog.ages.extend(ages),
             Part::Group(id, runs) => {
@@ -85,6 +105,8 @@ impl PartitionQueue {
             Part::Deliveries(deliveries) => {
                 for (offset, delivery) in deliveries {
                     let lease = delivery.lease;
+                    self.error_bytes += delivery.error_bytes();
+                    self.backlog.delivered.insert(offset);
                     self.deliveries.insert(offset, delivery);
                     if let Some(lease) = lease {
                         self.begin_lease(offset, lease, Duration::ZERO);
@@ -108,8 +130,7 @@ impl PartitionQueue {
         let runs =
             live.min(span - live + 1) + backlog.priorities.values().map(RoaringTreemap::len).sum::<u64>();
         let groups = backlog.groups.as_ref().map_or(0, |groups| 16 * groups.iter().len() as u64 + 3 * live);
-        let timers =
-            backlog.delayed.by_offset.len() + backlog.expiring.by_offset.len() + 2 * backlog.ages.len();
-        128 + 2 * runs + groups + 10 * timers as u64 + 48 * self.deliveries.len() as u64
+        let timers = backlog.delayed.len() + backlog.expiring.len().min(live) + 2 * backlog.ages.len() as u64;
+        128 + 2 * runs + groups + 10 * timers + 48 * self.deliveries.len() as u64 + self.error_bytes
     }
 }

@@ -6,6 +6,7 @@ mod changes;
 mod format;
 mod holders;
 mod known_bugs;
+mod memory;
 mod replay;
 mod retries;
 mod rules;
