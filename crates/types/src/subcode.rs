@@ -13,7 +13,9 @@ pub struct Subcode<'a>(&'a str);
 
 impl Subcode<'static> {
     /// The subcodes that this version sends. Declare each one as a constant in this block, and list it here.
-    pub const ALL: &'static [Self] = &[];
+    pub const ALL: &'static [Self] = &[Self::QUEUE_FULL];
+    /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
+    pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

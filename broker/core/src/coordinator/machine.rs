@@ -25,6 +25,9 @@ pub(crate) trait Effects: Default + Send + 'static {
     fn touched(&self) -> impl Iterator<Item = &Self::Key>;
 }
 
+/// The records of a snapshot's part, in pieces that are created one at a time. No other record comes between them.
+pub(crate) type Pieces<'a, E> = Box<dyn Iterator<Item = E> + Send + 'a>;
+
 /// The state of one partition of an internal topic. No method blocks or does I/O.
 ///
 /// Replaying the records of all effects so far must rebuild the durable part of the state.
@@ -62,5 +65,5 @@ pub(crate) trait StateMachine: Send + 'static {
         &self,
         after: Option<&Self::Cursor>,
         max_bytes: usize,
-    ) -> (Self::Effects, Option<Self::Cursor>);
+    ) -> (Pieces<'_, Self::Effects>, Option<Self::Cursor>);
 }

@@ -44,13 +44,16 @@ impl<M: StateMachine> Snapshots<M> {
             None if due => Progress { first: None, after: None, bytes: 0 },
             None => return Ok(()),
         };
-        let (part, next) = machine.snapshot_part(progress.after.as_ref(), PART_BYTES);
-        for batch in part.encode(now_ms)? {
-            let bytes = batch.bytes.len() as u64;
-            let written = log.produce(vec![batch]).await.map_err(|e| e.to_string())?;
-            progress.first.get_or_insert(written.base_offset);
-            progress.bytes += bytes;
-            self.log_bytes += bytes;
+        let (pieces, next) = machine.snapshot_part(progress.after.as_ref(), PART_BYTES);
+        for piece in pieces {
+            let batches = piece.encode(now_ms)?;
+            for batch in batches {
+                let bytes = batch.bytes.len() as u64;
+                let written = log.produce(vec![batch]).await.map_err(|e| e.to_string())?;
+                progress.first.get_or_insert(written.base_offset);
+                progress.bytes += bytes;
+                self.log_bytes += bytes;
+            }
         }
         progress.after = next;
         if progress.after.is_some() {

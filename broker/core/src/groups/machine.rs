@@ -11,7 +11,11 @@ use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
 use tokio::sync::watch;
 
 use super::{records, view::View};
-use crate::{coordinator::machine::StateMachine, limits::MAX_GROUP_PARTITIONS, metrics::BrokerMetrics};
+use crate::{
+    coordinator::machine::{Pieces, StateMachine},
+    limits::MAX_GROUP_PARTITIONS,
+    metrics::BrokerMetrics,
+};
 
 /// How often committed offsets are checked for expiry. They are kept for days.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -164,9 +168,9 @@ impl StateMachine for GroupMachine {
             .then(|| self.groups.list().map(|g| (200 + g.offsets * 96 + g.members * 512) as u64).sum())
     }
 
-    fn snapshot_part(&self, after: Option<&Key>, max_bytes: usize) -> (Effects, Option<Key>) {
+    fn snapshot_part(&self, after: Option<&Key>, max_bytes: usize) -> (Pieces<'_, Effects>, Option<Key>) {
         let (records, next) = self.groups.snapshot(after, max_bytes);
-        (Effects { records, ..Effects::default() }, next)
+        (Box::new(std::iter::once(Effects { records, ..Effects::default() })), next)
     }
 }
 

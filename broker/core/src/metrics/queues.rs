@@ -42,6 +42,7 @@ struct ByReason {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueMetrics {
     pub(crate) duplicates: Counter,
+    pub(crate) memory: Gauge,
     queues: Gauge,
     messages: Family<ByState, Gauge>,
     oldest: Family<ByQueue, Gauge>,
@@ -89,6 +90,12 @@ fn reasons(name: &GroupName, a: &QueueAccounts) -> [(ByReason, u64); 6] {
 impl QueueMetrics {
     pub(crate) fn fill(&self, r: &mut Registry) {
         r.register("queues", "Queues that this broker coordinates", self.queues.clone());
+        r.register_with_unit(
+            "queue_memory",
+            "Memory of the indexes, deliveries and deduplication windows of queues",
+            Unit::Bytes,
+            self.memory.clone(),
+        );
         r.register("queue_messages", "Messages in a queue, by state", self.messages.clone());
         r.register_with_unit(
             "queue_oldest_message",

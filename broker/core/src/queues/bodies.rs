@@ -1,17 +1,16 @@
 //! Reads records from a queue's partitions, wherever they are, and keeps recent ones for delivery.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
 use tidemill_partition_log::{GapKind, StoredBatch};
-use tidemill_record::{BatchError, BatchHeader, Compression, Limits, Record};
+use tidemill_record::{BatchHeader, Record};
 use tidemill_types::{ErrorCode, Offset, PartitionId};
 
-use super::{Queues, activity::Activity};
+use super::{
+    Queues,
+    activity::Activity,
+    chunk::{Chunk, is_compressed},
+};
 use crate::{
     access::RequestContext,
     api::{FetchPartition, FetchRequest},
@@ -20,21 +19,8 @@ use crate::{
     metadata::{Topic, name_of},
 };
 
-const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
-/// Bytes that are read for a message that is not cached. Those after it are usually delivered next.
-const READ_AHEAD_BYTES: u32 = 256 << 10;
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 112;
-
-/// A decoded batch.
-pub(super) struct Chunk {
-    pub(super) append_ms: i64,
-    /// The offset after it.
-    pub(super) end: u64,
-    pub(super) records: Vec<(u64, Record)>,
-    /// If set, the records from this offset to the end are lost or malformed.
-    pub(super) unreadable_from: Option<u64>,
-}
 
 /// The result of a read.
 pub(super) struct Read {
@@ -42,6 +28,8 @@ pub(super) struct Read {
     /// Where the next read continues.
     pub(super) next: u64,
     pub(super) log_start: u64,
+    /// Whether there are committed records after `next`.
+    pub(super) has_more: bool,
 }
 
 pub(super) fn unsigned(offset: Offset) -> u64 {
@@ -59,81 +47,6 @@ pub(super) fn size(record: &Record) -> usize {
     ITEM_OVERHEAD + len(&record.key) + len(&record.value) + headers
 }
 
-impl Chunk {
-    pub(super) fn decode(batch: &StoredBatch) -> Result<Self, BatchError> {
-        let (header, base) = (BatchHeader::parse(&batch.bytes)?, unsigned(batch.base_offset));
-        let at = |delta: i32| base + u64::from(delta.unsigned_abs());
-        let mut records = Vec::new();
-        if !header.attributes.is_control() {
-            for record in tidemill_record::records(&batch.bytes, &LIMITS)? {
-                records.push(record.map(|record| (at(record.offset_delta), record))?);
-            }
-        }
-        Ok(Self {
-            append_ms: batch.append_time_ms,
-            end: at(header.last_offset_delta) + 1,
-            records,
-            unreadable_from: None,
-        })
-    }
-
-    fn unreadable(from: u64, end: u64) -> Arc<Self> {
-        Arc::new(Self { append_ms: 0, end, records: Vec::new(), unreadable_from: Some(from) })
-    }
-
-    fn get(&self, offset: u64) -> Option<&Record> {
-        self.records.binary_search_by_key(&offset, |(at, _)| *at).ok().map(|i| &self.records[i].1)
-    }
-}
-
-/// The batches that were read last, by partition and end offset.
-pub(super) struct BodyCache {
-    capacity: usize,
-    state: Mutex<Cached>,
-}
-
-#[derive(Default)]
-struct Cached {
-    chunks: BTreeMap<(PartitionId, u64), Arc<Chunk>>,
-    /// The keys with their sizes, oldest first.
-    order: VecDeque<((PartitionId, u64), usize)>,
-    bytes: usize,
-}
-
-impl BodyCache {
-    pub(super) fn new(bytes: u64) -> Self {
-        Self { capacity: usize::try_from(bytes).unwrap_or(usize::MAX), state: Mutex::default() }
-    }
-
-    fn get(&self, id: PartitionId, offset: u64) -> Option<Record> {
-        let state = self.state.lock();
-        state.chunks.range((id, offset + 1)..=(id, u64::MAX)).next()?.1.get(offset).cloned()
-    }
-
-    /// Drops the chunks that end at or before `log_start`. Their bytes count until they would have been evicted.
-    pub(super) fn forget(&self, id: PartitionId, log_start: u64) {
-        self.state.lock().chunks.retain(|(partition, end), _| *partition != id || *end > log_start);
-    }
-
-    /// The newest chunk stays even if it is larger than the cache.
-    fn insert(&self, id: PartitionId, chunk: &Arc<Chunk>) {
-        let bytes = 2 * ITEM_OVERHEAD + chunk.records.iter().map(|(_, record)| size(record)).sum::<usize>();
-        let mut state = self.state.lock();
-        if state.chunks.contains_key(&(id, chunk.end)) {
-            return;
-        }
-        while state.bytes + bytes > self.capacity
-            && let Some((key, freed)) = state.order.pop_front()
-        {
-            state.chunks.remove(&key);
-            state.bytes -= freed;
-        }
-        state.chunks.insert((id, chunk.end), chunk.clone());
-        state.order.push_back(((id, chunk.end), bytes));
-        state.bytes += bytes;
-    }
-}
-
 /// Decodes batches until they take `max_bytes`. Returns the offset of the first that is left over.
 fn decode(id: PartitionId, batches: &[StoredBatch], max_bytes: usize) -> (Vec<Arc<Chunk>>, Option<u64>) {
     let (mut chunks, mut bytes) = (Vec::new(), 0);
@@ -143,7 +56,7 @@ fn decode(id: PartitionId, batches: &[StoredBatch], max_bytes: usize) -> (Vec<Ar
         }
         match Chunk::decode(batch) {
             Ok(chunk) => {
-                bytes += chunk.records.iter().map(|(_, record)| size(record)).sum::<usize>();
+                bytes += chunk.bytes;
                 chunks.push(Arc::new(chunk));
             }
             // No retry can help, and it must not stop the queue.
@@ -151,16 +64,11 @@ fn decode(id: PartitionId, batches: &[StoredBatch], max_bytes: usize) -> (Vec<Ar
                 tracing::error!(partition = %id, offset = %batch.base_offset, %error, "queues skip a malformed batch");
                 let from = unsigned(batch.base_offset);
                 let delta = BatchHeader::parse(&batch.bytes).map_or(0, |header| header.last_offset_delta);
-                chunks.push(Chunk::unreadable(from, from + u64::from(delta.unsigned_abs()) + 1));
+                chunks.push(Arc::new(Chunk::unreadable(from, from + u64::from(delta.unsigned_abs()) + 1)));
             }
         }
     }
     (chunks, None)
-}
-
-fn is_compressed(batch: &StoredBatch) -> bool {
-    BatchHeader::parse(&batch.bytes)
-        .is_ok_and(|h| !matches!(h.attributes.compression(), Ok(Compression::None)))
 }
 
 impl Queues {
@@ -193,7 +101,7 @@ impl Queues {
         if let Some(error) = fetched.error {
             return match error.details().log.map(|(start, _)| unsigned(start)) {
                 Some(start) if error.code() == ErrorCode::Trimmed => {
-                    Ok(Read { chunks: Vec::new(), next: start.max(offset), log_start: start })
+                    Ok(Read { chunks: Vec::new(), next: start.max(offset), log_start: start, has_more: true })
                 }
                 _ => Err(error),
             };
@@ -206,13 +114,14 @@ impl Queues {
             decode(id, &batches, usize::MAX)
         };
         for chunk in &chunks {
-            self.bodies.insert(id, chunk);
+            self.bodies.insert(id, chunk, offset);
         }
         if let Some(lost) = fetched.gap.filter(|gap| gap.kind == GapKind::DataLoss) {
-            chunks.insert(0, Chunk::unreadable(unsigned(lost.from), unsigned(lost.to)));
+            chunks.insert(0, Arc::new(Chunk::unreadable(unsigned(lost.from), unsigned(lost.to))));
         }
         let next = rest.unwrap_or(unsigned(fetched.next_offset)).max(offset);
-        Ok(Read { chunks, next, log_start: unsigned(fetched.log_start) })
+        let has_more = next < unsigned(fetched.last_stable_offset);
+        Ok(Read { chunks, next, log_start: unsigned(fetched.log_start), has_more })
     }
 
     /// The record of a message, or `None` if the partition no longer has it.
@@ -231,7 +140,8 @@ impl Queues {
         if let Some(record) = self.bodies.get(id, offset) {
             return Ok(Some(record));
         }
-        let read = self.read_records(ctx, (topic, id), offset, READ_AHEAD_BYTES, Duration::ZERO).await?;
+        let max_bytes = self.bodies.read_bytes(id, offset);
+        let read = self.read_records(ctx, (topic, id), offset, max_bytes, Duration::ZERO).await?;
         if read.next <= offset {
             return Err(RequestError::not_ready(&format!(
                 "cannot read {} at offset {offset}",
@@ -242,6 +152,6 @@ impl Queues {
             // The message counts as deleted, before the caller discards it as unreadable.
             activity.trim(id, read.log_start)?;
         }
-        Ok(read.chunks.iter().find_map(|chunk| chunk.get(offset)).cloned())
+        Ok(read.chunks.iter().find_map(|chunk| chunk.get(offset)))
     }
 }

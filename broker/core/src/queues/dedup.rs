@@ -7,12 +7,13 @@ use parking_lot::Mutex;
 use tidemill_partition_log::PartitionLog;
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits};
-use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
+use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
     Queues,
     bodies::unsigned,
+    pool::Share,
     send::{append, encoded_size},
     window::{Window, parse_key},
 };
@@ -25,8 +26,6 @@ use crate::{
     metadata::Topic,
 };
 
-/// Keys in the window of one partition, each of about 100 bytes.
-const MAX_KEYS: usize = 3_000_000;
 /// Requests that may wait for one partition.
 const MAX_WAITING: usize = 4_096;
 /// Requests share an append up to this many bytes.
@@ -159,14 +158,16 @@ impl Appender {
         let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
         let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
             Some(window) => window,
-            None => Window::load(&self.log, length_ms, self.queues.node.clock().realtime_ms())
-                .await
-                .map_err(|e| {
+            None => {
+                let (now_ms, share) =
+                    (self.queues.node.clock().realtime_ms(), Share::new(self.queues.pool.clone()));
+                Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
                     RequestError::not_ready(&format!(
                         "cannot read the deduplication window of {}: {e}",
                         topic.name
                     ))
-                })?,
+                })?
+            }
         };
         let (window, now_ms) = (self.window.insert(window), self.queues.node.clock().realtime_ms());
         window.expire(now_ms);
@@ -187,10 +188,14 @@ impl Appender {
         }
         let mut base = 0;
         if !new.is_empty() {
-            if window.len() >= MAX_KEYS {
-                return Err(RequestError::overloaded(format!(
-                    "the deduplication window holds {MAX_KEYS} IDs"
-                )));
+            if !window.accepts(new.len(), now_ms.saturating_sub_unsigned(length_ms)) {
+                let why = format!(
+                    "the deduplication window of {} is full with {} IDs; nothing was written. Send again after some have \
+                     expired, shorten the window, or raise memory-bytes of the brokers",
+                    topic.name,
+                    window.len()
+                );
+                return Err(RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL));
             }
             let batches = batches(&new, topic.max_batch).map_err(|e| RequestError::batch(0, &e))?;
             let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();

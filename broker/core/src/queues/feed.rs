@@ -1,25 +1,31 @@
 //! Feeds new records of a partition into a queue. A feed runs while the queue is used or behind, so an idle queue has no task.
+//! It pauses while the queue's index is full.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use tidemill_partition_log::{LogState, OffsetSpec};
-use tidemill_queue::{Message, Now, Options, PartitionQueue};
+use tidemill_queue::{Now, Options, PartitionQueue};
 use tidemill_types::{PartitionId, StartAt};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
     Queues,
     activity::{Activity, step_context},
-    bodies::{Chunk, Read, signed, unsigned},
+    bodies::{Read, signed, unsigned},
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
+    selection::{Selection, Selector},
     start,
 };
-use crate::{access::RequestContext, api::Isolation, error::RequestError, routing::BACKOFF};
+use crate::{access::RequestContext, api::Isolation, budget::Charge, error::RequestError, routing::BACKOFF};
 
-/// Bytes in one read.
-const READ_BYTES: u32 = 1 << 20;
+/// Bytes in a read that has reserved its memory.
+const LARGE_READ_BYTES: u32 = 1 << 20;
+/// Bytes in any other read. All feeds may run one at the same time.
+const SMALL_READ_BYTES: u32 = 32 << 10;
+/// A partition's events are stored at once when they exceed this size.
+const MAX_JOURNAL_BYTES: usize = 256 << 10;
 /// How long one read waits for records.
 const POLL: Duration = Duration::from_secs(5);
 /// Feeds keep waiting for records this long after a request.
@@ -32,11 +38,19 @@ pub(super) const FAR_BEHIND: u64 = 20_000;
 /// A partition with the offsets from its log start to its end.
 pub(super) type Extent = (PartitionId, Range<u64>);
 
+/// How far a feed is.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress {
+    /// The offset that it has reached, once its partition is open.
+    pub(super) cursor: Option<u64>,
+    /// Whether it waits for room in the index.
+    paused: bool,
+}
+
 /// The running feeds of a queue.
 #[derive(Default)]
 pub(super) struct Feeds {
-    /// The offset that each has reached, once its partition is open.
-    cursors: BTreeMap<PartitionId, watch::Receiver<Option<u64>>>,
+    cursors: BTreeMap<PartitionId, watch::Receiver<Progress>>,
     /// The log start that the queue was last trimmed to.
     log_starts: BTreeMap<PartitionId, u64>,
     wanted_until: Option<Instant>,
@@ -88,12 +102,12 @@ impl Queues {
         self: &Arc<Self>,
         activity: &Arc<Activity>,
         id: PartitionId,
-    ) -> watch::Receiver<Option<u64>> {
+    ) -> watch::Receiver<Progress> {
         let mut feeds = activity.feeds.lock();
         if let Some(cursor) = feeds.cursors.get(&id) {
             return cursor.clone();
         }
-        let (reached, cursor) = watch::channel(None);
+        let (reached, cursor) = watch::channel(Progress::default());
         feeds.cursors.insert(id, cursor.clone());
         self.spawn_for(
             activity,
@@ -107,14 +121,14 @@ impl Queues {
         self: &Arc<Self>,
         activity: &Arc<Activity>,
         queue: &Definition,
-    ) -> Vec<watch::Receiver<Option<u64>>> {
+    ) -> Vec<watch::Receiver<Progress>> {
         activity.feeds.lock().wanted_until = Some(Instant::now() + LINGER);
         queue.partitions().map(|id| self.feed(activity, id)).collect()
     }
 
     /// Waits for a while until the queue has read everything that was appended before the call, except from partitions in
-    /// which it is more than `max_lag` records behind. Messages whose records were deleted leave the queue. Returns the end
-    /// of each partition.
+    /// which it is more than `max_lag` records behind or has a full index. Messages whose records were deleted leave the queue.
+    /// Returns the end of each partition.
     pub(super) async fn catch_up(
         self: &Arc<Self>,
         ctx: &RequestContext,
@@ -133,8 +147,11 @@ impl Queues {
             if let Ok((_, end)) = end {
                 // A feed that is far behind is awaited only for its next read.
                 let mut first = None;
-                let done = move |at: &Option<u64>| {
-                    at.is_some_and(|at| at >= end || (*first.get_or_insert(at) != at && end - at > max_lag))
+                let done = move |progress: &Progress| {
+                    progress.paused
+                        || progress.cursor.is_some_and(|at| {
+                            at >= end || (*first.get_or_insert(at) != at && end - at > max_lag)
+                        })
                 };
                 let _reached = deadline.bound(async { cursor.wait_for(done).await.is_ok() }).await;
             }
@@ -144,64 +161,66 @@ impl Queues {
     }
 }
 
-/// What a queue takes from one chunk.
-struct Selection {
-    messages: Vec<Message>,
-    /// The offsets that its filter skips. Those that were redriven to another queue are not its messages.
-    filtered: Vec<u64>,
-    append_ms: i64,
-    end: u64,
-    unreadable_from: Option<u64>,
+/// What a feed does before its next read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Next {
+    /// It waits for records.
+    Wait,
+    /// It has records to read, and waits only for the memory of the read.
+    Read,
+    /// It waits for room in the index.
+    Pause,
 }
 
-impl Selection {
-    fn of(chunk: &Chunk, recipient: u64, options: &Options) -> Self {
-        let (mut messages, mut filtered) = (Vec::new(), Vec::new());
-        for (offset, record) in &chunk.records {
-            match headers::message(record, *offset, recipient, options) {
-                Some(message) => messages.push(message),
-                None if headers::is_redriven(record) => {}
-                None => filtered.push(*offset),
-            }
-        }
-        Self {
-            messages,
-            filtered,
-            append_ms: chunk.append_ms,
-            end: chunk.end,
-            unreadable_from: chunk.unreadable_from,
-        }
-    }
+/// One part of a read, for the coordinator.
+struct Step {
+    /// The offset at which it begins.
+    from: u64,
+    log_start: u64,
+    selections: Vec<Selection>,
+    /// Where the next read continues, if this is the last part.
+    next: Option<u64>,
+}
 
-    fn add_to(&self, partition: &mut PartitionQueue, options: &Options, now: Now) {
-        match self.unreadable_from {
-            Some(from) => partition.skip_unreadable(from..self.end, now),
-            None => partition.index_filtered(
-                &self.messages,
-                &self.filtered,
-                self.append_ms,
-                self.end,
-                options,
-                now,
-            ),
+impl Step {
+    fn add_to(&self, partition: &mut PartitionQueue, options: &Options, now: Now) -> Next {
+        if partition.cursor() < self.from {
+            return Next::Wait;
         }
+        // First, because reading on would pass the deleted offsets without counting them.
+        partition.trim(self.log_start, now);
+        if !self.selections.iter().all(|selection| selection.add_to(partition, options, now)) {
+            return Next::Pause;
+        }
+        if let Some(next) = self.next {
+            partition.index(&[], now.wall_ms, next, options, now);
+        }
+        Next::Read
     }
+}
+
+fn has_long_journal(partition: &PartitionQueue) -> bool {
+    !partition.is_empty() && partition.journal_bytes() > MAX_JOURNAL_BYTES
 }
 
 struct Feed {
     queues: Arc<Queues>,
     activity: Arc<Activity>,
     id: PartitionId,
-    reached: watch::Sender<Option<u64>>,
+    reached: watch::Sender<Progress>,
 }
 
 impl Feed {
     async fn run(self) {
-        let (mut retry, mut cursor) = (BACKOFF.start(), None);
+        let (mut retry, mut cursor, mut next) = (BACKOFF.start(), None, Next::Wait);
         loop {
+            if next == Next::Pause && Box::pin(self.wait_for_room()).await.is_err() {
+                tokio::time::sleep(retry.next_delay()).await;
+                continue;
+            }
             let wait = match cursor {
-                Some(from) => self.wait_locally(from).await,
-                None => Duration::ZERO,
+                Some(from) if next == Next::Wait => self.wait_locally(from).await,
+                _ => Duration::ZERO,
             };
             let queue = self.queues.definition_for(&self.activity).ok();
             let Some(queue) = queue.filter(|queue| queue.topic(self.id.topic).is_some()) else {
@@ -209,14 +228,15 @@ impl Feed {
                 return;
             };
             let step = match cursor {
-                None => Box::pin(self.open(&queue)).await,
-                Some(from) => Box::pin(self.read(&queue, from, wait)).await,
+                None => Box::pin(self.open(&queue)).await.map(|at| (at, Next::Wait)),
+                Some(from) => Box::pin(self.read(&queue, from, wait, next)).await,
             };
+            next = Next::Wait;
             match step {
-                Ok(next) if next != cursor => {
-                    cursor = next;
+                Ok((at, then)) if at != cursor || then == Next::Pause => {
+                    (cursor, next) = (at, then);
                     retry.reset();
-                    self.reached.send_replace(cursor);
+                    self.reached.send_replace(Progress { cursor, paused: false });
                     continue;
                 }
                 Ok(_) => {}
@@ -236,6 +256,32 @@ impl Feed {
                 feeds.cursors.remove(&self.id);
                 return;
             }
+        }
+    }
+
+    async fn wait_for_room(&self) -> Result<(), RequestError> {
+        let (name, id, reached) = (self.activity.name.clone(), self.id, self.reached.clone());
+        // The coordinator sets the flag, so a request that follows the settlement which made room waits for the read.
+        let has_room = self.activity.handle.park(self.activity.name.clone(), move |machine| {
+            let partition = machine.store.partition(&name, id);
+            let paused = partition.is_some_and(|p| !p.should_resume() || has_long_journal(p));
+            reached.send_if_modified(|progress| std::mem::replace(&mut progress.paused, paused) != paused);
+            (!paused).then_some(())
+        });
+        has_room.await
+    }
+
+    /// The memory for a large read. A read that may have to wait for records, or for little room, gets none.
+    async fn reserve(&self, wait: Duration, after: Next) -> Option<Charge> {
+        let (budget, bytes) = (&self.queues.large_reads, LARGE_READ_BYTES as usize);
+        match after {
+            // The holders may be waiting for a broker that does not respond.
+            Next::Read => tokio::time::timeout(POLL, budget.charge(bytes)).await.ok(),
+            Next::Wait if wait.is_zero() => {
+                let mut charge = Charge::default();
+                budget.try_resize(&mut charge, bytes).then_some(charge)
+            }
+            Next::Wait | Next::Pause => None,
         }
     }
 
@@ -298,33 +344,53 @@ impl Feed {
     }
 
     /// Reads from `from` on. Returns the queue's cursor, or `None` if the partition is not open.
-    async fn read(&self, queue: &Definition, from: u64, wait: Duration) -> Result<Option<u64>, RequestError> {
-        let (ctx, id) = (step_context(), self.id);
-        let Some(topic) = queue.topic(id.topic) else { return Ok(None) };
-        let Read { chunks, next, log_start } =
-            self.queues.read_records(&ctx, (topic, id), from, READ_BYTES, wait).await?;
+    async fn read(
+        &self,
+        queue: &Definition,
+        from: u64,
+        wait: Duration,
+        after: Next,
+    ) -> Result<(Option<u64>, Next), RequestError> {
+        let Some(topic) = queue.topic(self.id.topic) else { return Ok((None, Next::Wait)) };
+        let charge = self.reserve(wait, after).await;
+        let (ctx, max_bytes) =
+            (step_context(), if charge.is_some() { LARGE_READ_BYTES } else { SMALL_READ_BYTES });
+        let Read { chunks, next, log_start, has_more } =
+            self.queues.read_records(&ctx, (topic, self.id), from, max_bytes, wait).await?;
         // The options may have changed during the wait.
         let options = self
             .queues
             .definition_for(&self.activity)
             .map_or_else(|_| queue.options.clone(), |now| now.options);
         let recipient = headers::recipient(queue.name(), &queue.options);
-        let selections: Vec<Selection> =
-            chunks.iter().map(|chunk| Selection::of(chunk, recipient, &options)).collect();
-        // The events stay in the journal until the next grant or tick, which saves a write before each delivery.
-        let indexed = self.activity.apply(ctx.deadline, move |machine, name, now| {
-            let cursor = machine.store.partition_mut(&name, id).map(|partition| {
-                if partition.cursor() >= from {
-                    // First, because reading on would pass the deleted offsets without counting them.
-                    partition.trim(log_start, now);
-                    for selection in &selections {
-                        selection.add_to(partition, &options, now);
-                    }
-                    partition.index(&[], now.wall_ms, next, &options, now);
-                }
-                partition.cursor()
+        let mut selector = Selector { chunks: chunks.into(), from };
+        loop {
+            let (from, selections) = (selector.from, selector.step(recipient, &options));
+            let is_last = selector.chunks.is_empty();
+            let step = Step { from, log_start, selections, next: is_last.then_some(next) };
+            match self.index(step, options.clone()).await? {
+                Some((_, Next::Read)) if !is_last => {}
+                Some((cursor, Next::Read)) if !has_more => return Ok((Some(cursor), Next::Wait)),
+                Some((cursor, then)) => return Ok((Some(cursor), then)),
+                None => return Ok((None, Next::Wait)),
+            }
+        }
+    }
+
+    /// Returns the queue's cursor afterwards, unless the partition is not open.
+    async fn index(&self, step: Step, options: Arc<Options>) -> Result<Option<(u64, Next)>, RequestError> {
+        let (id, can_store) = (self.id, !self.activity.handle.disks_are_full());
+        let indexed = self.activity.apply(step_context().deadline, move |machine, name, now| {
+            let mut stores = false;
+            let outcome = machine.with_memory(&name, id, |partition| {
+                let next = step.add_to(partition, &options, now);
+                let is_long = has_long_journal(partition);
+                stores = is_long && can_store;
+                (partition.cursor(), if is_long && !can_store { Next::Pause } else { next })
             });
-            (Changes { records: Vec::new(), touched: vec![name] }, cursor)
+            // Few events stay in the journal until the next grant or tick, which saves a write before each delivery.
+            let records = if stores { machine.store.drain(&name) } else { Vec::new() };
+            (Changes { records, touched: vec![name] }, outcome)
         });
         indexed.await
     }

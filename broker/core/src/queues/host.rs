@@ -64,6 +64,8 @@ async fn inspect(queues: &Arc<Queues>) {
         queues.active.lock().retain(|_, activity| activity.strong_count() > 0);
         queues.appenders.sweep();
         queues.started.sweep();
+        queues.admissions.sweep();
+        queues.node.metrics().queues.memory.set(queues.pool.used().cast_signed());
         let mut all = inspect_all(queues).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot inspect the queues");
             BTreeMap::new()
@@ -113,7 +115,8 @@ async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueAc
                     };
                     !machine.store.partition(&name, *id).is_some_and(current)
                 };
-                let behind: Vec<PartitionId> = known().filter(is_behind).map(|(id, _)| id).collect();
+                let behind: Vec<(PartitionId, u64)> =
+                    known().filter(is_behind).map(|(id, (start, _))| (id, start)).collect();
                 let stats =
                     counts::accounts(machine.store.queue(&name), known().map(|(id, (_, end))| (id, end)));
                 (name, behind, stats)
@@ -122,8 +125,13 @@ async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueAc
         });
         // A coordinator that does not respond is moving, and its new owner takes over.
         for (name, behind, stats) in inspected.await.unwrap_or_default() {
-            for id in behind {
-                queues.feed(&queues.activity_at(handle, &name), id);
+            for (id, log_start) in behind {
+                let activity = queues.activity_at(handle, &name);
+                queues.feed(&activity, id);
+                // A feed that is paused does not notice deleted records.
+                if let Err(error) = activity.trim(id, log_start) {
+                    tracing::debug!(queue = %name, %error, "cannot drop deleted messages; will retry");
+                }
             }
             all.insert(name, stats);
         }

@@ -3,16 +3,17 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use tidemill_partition_log::StoredBatch;
-use tidemill_queue::{Now, Options, RETIRED, Record, Store};
+use tidemill_queue::{Admission, Now, Options, PartitionQueue, RETIRED, Record, Store};
 use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
 use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId};
 
 use super::{
     Queues,
     definition::{is_queue, topic_names},
+    pool::Share,
 };
 use crate::{
-    coordinator::machine::{Effects, StateMachine},
+    coordinator::machine::{Effects, Pieces, StateMachine},
     limits,
 };
 
@@ -92,11 +93,29 @@ pub(crate) struct QueueMachine {
     options: BTreeMap<GroupName, (Arc<GroupRecord>, Options)>,
     /// The revision of the metadata that the store was last compared with.
     pub(super) reconciled: Option<u64>,
+    /// The memory of all queues at the last tick, and of what they have read since.
+    share: Share,
 }
 
 impl QueueMachine {
     pub(super) fn new(queues: Arc<Queues>) -> Self {
-        Self { store: Store::default(), queues, options: BTreeMap::new(), reconciled: None }
+        let share = Share::new(queues.pool.clone());
+        Self { store: Store::default(), queues, options: BTreeMap::new(), reconciled: None, share }
+    }
+
+    /// Runs an operation that adds messages to a partition, within the memory that is left. `None` if that is not open.
+    pub(super) fn with_memory<T>(
+        &mut self,
+        name: &GroupName,
+        id: PartitionId,
+        add: impl FnOnce(&mut PartitionQueue) -> T,
+    ) -> Option<T> {
+        let partition = self.store.partition_mut(name, id)?;
+        let before = partition.memory();
+        partition.limit_memory(self.queues.pool.limits(before));
+        let value = add(partition);
+        self.share.add(partition.memory().index.saturating_sub(before.index));
+        Some(value)
     }
 
     /// Opens a partition at an offset, unless it is open.
@@ -210,12 +229,21 @@ impl StateMachine for QueueMachine {
         let mut changes = self.reconcile();
         let queues = &self.queues;
         let tallies = queues.allows_tally(0);
+        let mut memory = 0;
         let records = self.store.sweep(|name, queue| {
             if tallies {
                 queue.partitions.values_mut().for_each(|p| p.store_tally(queue_time(now)));
             }
             if queue.partitions.values().all(|p| p.is_empty()) {
                 return;
+            }
+            for partition in queue.partitions.values_mut().filter(|p| !p.is_empty()) {
+                let used = partition.memory();
+                memory += used.index + used.deliveries;
+                partition.limit_memory(queues.pool.limits(used));
+                if partition.admission() != Admission::All {
+                    queues.admissions.restrict(name);
+                }
             }
             let Some((_, options)) = self.options.get(name) else { return };
             queue.advance(options, queue_time(now));
@@ -225,6 +253,7 @@ impl StateMachine for QueueMachine {
                 queues.moves_signal.notify_one();
             }
         });
+        self.share.set(memory);
         changes.records.extend(records);
         changes
     }
@@ -235,8 +264,22 @@ impl StateMachine for QueueMachine {
         Some(self.store.snapshot_size())
     }
 
-    fn snapshot_part(&self, after: Option<&GroupName>, max_bytes: usize) -> (Changes, Option<GroupName>) {
-        let (records, next) = self.store.snapshot(after, max_bytes);
-        (Changes { records, touched: Vec::new() }, next)
+    fn snapshot_part(
+        &self,
+        after: Option<&GroupName>,
+        max_bytes: usize,
+    ) -> (Pieces<'_, Changes>, Option<GroupName>) {
+        let (mut records, next) = self.store.snapshot_records(after, max_bytes);
+        let pieces = std::iter::from_fn(move || {
+            let (mut piece, mut bytes) = (Changes::default(), 0);
+            while bytes < BATCH_BYTES
+                && let Some(record) = records.next()
+            {
+                bytes += record.size();
+                piece.records.push(record);
+            }
+            (bytes > 0).then_some(piece)
+        });
+        (Box::new(pieces), next)
     }
 }

@@ -11,10 +11,13 @@
 
 mod activity;
 mod admin;
+mod admission;
 mod bodies;
+mod body_cache;
 mod call;
 mod change;
 mod checks;
+mod chunk;
 mod counts;
 mod dedup;
 mod definition;
@@ -29,6 +32,7 @@ mod machine;
 mod maintain;
 mod move_wait;
 mod mover;
+mod pool;
 mod read_only;
 mod receipt;
 mod receive;
@@ -36,6 +40,7 @@ mod redact;
 mod redrive;
 mod redrive_task;
 mod requests;
+mod selection;
 mod send;
 mod send_checks;
 mod serve;
@@ -58,14 +63,22 @@ use parking_lot::Mutex;
 use tidemill_types::GroupName;
 use tokio::sync::Notify;
 
-use self::{activity::Activity, bodies::BodyCache, dedup::Appenders, machine::QueueMachine, start::Started};
+use self::{
+    activity::Activity, admission::Admissions, body_cache::BodyCache, dedup::Appenders,
+    machine::QueueMachine, pool::Pool, start::Started,
+};
 use crate::{
-    admin::Admin, coordinator::handle::Coordinators, fetch::Reads, groups::Groups, messages::Messages,
-    metadata::Metadata, node::Node, ownership::Ownership, produce::Writes, routing::Router,
+    admin::Admin, budget::Budget, coordinator::handle::Coordinators, fetch::Reads, groups::Groups,
+    messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
+    routing::Router,
 };
 
-/// The cache of message bodies and the deduplicated writes each get this fraction of the broker's memory.
+/// The cache of message bodies, large reads and the deduplicated writes each get this fraction of the broker's memory.
 const MEMORY_DIVISOR: u64 = 32;
+/// The cache of message bodies holds several batches of the default size whatever the broker's memory is.
+const MIN_CACHE_BYTES: u64 = 8 << 20;
+/// The state that grows with backlogs gets this fraction of the broker's memory.
+const STATE_DIVISOR: u64 = 4;
 
 /// Queues and share groups, and their coordinators on this broker.
 pub struct Queues {
@@ -85,6 +98,11 @@ pub struct Queues {
     moves_due: Mutex<BTreeSet<GroupName>>,
     moves_signal: Notify,
     bodies: BodyCache,
+    /// The memory of indexes, deliveries and deduplication windows.
+    pool: Arc<Pool>,
+    /// The memory of the feeds that read much at once.
+    large_reads: Budget,
+    admissions: Admissions,
     appenders: Appenders,
     started: Started,
     share_members: Mutex<share::Roster>,
@@ -113,7 +131,10 @@ impl Queues {
             active: Mutex::default(),
             moves_due: Mutex::default(),
             moves_signal: Notify::new(),
-            bodies: BodyCache::new(bytes),
+            bodies: BodyCache::new(bytes.max(MIN_CACHE_BYTES)),
+            pool: Pool::new(node.config().memory_bytes / STATE_DIVISOR),
+            large_reads: Budget::new(bytes),
+            admissions: Admissions::default(),
             appenders: Appenders::new(bytes),
             share_members: Mutex::default(),
             started: Started::default(),

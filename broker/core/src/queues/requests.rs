@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use tidemill_queue::{Action, Runs, SettleError};
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_queue::{Action, Admission, Runs, SettleError};
+use tidemill_types::{GroupName, PartitionId, TopicId};
 
 use super::{
     Queues,
@@ -39,6 +39,10 @@ pub(super) struct Describe;
 /// Returns all counts of the queue. It needs feature level 11.
 #[derive(Clone)]
 pub(super) struct Account;
+
+/// Asks which sends to a topic the queue has room for. It needs feature level 11.
+#[derive(Clone)]
+pub(super) struct Admit(pub(super) TopicId);
 
 /// Removes all messages, and returns how many there were.
 #[derive(Clone)]
@@ -157,6 +161,9 @@ wire_forms! {
     ToQueue<Account> => QueueAccounts,
         [ToQueue(queue, Account)] = [Operation::Queue(queue, Q::Account)],
         [accounts] = [Response::Accounts(accounts)];
+    ToQueue<Admit> => Admission,
+        [ToQueue(queue, Admit(topic))] = [Operation::Queue(queue, Q::Admit(topic))],
+        [admission] = [Response::Admission(admission)];
     ToQueue<Purge> => u64,
         [ToQueue(queue, Purge)] = [Operation::Queue(queue, Q::Purge)],
         [count] = [Response::Count(count)];

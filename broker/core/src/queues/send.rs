@@ -167,6 +167,7 @@ impl Queues {
                 .iter()
                 .enumerate()
                 .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
+            self.check_admission(ctx, (&queue, topic.id), &messages).await?;
             let now_ms = self.node.clock().realtime_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));

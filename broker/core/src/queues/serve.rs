@@ -7,8 +7,8 @@ use tidemill_types::{GroupName, PartitionId};
 use super::{
     Queues,
     requests::{
-        Account, Append, Describe, Forget, GroupUsage, Needed, OpenShare, Peek, Purge, ReadShare, Redrive,
-        ReleaseShare, ResetShare, Settle, SettleShare, ToQueue, WireForm,
+        Account, Admit, Append, Describe, Forget, GroupUsage, Needed, OpenShare, Peek, Purge, ReadShare,
+        Redrive, ReleaseShare, ResetShare, Settle, SettleShare, ToQueue, WireForm,
     },
     wire::Receive,
 };
@@ -99,6 +99,13 @@ impl QueueRequest for ToQueue<Account> {
             let activity = queues.activity(&queue, ctx.deadline).await?;
             queues.count_messages(ctx, &activity, true).await
         })
+    }
+}
+
+impl QueueRequest for ToQueue<Admit> {
+    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        let Self(queue, Admit(topic)) = self;
+        Box::pin(async move { queues.admission(ctx, &queue, topic).await })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tidemill_queue::{Action, Runs, SettleError};
+use tidemill_queue::{Action, Admission, Runs, SettleError};
 use tidemill_types::{ErrorCode, GroupName, PartitionId, TopicId};
 
 use super::{
@@ -55,6 +55,8 @@ pub(super) enum QueueOperation {
     Share(ShareOperation),
     /// Needs feature level 11.
     Account,
+    /// Needs feature level 11.
+    Admit(TopicId),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -85,6 +87,7 @@ pub(super) enum Response {
     },
     Share(ShareResponse),
     Accounts(QueueAccounts),
+    Admission(Admission),
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use super::{Transactions, markers};
 use crate::{
-    coordinator::machine::{self, StateMachine},
+    coordinator::machine::{self, Pieces, StateMachine},
     limits,
 };
 
@@ -111,10 +111,10 @@ impl StateMachine for TransactionMachine {
     }
 
     /// Never called, because the topic is compacted.
-    fn snapshot_part(&self, _after: Option<&()>, _max_bytes: usize) -> (Effects, Option<()>) {
+    fn snapshot_part(&self, _after: Option<&()>, _max_bytes: usize) -> (Pieces<'_, Effects>, Option<()>) {
         let records =
             self.state.entries().map(|(id, e)| Record { id: id.clone(), entry: Some(e.clone()) }).collect();
-        (Effects { records, completions: Vec::new() }, None)
+        (Box::new(std::iter::once(Effects { records, completions: Vec::new() })), None)
     }
 }
 

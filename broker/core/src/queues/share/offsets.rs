@@ -109,7 +109,8 @@ impl Queues {
     ) -> Result<(), RequestError> {
         let deadline = ctx.deadline.at_most(OPEN_TIMEOUT);
         for mut cursor in self.follow(activity, &self.definition(&activity.name)?) {
-            let _opened = deadline.bound(async { cursor.wait_for(Option::is_some).await.is_ok() }).await;
+            let _opened =
+                deadline.bound(async { cursor.wait_for(|at| at.cursor.is_some()).await.is_ok() }).await;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ mod changes;
 mod dedup;
 mod delivery;
 mod failover;
+mod memory;
 mod space;
 
 use std::{sync::Arc, time::Duration};
