@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     access::RequestContext,
+    budget::Charge,
     error::RequestError,
     node::Node,
     response_memory::{ResponseCharge, ResponseMemory},
@@ -24,6 +25,8 @@ impl RequestCharge {
 pub struct Memory {
     node: Arc<Node>,
     requests: ResponseMemory,
+    /// For requests with so many items that they take far more memory than their bodies.
+    decoded: ResponseMemory,
     responses: ResponseMemory,
 }
 
@@ -31,6 +34,7 @@ impl Memory {
     pub(crate) fn new(node: Arc<Node>) -> Self {
         Self {
             requests: ResponseMemory::new(node.config().request_bytes()),
+            decoded: ResponseMemory::new(node.config().request_bytes()),
             responses: ResponseMemory::new(node.config().fetch_response_bytes()),
             node,
         }
@@ -50,6 +54,29 @@ impl Memory {
         bytes: usize,
     ) -> Result<RequestCharge, RequestError> {
         self.reserve(&self.requests, ctx, bytes).await.map(RequestCharge)
+    }
+
+    /// The most memory that the items of one request may take. Beyond a quarter of this, it runs alone.
+    pub(crate) fn max_decoded_bytes(&self) -> usize {
+        usize::try_from(self.node.config().memory_bytes / 2).unwrap_or(usize::MAX)
+    }
+
+    pub(crate) async fn reserve_decoded(
+        &self,
+        ctx: &RequestContext,
+        bytes: usize,
+    ) -> Result<RequestCharge, RequestError> {
+        self.reserve(&self.decoded, ctx, bytes).await.map(RequestCharge)
+    }
+
+    pub(crate) fn try_reserve_decoded(&self, bytes: usize) -> Result<RequestCharge, RequestError> {
+        let mut charge = Charge::default();
+        if !self.decoded.budget.try_resize(&mut charge, bytes) {
+            return Err(RequestError::overloaded(
+                "other requests with very many items use the broker's memory",
+            ));
+        }
+        Ok(RequestCharge(ResponseCharge::unwatched(charge)))
     }
 
     /// Reserves memory for a response that a front builds. The caller must hold no other [`ResponseCharge`].
@@ -115,6 +142,17 @@ mod tests {
 
         drop(request);
         assert!(memory.reserve_request(&ctx, 60).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_with_very_many_items_runs_alone() {
+        let memory = memory();
+        let _body = memory.reserve_request(&system(), 100).await.unwrap();
+        let items = memory.try_reserve_decoded(memory.max_decoded_bytes()).unwrap();
+        assert_eq!(memory.try_reserve_decoded(1).unwrap_err().code(), ErrorCode::Overloaded);
+        assert_eq!(memory.reserve_decoded(&system(), 1).await.unwrap_err().code(), ErrorCode::Overloaded);
+        drop(items);
+        assert!(memory.try_reserve_decoded(1).is_ok());
     }
 
     #[tokio::test(start_paused = true)]

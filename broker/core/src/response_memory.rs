@@ -38,6 +38,11 @@ pub struct ResponseCharge {
 }
 
 impl ResponseCharge {
+    /// Memory that no client is held responsible for.
+    pub(crate) fn unwatched(charge: Charge) -> Self {
+        Self { _charge: charge, entry: None }
+    }
+
     /// Keeps the memory, but no longer holds the client responsible for it.
     pub(crate) fn stop_watching(&mut self) {
         if let Some((number, unsent)) = self.entry.take() {

@@ -13,11 +13,11 @@ use std::{
 use bytes::Bytes;
 use tidemill_broker_core::{
     Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError, Work,
-    listener::{Admitted, Operation, Session},
+    listener::{Admitted, Operation, Session, SessionMemory},
 };
 use tidemill_kafka_wire::{
     ApiKey, Code, DecodeError, Reader, RequestHeader, Wire,
-    messages::{SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
+    messages::{ProduceRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
 };
 use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
@@ -47,6 +47,10 @@ const MAX_WAITING_READS: usize = 2;
 /// This much of a request is read before the broker's memory is charged for it. Small requests therefore never wait for
 /// memory, and a client cannot take it from others just by announcing a large request.
 const UNCHARGED_BYTES: usize = 64 << 10;
+/// The most memory that a handler takes for one array element, mainly for copies of a topic's name.
+const ELEMENT_BYTES: usize = 1 << 10;
+/// The array elements of a request are charged to the broker's memory beyond this number.
+const UNCHARGED_ELEMENTS: usize = 2_048;
 /// A response from this size on is charged to the broker's memory while it is sent.
 const CHARGE_FROM: usize = 64 << 10;
 /// A connection without requests is closed after this time, as in Kafka.
@@ -160,6 +164,7 @@ impl Connection {
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
         let share_sessions = Arc::default();
+        let max_elements = self.session.memory().max_decoded_bytes()? / ELEMENT_BYTES;
         loop {
             let (api, len, start) = self.next_request(&login, &mut input).await?;
             let mut request = self.session.request(self.operation(api));
@@ -172,6 +177,7 @@ impl Connection {
             let (frame, mut charge) = self.read_frame(&mut input, start, len).await?;
             self.settings.metrics.count_request(api);
             let (header, mut body) = RequestHeader::decode(api, frame).inspect_err(|_| request.fail())?;
+            body.limit_elements(max_elements);
             if api == ApiKey::ApiVersions {
                 place.send(Box::pin(ready(Ok(dispatch::api_versions(
                     &meter,
@@ -204,13 +210,20 @@ impl Connection {
                 if let Some(charge) = &mut charge {
                     charge.received();
                 }
+                let produce = ProduceRequest::read(&mut body).inspect_err(|_| request.fail())?;
+                let elements = reserve_elements(self.session.memory(), body.elements()).await;
                 // Once they are submitted, the bytes are charged as unacknowledged writes instead.
-                place.send(dispatch::produce(call, &mut body).await.inspect_err(|_| request.fail())?);
+                let pending = dispatch::produce(call, produce).await;
+                place.send(match elements {
+                    Some(elements) => holding(elements, pending),
+                    None => pending,
+                });
                 principal.charge_work(Work::Items(body.elements()));
                 continue;
             }
             let pending = dispatch::other(call, &mut body).inspect_err(|_| request.fail())?;
-            principal.charge_work(Work::Items(body.elements()));
+            let (elements, memory) = (body.elements(), self.session.memory().clone());
+            principal.charge_work(Work::Items(elements));
             place.send(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
                 if let Some(charge) = &mut charge {
@@ -219,7 +232,10 @@ impl Connection {
                 // These wait for a long time, and what they keep is limited by the core.
                 let parks = matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
                 let _held = (turn, (!parks).then_some(charge));
-                pending.await
+                match reserve_elements(&memory, if parks { 0 } else { elements }).await {
+                    Some(elements) => holding(elements, pending).await,
+                    None => pending.await,
+                }
             }));
         }
     }
@@ -270,6 +286,29 @@ impl Connection {
         }
         Ok(())
     }
+}
+
+/// Waits for the memory that a handler needs, if the request has very many array elements.
+async fn reserve_elements(memory: &SessionMemory, elements: usize) -> Option<RequestCharge> {
+    if elements <= UNCHARGED_ELEMENTS {
+        return None;
+    }
+    loop {
+        match memory.reserve_decoded(elements * ELEMENT_BYTES).await {
+            Ok(charge) => return Some(charge),
+            Err(error) => tracing::debug!(%error, "a Kafka request waits for memory"),
+        }
+    }
+}
+
+/// Keeps a charge until the response is ready. The client is responsible for it while it has not read the earlier responses.
+fn holding(mut charge: RequestCharge, pending: Pending) -> Pending {
+    Box::pin(async move {
+        charge.received();
+        let reply = pending.await;
+        drop(charge);
+        reply
+    })
 }
 
 async fn send(queue: &mpsc::Sender<Pending>, reply: Result<Reply, Closed>) -> Result<(), Closed> {

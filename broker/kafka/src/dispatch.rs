@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_broker_core::{ResponseCharge, listener::Meter};
 use tidemill_kafka_wire::{
-    ApiKey, Code, DecodeError, Reader, Request, RequestHeader, Wire, encode_response,
+    ApiKey, Code, Reader, Request, RequestHeader, Wire, encode_response,
     messages::{
         ApiRange, ApiVersionsRequest, ApiVersionsResponse, FetchRequest, FetchResponse, FinalizedFeature,
         ProduceRequest, SupportedFeature,
@@ -79,11 +79,10 @@ fn announce(response: &mut ApiVersionsResponse, feature: &str, level: i16) {
 }
 
 /// Submits the writes of a produce request. The result waits for their acknowledgements.
-pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, DecodeError> {
-    let request = ProduceRequest::read(body)?;
+pub(crate) async fn produce(call: Call, request: ProduceRequest) -> Pending {
     let (call, acks) = (call.with_timeout(request.timeout_ms), request.acks);
     let submitted = produce::submit(&call, request).await;
-    Ok(Box::pin(async move {
+    Box::pin(async move {
         let response = produce::finish(&call, submitted).await;
         if acks != 0 {
             return Ok(Reply::charged::<ProduceRequest>(&call.meter, &call.header, response));
@@ -93,7 +92,7 @@ pub(crate) async fn produce(call: Call, body: &mut Reader) -> Result<Pending, De
             Some(why) => Err(Closed::Unacknowledged(why)),
             None => Ok(Reply::default()),
         }
-    }))
+    })
 }
 
 /// Decodes any other request. Its handler starts when the result is first polled.

@@ -25,6 +25,11 @@ pub enum DecodeError {
     /// See [`MAX_ELEMENTS`].
     #[error("the message has more than {MAX_ELEMENTS} array elements")]
     TooManyElements,
+    /// See [`Reader::limit_elements`].
+    #[error(
+        "the message has more than {0} array elements, which is the limit for this broker's memory-bytes"
+    )]
+    OverLimit(usize),
     /// A name is too long for a topic or a group, and many array elements belong to it.
     #[error("the message has too many array elements for a name of more than {MAX_NAME} bytes")]
     LongName,
@@ -40,6 +45,7 @@ pub struct Reader {
     pub(crate) version: i16,
     pub(crate) flexible: bool,
     elements_left: usize,
+    max_elements: usize,
     /// The length of the latest string of the current structure, until an array follows it.
     pub(crate) name_len: usize,
     repeated_bytes: usize,
@@ -47,7 +53,20 @@ pub struct Reader {
 
 impl Reader {
     pub(crate) fn new(frame: Bytes, version: i16, flexible: bool) -> Self {
-        Self { rest: frame, version, flexible, elements_left: MAX_ELEMENTS, name_len: 0, repeated_bytes: 0 }
+        Self {
+            rest: frame,
+            version,
+            flexible,
+            elements_left: MAX_ELEMENTS,
+            max_elements: MAX_ELEMENTS,
+            name_len: 0,
+            repeated_bytes: 0,
+        }
+    }
+
+    /// Allows fewer than [`MAX_ELEMENTS`] array elements.
+    pub fn limit_elements(&mut self, max: usize) {
+        self.max_elements = max;
     }
 
     /// The number of array elements that have been read.
@@ -102,6 +121,9 @@ impl Reader {
             return Err(DecodeError::Truncated);
         }
         self.elements_left = self.elements_left.checked_sub(count).ok_or(DecodeError::TooManyElements)?;
+        if self.elements() > self.max_elements {
+            return Err(DecodeError::OverLimit(self.max_elements));
+        }
         let name_len = std::mem::take(&mut self.name_len);
         if name_len > MAX_NAME {
             self.repeated_bytes = self.repeated_bytes.saturating_add(count.saturating_mul(name_len));

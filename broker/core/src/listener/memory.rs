@@ -1,5 +1,7 @@
 //! Charges a connection's requests and responses to the broker's memory.
 
+use futures::future::BoxFuture;
+
 use crate::{
     access::RequestContext,
     broker::BrokerSlot,
@@ -33,6 +35,30 @@ impl SessionMemory {
         deadline: Deadline,
     ) -> Result<RequestCharge, RequestError> {
         self.budgets()?.reserve_request(&self.owner.with_deadline(deadline), bytes).await
+    }
+
+    /// The most memory that the items of one request may take once they are decoded.
+    ///
+    /// # Errors
+    /// `NOT_READY`.
+    pub fn max_decoded_bytes(&self) -> Result<usize, RequestError> {
+        Ok(self.budgets()?.max_decoded_bytes())
+    }
+
+    /// Reserves memory for the items of a request that has very many. The caller may hold the charge for its body.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there is no room within `produce-wait-ms`, or `NOT_READY`.
+    pub fn reserve_decoded(&self, bytes: usize) -> BoxFuture<'_, Result<RequestCharge, RequestError>> {
+        Box::pin(async move { self.budgets()?.reserve_decoded(&self.owner, bytes).await })
+    }
+
+    /// [`Self::reserve_decoded`] for a caller that cannot wait.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there is no room now, or `NOT_READY`.
+    pub fn try_reserve_decoded(&self, bytes: usize) -> Result<RequestCharge, RequestError> {
+        self.budgets()?.try_reserve_decoded(bytes)
     }
 
     /// Reserves memory for a response until it is sent. The caller must hold no other [`ResponseCharge`].

@@ -100,8 +100,10 @@ where
             render,
         ));
     }
-    if let Some(inspector) = Inspection::of(shapes, head.uri.path(), &ctx, charged) {
-        head.extensions.insert(inspector);
+    // It holds the memory of the decoded request, so it lives until the response is ready.
+    let inspector = Inspection::of(shapes, head.uri.path(), &ctx, charged, pending.session().memory());
+    if let Some(inspector) = &inspector {
+        head.extensions.insert(inspector.clone());
     }
     head.extensions.insert(ctx);
     let response = inner.oneshot(Request::from_parts(head, body));

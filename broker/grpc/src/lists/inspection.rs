@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use tidemill_broker_core::{RequestContext, RequestError, Work, limits::MAX_HEADERS};
+use parking_lot::Mutex;
+use tidemill_broker_core::{
+    RequestCharge, RequestContext, RequestError, Work, limits::MAX_HEADERS, listener::SessionMemory,
+};
 use tidemill_proto::inspect::{Inspect, Inspector};
 use tidemill_types::{
     ErrorCode,
@@ -10,10 +13,7 @@ use tidemill_types::{
 };
 use tonic::Status;
 
-use super::{
-    limits::MAX_PUBLISH_HEADERS,
-    shape::{Shape, Shapes, for_each_delimited},
-};
+use super::shape::{Shape, Shapes, for_each_delimited};
 use crate::{policy, throttle::ChargedBytes, typed};
 
 const PRODUCE: &str = "/tidemill.v1.Producer/Produce";
@@ -21,6 +21,10 @@ const PRODUCE: &str = "/tidemill.v1.Producer/Produce";
 const PRODUCE_TOPIC: u32 = 1;
 /// A list up to this length is decoded even if it is too long. It takes little memory, and the core checks it with the rest.
 const ALWAYS_DECODED: usize = 10_000;
+/// The headers of a `Produce` request are charged to the broker's memory beyond this number.
+const UNCHARGED_HEADERS: usize = 50_000;
+/// The memory of a decoded header, with the spare capacity of its list.
+const HEADER_BYTES: usize = 128;
 
 pub(crate) struct Inspection {
     ctx: RequestContext,
@@ -28,19 +32,30 @@ pub(crate) struct Inspection {
     shape: Option<Arc<Shape>>,
     /// `None` for a caller without quotas.
     charged: Option<ChargedBytes>,
+    memory: Arc<SessionMemory>,
+    /// The memory of very many headers.
+    reserved: Mutex<Option<RequestCharge>>,
 }
 
 impl Inspection {
-    /// The inspector of a request to the method at `path`, unless there is nothing to do.
+    /// The inspector of a request to the method at `path`, unless there is nothing to do. Keep it until the response is ready.
     pub(crate) fn of(
         shapes: &Shapes,
         path: &str,
         ctx: &RequestContext,
         charged: Option<ChargedBytes>,
+        memory: &Arc<SessionMemory>,
     ) -> Option<Inspector> {
         let shape = shapes.get(path).cloned();
-        (shape.is_some() || charged.is_some())
-            .then(|| Inspector(Arc::new(Self { ctx: ctx.clone(), shape, charged })))
+        (shape.is_some() || charged.is_some()).then(|| {
+            Inspector(Arc::new(Self {
+                ctx: ctx.clone(),
+                shape,
+                charged,
+                memory: memory.clone(),
+                reserved: Mutex::default(),
+            }))
+        })
     }
 
     fn check(&self, shape: &Shape, counts: &[usize], message: &[u8]) -> Result<(), RequestError> {
@@ -50,14 +65,15 @@ impl Inspection {
             }
         }
         match counts {
-            &[records, headers] if shape.method == PRODUCE && headers > MAX_PUBLISH_HEADERS => {
+            &[records, headers] if shape.method == PRODUCE && headers > UNCHARGED_HEADERS => {
                 self.check_produce_headers(records, headers, message)
             }
             _ => Ok(()),
         }
     }
 
-    /// Only each record of `Produce` has a limit of headers, not the request. Very many are decoded only for a writer.
+    /// Only each record of `Produce` has a limit of headers, not the request. Very many are decoded only for a writer, and
+    /// only if the broker has the memory.
     fn check_produce_headers(
         &self,
         records: usize,
@@ -79,7 +95,17 @@ impl Inspection {
             Ok(())
         });
         found.map_err(|e| RequestError::internal("read the topic of a request", &e.to_string()))?;
-        self.ctx.require(Permission::Write, ResourceKind::Topic, &String::from_utf8_lossy(topic))
+        self.ctx.require(Permission::Write, ResourceKind::Topic, &String::from_utf8_lossy(topic))?;
+        let max = self.memory.max_decoded_bytes()? / HEADER_BYTES;
+        if headers > max {
+            return Err(too_long(
+                "records.headers",
+                headers,
+                &format!("at most {max} with this broker's memory-bytes"),
+            ));
+        }
+        *self.reserved.lock() = Some(self.memory.try_reserve_decoded(headers * HEADER_BYTES)?);
+        Ok(())
     }
 }
 

@@ -9,7 +9,7 @@ use tidemill_types::user::{MAX_GRANTS, MAX_IDENTITIES};
 /// The limit of a list that [`LIMITS`] does not name. No request needs more items than a topic can have partitions.
 const DEFAULT: usize = MAX_PARTITIONS as usize;
 /// Headers over all records of one `Publish` request.
-pub(super) const MAX_PUBLISH_HEADERS: usize = 500_000;
+const MAX_PUBLISH_HEADERS: usize = 500_000;
 /// Headers over all messages of one `Send` request.
 const MAX_SEND_HEADERS: usize = 100_000;
 

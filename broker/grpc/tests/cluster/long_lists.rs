@@ -29,8 +29,11 @@ fn delimited(number: u32, contents: &[u8]) -> Vec<u8> {
 /// A gRPC message with empty items in the list with this number, within the messages with the numbers of `outer`.
 fn message(outer: &[u32], list: u32) -> Bytes {
     let items = delimited(list, &[]).repeat(ITEMS);
-    let bytes = outer.iter().rev().fold(items, |inner, number| delimited(*number, &inner));
-    [&[0][..], &u32::try_from(bytes.len()).unwrap().to_be_bytes(), &bytes].concat().into()
+    framed(&outer.iter().rev().fold(items, |inner, number| delimited(*number, &inner)))
+}
+
+fn framed(bytes: &[u8]) -> Bytes {
+    [&[0][..], &u32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat().into()
 }
 
 async fn status_of(broker: &Broker, method: &str, message: Bytes) -> Status {
@@ -57,6 +60,12 @@ fn a_long_list_is_refused_within_a_memory_cap() {
     for (method, message, path, allowed) in [
         ("Producer/Produce", message(&[], 4), "records", "at most 100000"),
         ("Producer/Produce", message(&[4], 3), "records.headers", "at most 1000 in each record"),
+        (
+            "Producer/Produce",
+            framed(&delimited(4, &delimited(3, &[]).repeat(1_000)).repeat(ITEMS / 1_000)),
+            "records.headers",
+            "at most 524288 with this broker's memory-bytes",
+        ),
         ("Queues/Send", message(&[2], 3), "messages.headers", "at most 100000"),
         ("Messages/Consume", message(&[], 8), "offsets", "at most 100000"),
         ("Consumer/FetchStream", message(&[1], 1), "fetch.partitions", "at most 10000"),

@@ -133,7 +133,7 @@ async fn fetch_group(
             .collect()
     });
     let (partitions, error) = match read(call, &group, wanted.as_deref(), stable).await {
-        Ok(found) => (found.into_iter().map(translate).collect(), Code::NONE),
+        Ok(found) => (found, Code::NONE),
         // Version 1 has only errors of partitions. Without them, a client would take the group to have no offsets.
         Err(error) => {
             let failed = |p: PartitionRef| {
@@ -156,24 +156,26 @@ async fn read(
     group: &str,
     wanted: Option<&[PartitionRef]>,
     stable: bool,
-) -> Result<Vec<FetchedOffset>, Code> {
+) -> Result<Vec<(String, CommittedPartition)>, Code> {
     let group = names::group(group)?;
-    let chunks: Vec<Vec<PartitionRef>> = match wanted {
-        Some(wanted) => wanted.chunks(MAX_GROUP_PARTITIONS).map(<[_]>::to_vec).collect(),
-        None => vec![Vec::new()],
+    let chunks: Vec<&[PartitionRef]> = match wanted {
+        Some(wanted) => wanted.chunks(MAX_GROUP_PARTITIONS).collect(),
+        None => vec![&[][..]],
     };
     let mut found = Vec::new();
     for chunk in chunks {
+        let chunk = chunk.to_vec();
         let result = if stable {
             call.broker.groups().fetch_stable_offsets(&call.ctx, &group, None, chunk).await
         } else {
             call.broker.groups().fetch_offsets(&call.ctx, &group, None, chunk).await
         };
-        found.extend(result.map_err(|e| match e.code() {
+        let offsets = result.map_err(|e| match e.code() {
             // Clients expect that code only for a partition, and retry this one for a group.
             ErrorCode::UnstableOffsets => Code::COORDINATOR_LOAD_IN_PROGRESS,
             _ => codes::coordinator(&e),
-        })?);
+        })?;
+        found.extend(offsets.into_iter().map(translate));
     }
     Ok(found)
 }

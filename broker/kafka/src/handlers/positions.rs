@@ -15,6 +15,8 @@ use crate::{call::Call, codes, names};
 const EARLIEST: i64 = -2;
 /// The timestamp that asks for the record with the largest timestamp.
 const LARGEST_TIMESTAMP: i64 = -3;
+/// Searches for the largest timestamp that run together. Each copies its query several times.
+const SEARCHES_AT_ONCE: usize = 1_000;
 
 fn query(topic: &str, index: i32, leader_epoch: i32, spec: OffsetSpec, isolation: Isolation) -> OffsetQuery {
     OffsetQuery {
@@ -63,11 +65,14 @@ pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> Lis
         }
     }
     let mut next_found = look_up(&call, queries).await;
-    let mut largest = call.broker.reads().find_largest_timestamps(&call.ctx, searches).await.into_iter();
+    let mut largest = Vec::with_capacity(searches.len());
+    for chunk in searches.chunks(SEARCHES_AT_ONCE) {
+        let found = call.broker.reads().find_largest_timestamps(&call.ctx, chunk.to_vec()).await;
+        largest.extend(found.into_iter().map(|result| result.map_err(|e| codes::read(&e))));
+    }
+    let mut largest = largest.into_iter();
     let mut next = |timestamp| match timestamp {
-        LARGEST_TIMESTAMP => {
-            largest.next().map_or(Err(Code::UNKNOWN_SERVER_ERROR), |found| found.map_err(|e| codes::read(&e)))
-        }
+        LARGEST_TIMESTAMP => largest.next().unwrap_or(Err(Code::UNKNOWN_SERVER_ERROR)),
         _ => next_found(),
     };
     let mut listed = |p: &ListOffsetsPartition| match next(p.timestamp) {

@@ -90,6 +90,18 @@ fn counts_and_lengths_are_bounded() {
 }
 
 #[test]
+fn a_reader_can_have_a_lower_limit_of_elements() {
+    let read = |max| {
+        let topic = TopicPartitions { name: "t".to_owned(), partitions: vec![0; 10] };
+        let frame = body(&encode_request(0, 7, &DescribeProducersRequest { topics: vec![topic] }));
+        let (_, mut reader) = RequestHeader::decode(ApiKey::DescribeProducers, frame).unwrap();
+        reader.limit_elements(max);
+        DescribeProducersRequest::read(&mut reader).map(drop)
+    };
+    assert_eq!((read(11), read(10)), (Ok(()), Err(DecodeError::OverLimit(10))));
+}
+
+#[test]
 fn a_name_that_no_topic_can_have_is_limited_by_its_number_of_partitions() {
     let elements = |name_len, partitions| {
         let topic = TopicPartitions { name: "t".repeat(name_len), partitions: vec![0; partitions] };
