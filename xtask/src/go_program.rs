@@ -9,7 +9,7 @@ use crate::kube::{output, run_command};
 use crate::workspace::Workspace;
 
 /// Turns off optimisation, inlining and debug information. These programs compile hundreds of Kubernetes packages, and then mostly wait.
-pub(crate) const QUICK: &str = "-gcflags=all=-N -l -dwarf=false";
+const QUICK: &str = "-gcflags=all=-N -l -dwarf=false";
 
 /// Where the program lies.
 pub(crate) fn place(workspace: &Workspace, name: &str) -> anyhow::Result<PathBuf> {

@@ -80,9 +80,11 @@ pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
     let others = files.iter().filter(|file| !file.starts_with("examples/"));
     let packages: BTreeSet<&str> =
         others.map(|file| file.rsplit_once('/').map_or(".", |(dir, _)| dir)).collect();
+    let vet = go_program::build(job.workspace, "vet")?;
     packages.into_iter().try_for_each(|dir| {
         go_program::fetch(job.workspace, dir, ".")?;
-        job.exec(&job.workspace.program("go", &["vet", go_program::QUICK, "."], dir))
+        let mut command = job.workspace.program(&vet.to_string_lossy(), &["."], dir);
+        job.exec(command.env("CGO_ENABLED", "0").env("GOGC", "400"))
     })
 }
 
