@@ -212,6 +212,10 @@ impl WriterCore {
             self.under.remove(r.first, r.last); // stored with the change
         }
         out.push(Output::MembersChanged);
+        // The auditor restores missing replicas only in a closed ledger, and bookie restarts wait for that.
+        if !change.under.is_empty() || !self.under.is_empty() {
+            self.want_roll(out);
+        }
     }
 
     /// The fragments as this writer knows them.

@@ -108,6 +108,21 @@ fn changes_are_capped() {
     assert!(out.iter().any(|o| matches!(o, Output::RollWanted)));
 }
 
+#[test]
+fn a_change_asks_for_a_roll_only_if_it_leaves_entries_under_replicated() {
+    let wants_roll = |w: &W| w.out.iter().any(|o| matches!(o, Output::RollWanted));
+    for (replicas, expected) in [(2, true), (3, false)] {
+        let mut w = W::new();
+        w.add();
+        (0..replicas).for_each(|index| w.ack(index, 0));
+        w.replace(2, 3);
+        assert!(!wants_roll(&w), "the change has not committed");
+        let c = w.proposed();
+        w.commit(&c);
+        assert_eq!(wants_roll(&w), expected, "{replicas} replicas");
+    }
+}
+
 /// M31 with changes: what a replaced index lacks is named by its change when it lies in the last fragment, and by the close
 /// when it lies in an earlier one.
 #[test]
@@ -159,6 +174,7 @@ fn a_gap_in_an_earlier_fragment_waits_for_the_close() {
     let c = w.proposed();
     assert_eq!((c.first_entry, c.under.len()), (EntryId(1), 0));
     w.commit(&c);
+    assert!(w.out.iter().any(|o| matches!(o, Output::RollWanted)));
     w.core.begin_close(&mut w.out).unwrap();
     assert_eq!(w.core.close_command().unwrap().under, [range(0, 0)]);
 }
