@@ -39,8 +39,8 @@ pub struct MetaConfig {
     /// How long a bookie may be unreachable before it is declared lost and re-replicated, in milliseconds. It
     /// applies only if no other bookie is unreachable, or all of them are in one zone. Default: 1 hour.
     pub lost_after_ms: u64,
-    /// How long a partition's owner has to roll a ledger off a departing bookie before the auditor recovers that
-    /// ledger, in milliseconds. Default: 1 minute.
+    /// How long a partition's owner has to roll a ledger that is under-replicated or on a departing bookie before the
+    /// auditor recovers it, in milliseconds. Default: 1 minute.
     pub repair_grace_ms: u64,
     /// Concurrent repairs that copy to one bookie. Default: 16.
     pub repairs_per_bookie: usize,

@@ -31,7 +31,7 @@ impl Role for Meta {
         ),
         (
             "repair-grace-ms",
-            "How long a broker has to move an open ledger off a departing bookie before the ledger is fenced and recovered",
+            "How long a broker has to roll an open ledger that is under-replicated or on a departing bookie before it is fenced and recovered",
         ),
         ("compare-every-ms", "Interval between comparisons of each closed ledger's replicas"),
         ("repairs-per-bookie", "Maximum number of concurrent repairs per bookie"),

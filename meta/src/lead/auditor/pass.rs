@@ -194,7 +194,9 @@ impl Memory {
         let ownerless = l.state != LedgerState::Closed
             && linked.is_some()
             && partition.owner.is_none_or(|o| !state.is_live(o.session));
-        if n.none() && !ownerless {
+        let under_replicated =
+            l.state != LedgerState::Closed && l.fragments.iter().any(|f| !f.under.is_empty());
+        if n.none() && !ownerless && !under_replicated {
             self.pauses.remove(&l.id);
             let holds = l.state == LedgerState::Closed && l.last_entry.is_some_and(|e| e >= EntryId::FIRST);
             if holds
@@ -206,13 +208,15 @@ impl Memory {
             }
             return;
         }
-        if !n.none() {
+        if !n.none() || under_replicated {
             self.progress.needs(l.id, bytes, state.wall_ms());
             if n.copies == Copies::NoTarget {
                 self.progress.stuck();
             }
         }
-        if n.close.is_some() || ownerless {
+        // Missing replicas are restored only after a close, and not every owner rolls for that. A recovery that
+        // cannot reach enough bookies would stop a partition that still works.
+        if n.close.is_some() || ownerless || (under_replicated && last_ensemble_is_live(l, table)) {
             let since = waits.get(&l.id).copied().unwrap_or(now);
             self.waits.insert(l.id, since);
             let base = linked.map_or(Offset(0), |c| c.base_offset);
@@ -282,6 +286,10 @@ impl Memory {
             || gone(repair.worker)
             || table.get(repair.target).is_some_and(|b| b.limbo_count != repair.limbo_count)
     }
+}
+
+fn last_ensemble_is_live(l: &LedgerRecord, table: &BookieTable) -> bool {
+    l.last_fragment().is_some_and(|f| f.ensemble.iter().all(|b| table.get(*b).is_some_and(|b| b.live)))
 }
 
 /// The repair is worked at by the bookie that gets the copies.

@@ -8,7 +8,7 @@ use tidemill_ledger::{BookieTable, core::repair::Verdict};
 use tidemill_types::{
     BookieState, EntryId, EntryRange, LedgerId, LedgerState, MemberId, MemberRole, PartitionId, TopicId,
     Version,
-    meta::{Command, CreateLedger, RepairOutcome, Reply},
+    meta::{Command, CreateLedger, EnsembleChange, RepairOutcome, Reply},
 };
 use uuid::Uuid;
 
@@ -134,6 +134,55 @@ fn a_ledger_without_a_live_owner_is_closed_after_the_grace() {
     c.expire(BROKER);
     assert!(c.pass(&mut m, s(1)).recoveries.is_empty());
     assert_eq!(c.pass(&mut m, s(61)).recoveries.len(), 1);
+}
+
+/// An open ledger in which bookie 4 has replaced bookie 3, which lacks the entries in `under`.
+fn after_ensemble_change(c: &mut Cluster, under: Vec<EntryRange>) -> LedgerId {
+    let ledger = c.ledger(&[1, 2, 3]);
+    let change = EnsembleChange {
+        ledger,
+        version: c.record(ledger).version,
+        first_entry: EntryId(5),
+        ensemble: vec![id(1), id(2), id(4)],
+        replaced: vec![(2, id(3))],
+        under,
+    };
+    c.broker(Command::ChangeEnsemble(change));
+    ledger
+}
+
+#[test]
+fn an_under_replicated_ledger_that_its_owner_keeps_open_is_closed_and_verified() {
+    let mut c = Cluster::new();
+    let mut m = memory();
+    let l = after_ensemble_change(&mut c, vec![EntryRange { first: EntryId(3), last: EntryId(4) }]);
+    let pass = c.pass(&mut m, s(0));
+    assert_eq!((pass.recoveries.len(), pass.report.ledgers), (0, 1));
+    assert!(c.pass(&mut m, s(59)).recoveries.is_empty());
+    let pass = c.pass(&mut m, s(60));
+    assert_eq!(pass.recoveries.len(), 1);
+    c.close(l, vec![]);
+    m.found(Finding::Recovered { ledger: l, done: Ok(()) }, &pass.table, s(61));
+    assert_eq!(c.pass(&mut m, s(62)).looks.len(), 1);
+    let checked = m.found(looked_at(&c, l, Verdict::Complete), &pass.table, s(63)).unwrap();
+    c.lead(checked);
+    assert!(c.record(l).fragments.iter().all(|f| f.under.is_empty()));
+}
+
+#[test]
+fn a_changed_ledger_stays_open_if_it_is_complete_or_one_of_its_bookies_is_down() {
+    for complete in [true, false] {
+        let mut c = Cluster::new();
+        let mut m = memory();
+        if complete {
+            after_ensemble_change(&mut c, vec![]);
+        } else {
+            after_ensemble_change(&mut c, vec![EntryRange { first: EntryId(3), last: EntryId(4) }]);
+            c.expire(4);
+        }
+        c.pass(&mut m, s(0));
+        assert!(c.pass(&mut m, s(600)).recoveries.is_empty(), "complete: {complete}");
+    }
 }
 
 #[test]
