@@ -32,6 +32,7 @@ pub struct Link {
     dialer: Dialer,
     client: tokio::sync::Mutex<Option<Client>>,
     clean_since: Mutex<Option<Instant>>,
+    waiting_since: Mutex<Option<(String, Instant)>>,
     identity: String,
     epoch: Epoch,
 }
@@ -57,6 +58,7 @@ impl Link {
             dialer: dialer(Role::Broker),
             client: tokio::sync::Mutex::new(None),
             clean_since: Mutex::new(None),
+            waiting_since: Mutex::new(None),
             identity: identity.to_owned(),
         }
     }
@@ -206,6 +208,14 @@ impl Link {
         })
     }
 
+    /// Records which pod is waiting to be replaced. The time restarts when the pod changes.
+    pub(crate) fn record_waiting_pod(&self, pod: Option<&str>) {
+        let mut waiting = self.waiting_since.lock();
+        if waiting.as_ref().map(|(name, _)| name.as_str()) != pod {
+            *waiting = pod.map(|name| (name.to_owned(), Instant::now()));
+        }
+    }
+
     /// Adds what needs memory or a broker: how long all copies have been there, and what still needs a bookie that goes.
     pub async fn complete(self: &Arc<Self>, observed: &mut Observed) {
         let clean = matches!(&observed.quorum, Some(Ok(q)) if q.under == Ok(0));
@@ -218,6 +228,8 @@ impl Link {
                 0
             }
         };
+        observed.waited =
+            self.waiting_since.lock().as_ref().map(|(pod, since)| (pod.clone(), since.elapsed().as_secs()));
         let Some(Ok(quorum)) = &observed.quorum else { return };
         let going: Vec<String> = quorum
             .members

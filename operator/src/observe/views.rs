@@ -38,6 +38,8 @@ pub struct Observed {
     pub consents: BTreeMap<String, Known<Vec<String>>>,
     /// For how long every fragment has had its copies, s; 0 while one has not, or while nobody knows.
     pub clean_for_s: u64,
+    /// The pod whose replacement the previous plan was waiting for, and for how many seconds so far.
+    pub waited: Option<(String, u64)>,
     /// Why the API server would refuse to expand a claim, by claim.
     pub refused_expansions: BTreeMap<String, String>,
     /// The bucket as a broker sees it; `None` if no broker responded or it has no bucket.

@@ -77,6 +77,8 @@ pub struct Plan {
     pub status: Option<StatusFields>,
     /// Members whose restart the quorum has to agree to first (rule 11): with its answers in the observation the plan goes on.
     pub asks: Vec<String>,
+    /// The next pod to replace, if it has to wait for something other than the user's consent.
+    pub waiting_pod: Option<String>,
     /// Something may change without an event from the API server: look again after so many seconds.
     pub look_again_s: Option<u64>,
 }
@@ -90,6 +92,7 @@ impl Plan {
             conditions: Vec::new(),
             status: None,
             asks: Vec::new(),
+            waiting_pod: None,
             look_again_s: None,
         }
     }
@@ -100,6 +103,7 @@ impl Plan {
 struct Draft {
     actions: Vec<Action>,
     asks: Vec<String>,
+    waiting_pod: Option<String>,
     steps: Vec<PlanStep>,
     conditions: Vec<ConditionChange>,
     /// Reasons why the Cluster is not as its spec says, most important first.
@@ -310,6 +314,7 @@ fn finish(
         },
         actions: draft.actions,
         asks: draft.asks,
+        waiting_pod: draft.waiting_pod,
         verdict,
         conditions: draft.conditions,
         status: Some(StatusFields { plan, ..status }),

@@ -29,6 +29,7 @@ pub(super) fn plan(
     kept: &[String],
     draft: &mut Draft,
 ) {
+    let first_step = draft.steps.len();
     let mut busy = false;
     let mut open = 0;
     let mut all = Vec::new();
@@ -97,11 +98,28 @@ pub(super) fn plan(
         draft.say("Updated", true, "PodsUpdated", message);
     } else {
         let reason = if consent.waits_for.is_some() { "WaitingForConsent" } else { "RollingUpdate" };
-        let message = match &consent.waits_for {
-            Some(why) => format!("{open} pods run an older revision; waiting for {why}"),
-            None => format!("{open} pods run an older revision and are being replaced one by one"),
+        let next = draft.steps.get(first_step).and_then(|s| Some((s.target.clone(), s.waits_for.clone()?)));
+        let message = match (&consent.waits_for, next) {
+            (Some(why), _) => format!("{open} pods run an older revision; waiting for {why}"),
+            (None, Some((pod, why))) => {
+                let message =
+                    format!("{open} pods run an older revision; {}", describe_wait(input, &pod, &why));
+                draft.waiting_pod = Some(pod);
+                message
+            }
+            (None, None) => format!("{open} pods run an older revision and are being replaced one by one"),
         };
         draft.say("Updated", false, reason, message);
+    }
+}
+
+/// Gives the duration in whole minutes, so that it causes at most one status write a minute.
+fn describe_wait(input: &Input<'_>, pod: &str, why: &str) -> String {
+    match &input.observed.waited {
+        Some((name, seconds)) if name == pod && *seconds >= 60 => {
+            format!("{pod} has been waiting for {} min, currently for {why}", seconds / 60)
+        }
+        _ => format!("{pod} is waiting for {why}"),
     }
 }
 

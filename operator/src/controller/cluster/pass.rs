@@ -160,6 +160,7 @@ async fn decide(
         link.consents(std::mem::take(&mut plan.asks), observed).await;
         plan = planned(observed);
     }
+    link.record_waiting_pod(plan.waiting_pod.as_deref());
     plan
 }
 

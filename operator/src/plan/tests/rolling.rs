@@ -63,6 +63,24 @@ fn rule_11_the_next_waits_until_the_last_has_caught_up() {
 }
 
 #[test]
+fn the_status_says_what_the_next_pod_waits_for_and_for_how_long() {
+    let mut w = outdated(3, 3, 3);
+    updated(&mut w, "c-meta");
+    w.quorum().under = Ok(4);
+    let expected = |wait: &str| {
+        format!(
+            "6 pods run an older revision; c-bookie-hot-2 {wait} for 4 ledgers to be fully replicated and verified"
+        )
+    };
+    assert_eq!(w.plan().verdict.message, expected("is waiting"));
+    assert_eq!(w.plan().waiting_pod.as_deref(), Some("c-bookie-hot-2"));
+    w.observed.waited = Some(("c-meta-1".to_owned(), 450));
+    assert_eq!(w.plan().verdict.message, expected("is waiting"), "another pod's time does not count");
+    w.observed.waited = Some(("c-bookie-hot-2".to_owned(), 450));
+    assert_eq!(w.plan().verdict.message, expected("has been waiting for 7 min, currently"));
+}
+
+#[test]
 fn rule_11_a_lagging_voter_holds_the_quorum() {
     let mut w = outdated(3, 3, 3);
     let Some(Ok(m)) = w.observed.metas.get_mut("c-meta-1") else { panic!() };
