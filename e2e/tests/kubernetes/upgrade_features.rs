@@ -20,6 +20,8 @@ use crate::minio::{Minio, PASSWORD, USER, secret};
 use crate::rolling::images;
 
 const LIMIT: Duration = Duration::from_secs(600);
+/// Under brokers of the earlier version, each bookie's restart can add a minute until the quorum closes their ledgers.
+const ROLL_LIMIT: Duration = Duration::from_secs(900);
 const POD: &str = "clients";
 /// The User that does the work, and one that may only read `orders`.
 const APP: &str = "app";
@@ -131,7 +133,7 @@ fn roll(namespace: &Namespace, clients: &Clients<'_>, image: &str) -> Result<()>
     let receipt = clients.run("queue receive held --wait 60s -o receipt", "")?;
 
     patch(clients.ns, "cluster", CLUSTER, &json!({ "spec": { "image": image } }))?;
-    namespace.wait_ready("cluster", CLUSTER, LIMIT)?;
+    namespace.wait_ready("cluster", CLUSTER, ROLL_LIMIT)?;
     let running = images(clients.ns)?;
     ensure!(running == [image], "Ready, and the pods run {running:?}");
 
