@@ -37,13 +37,22 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     Ok(updated)
 }
 
-/// Returns the top-level `Cargo.toml` with another version.
+/// Returns the top-level `Cargo.toml` with another version. The current one is accepted, so that a failed run can be repeated.
 fn with_version(manifest: &str, version: &str) -> anyhow::Result<String> {
     const START: &str = "[workspace.package]\nversion = \"";
     let missing = "[workspace.package] in Cargo.toml must start with the version";
     let (before, rest) = manifest.split_once(START).context(missing)?;
-    let (_, after) = rest.split_once('"').context(missing)?;
+    let (current, after) = rest.split_once('"').context(missing)?;
+    ensure!(
+        numbers(version)? >= numbers(current)?,
+        "invalid version {version:?}: it is lower than the current version, {current}"
+    );
     Ok(format!("{before}{START}{version}\"{after}"))
+}
+
+fn numbers(version: &str) -> anyhow::Result<Vec<u64>> {
+    let numbers: Result<Vec<u64>, _> = version.split('.').map(str::parse).collect();
+    numbers.with_context(|| format!("invalid version {version:?}"))
 }
 
 #[cfg(test)]
@@ -57,5 +66,17 @@ mod tests {
         let changed: Vec<_> = manifest.lines().zip(edited.lines()).filter(|(old, new)| old != new).collect();
         let current = format!("version = \"{}\"", env!("CARGO_PKG_VERSION"));
         assert_eq!(changed, [(current.as_str(), "version = \"987.6.5\"")]);
+    }
+
+    #[test]
+    fn a_lower_version_is_refused() {
+        let manifest = "[workspace.package]\nversion = \"1.10.2\"\n";
+        for lower in ["1.10.1", "1.9.3", "0.11.0"] {
+            let error = with_version(manifest, lower).unwrap_err().to_string();
+            assert!(error.contains("lower than the current version, 1.10.2"), "{error}");
+        }
+        for allowed in ["1.10.2", "1.10.10", "2.0.0"] {
+            with_version(manifest, allowed).unwrap();
+        }
     }
 }
