@@ -23,7 +23,7 @@ use super::{LIMIT, data};
 use crate::orders;
 
 /// The fixture's part of the data directory. Certificates expire, so they are not in it.
-const STORED: [&str; 3] = ["meta-0", "bookie-0", "up.json"];
+pub(super) const STORED: [&str; 3] = ["meta-0", "bookie-0", "up.json"];
 const CREDENTIALS: &str = "credentials.json";
 const IN_SNAPSHOT: &str = "in-snapshot";
 const IN_LOG: &str = "in-log";
@@ -40,7 +40,7 @@ fn fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-10.tar.gz")
 }
 
-fn options() -> Options {
+pub(super) fn options() -> Options {
     let set =
         ["broker.internal-partitions=1", "bookie.segment-bytes=32MiB", "bookie.disk-reserve-bytes=1MiB"];
     Options { bookies: 1, set: set.map(str::to_owned).to_vec(), ..data::options() }
@@ -69,7 +69,7 @@ fn user(name: &str) -> v1::User {
     }
 }
 
-fn is_in_a_snapshot(data: &Path, name: &str) -> Result<bool> {
+pub(super) fn is_in_a_snapshot(data: &Path, name: &str) -> Result<bool> {
     for entry in fs::read_dir(data.join("meta-0/snapshot"))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "snap")

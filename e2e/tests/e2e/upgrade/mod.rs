@@ -5,6 +5,7 @@ mod commands;
 mod data;
 mod features;
 mod level_10;
+mod level_11;
 mod level_9;
 mod record;
 mod unpacked;
@@ -12,7 +13,7 @@ mod unpacked;
 use std::{
     fs,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, ensure};
@@ -22,6 +23,16 @@ const LIMIT: Duration = Duration::from_secs(300);
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("releases")
+}
+
+/// Polls `is_done` until it returns true or an error.
+fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+    let end = Instant::now() + LIMIT;
+    while !is_done()? {
+        ensure!(Instant::now() < end, "waited {LIMIT:?} for {what}");
+        std::thread::park_timeout(Duration::from_millis(50));
+    }
+    Ok(())
 }
 
 /// Runs `check` on the folder of each release.

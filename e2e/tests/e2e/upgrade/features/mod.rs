@@ -1,5 +1,6 @@
 //! The queues, transactions, Kafka groups, users and bucket of release 27bdf8e keep working.
 
+mod accounts;
 mod contents;
 
 use std::{fs, path::PathBuf};
@@ -35,6 +36,8 @@ fn released_queues_transactions_and_groups_read_the_same_and_continue() -> Resul
     let unpacked = Unpacked::new(&release())?;
     let kafka = free()?;
     let mut cluster = unpacked.start(&[&format!("--kafka={kafka}")])?;
+    accounts::wait_for_tally(&cluster)?;
+    let [jobs, payments, dead] = accounts::check(&cluster)?;
     let found = contents::read(&cluster, kafka, &fs::read_to_string(unpacked.path("receipts"))?)?;
     data::ensure_same(&found, &recorded(&release(), "features.jsonl.gz")?)?;
 
@@ -44,6 +47,12 @@ fn released_queues_transactions_and_groups_read_the_same_and_continue() -> Resul
     ensure!(copied == recorded_as("copied")?.len() + 1, "the copy has {copied} records");
     cli(&cluster, "queue send jobs new", "")?;
     assert_eq!(cli(&cluster, "queue receive jobs --wait 30s --ack -o value", "")?, "new\n");
+    assert_eq!(accounts::check(&cluster)?, [jobs + 1, payments, dead]);
+
+    cluster.stop()?;
+    cluster.up()?;
+    accounts::wait_for_tally(&cluster)?;
+    assert_eq!(accounts::check(&cluster)?, [jobs + 1, payments, dead]);
     cluster.stop()
 }
 
