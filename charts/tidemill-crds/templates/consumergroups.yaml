@@ -112,6 +112,11 @@ spec:
               delivery:
                 description: Lease and dead-letter settings, for the modes Queue and FifoQueue only.
                 properties:
+                  allowCompacted:
+                    description: >-
+                      If true, the queue's topics and its dead-letter topic may be compacted.
+                      Compaction deletes waiting messages that share a key.
+                    type: boolean
                   backoff:
                     description: Delay before a released message is delivered again.
                     maxLength: 32
@@ -236,6 +241,13 @@ spec:
                 x-kubernetes-validations:
                 - message: "mode is immutable: create a new ConsumerGroup instead"
                   rule: self == oldSelf
+              offsetsRetention:
+                description: |-
+                  How long the group keeps its committed offsets while it has no members, such as 30d. Defaults to Unlimited. For the mode
+                  Stream only.
+                maxLength: 32
+                pattern: ^(Unlimited|([0-9]{1,12}(ms|s|m|h|d|w))+)$
+                type: string
               paused:
                 description: If true, the operator stops reconciling this ConsumerGroup.
                 type: boolean
