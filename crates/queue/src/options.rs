@@ -57,6 +57,8 @@ pub mod keys {
     pub const READ_ONLY_TOPICS: &str = "internal.read.only.topics";
     /// `true` if a topic had already lost its first records when the queue got it.
     pub const TRIMMED_TOPICS: &str = "internal.trimmed.topics";
+    /// The highest ID among the queue's topics when it got them, or 0. A topic with a higher ID was created later.
+    pub const NEWEST_TOPIC: &str = "internal.newest.topic";
 }
 
 /// A queue's stored settings without the internal ones.

@@ -54,6 +54,7 @@ impl Queues {
                     None => self.prepare_creation(ctx, name, &mut config).await?,
                 }
                 self.mark_trimmed(name, old.as_ref().map(|old| &*old.options), &mut config);
+                self.mark_newest(name, old.as_ref().map(|old| &*old.options), &mut config);
                 self.mark_read_only(ctx, name, old.as_ref().map(|old| &*old.record), &mut config).await?;
             }
             let version =

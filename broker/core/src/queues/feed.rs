@@ -315,8 +315,9 @@ impl Feed {
         if cursor.is_some() {
             return Ok(cursor);
         }
-        // The partitions of a topic are opened together. One that is added later is read from its start.
-        let spec = match queue.record.config.start_at.filter(|_| !knows_topic) {
+        // The partitions of a topic are opened together. A partition or topic that is created later is read from its start.
+        let is_later = knows_topic || start::is_created_later(queue, id.topic);
+        let spec = match queue.record.config.start_at.filter(|_| !is_later) {
             Some(StartAt::Latest) => OffsetSpec::Latest,
             Some(StartAt::Timestamp(ms)) => OffsetSpec::Timestamp(ms),
             Some(StartAt::Earliest) | None => OffsetSpec::Earliest,
@@ -324,7 +325,7 @@ impl Feed {
         let mut starts = vec![(id, 0)];
         // From offset 0, everything that was deleted before this moment is counted. That is right if the topic was whole
         // when the queue got it.
-        if spec != OffsetSpec::Earliest || !(knows_topic || start::has_whole_topics(queue)) {
+        if spec != OffsetSpec::Earliest || !(is_later || start::has_whole_topics(queue)) {
             let queries: Vec<_> =
                 queue.partitions().filter(|p| p.topic == id.topic).map(|p| (p, spec)).collect();
             let found = self.queues.reads.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);

@@ -2,7 +2,8 @@
 //!
 //! The coordinator resolves `latest` when it opens a topic, and skips everything that was stored before. So it must have opened
 //! the topic before a request that declares the queue, or sends to it, succeeds. The same holds for `earliest` in a topic that
-//! has lost records before, because the queue must count only those that are deleted later.
+//! has lost records before, because the queue must count only those that are deleted later. No such request comes before a
+//! record that is produced to a topic which was created later, so the queue reads that topic from offset 0.
 
 use std::{
     collections::BTreeMap,
@@ -51,6 +52,12 @@ pub(super) fn has_whole_topics(queue: &Definition) -> bool {
     queue.options.id != 0 && !has_trimmed_topics(queue)
 }
 
+/// Whether the topic was created after the queue listed it, so that none of its records is older than the queue's start.
+pub(super) fn is_created_later(queue: &Definition, topic: TopicId) -> bool {
+    let newest: Option<u64> = queue.record.config.settings.parse(keys::NEWEST_TOPIC);
+    newest.is_some_and(|newest| topic.0 > newest)
+}
+
 fn has_trimmed_topics(queue: &Definition) -> bool {
     queue.record.config.settings.get(keys::TRIMMED_TOPICS).is_some()
 }
@@ -68,6 +75,22 @@ impl Queues {
         if new.id != 0 && topic_names(name, &new).any(|topic| is_added(topic) && is_trimmed(topic)) {
             config.settings.set(keys::TRIMMED_TOPICS, Some(true.to_string()));
         }
+    }
+
+    /// Notes in `config` which of its topics exist, if its start depends on when they are opened.
+    pub(super) fn mark_newest(&self, name: &GroupName, old: Option<&Options>, config: &mut GroupConfig) {
+        let new = Options::stored(&config.settings);
+        if new.id == 0 || !is_relative(config.start_at) {
+            config.settings.set(keys::NEWEST_TOPIC, None);
+            return;
+        }
+        let is_marked = config.settings.get(keys::NEWEST_TOPIC).is_some();
+        if is_marked && old.is_some_and(|old| old.topics == new.topics) {
+            return;
+        }
+        let existing = topic_names(name, &new).filter_map(|topic| self.metadata.any_topic(topic).ok());
+        let newest = existing.map(|topic| topic.id.0).max().unwrap_or(0);
+        config.settings.set(keys::NEWEST_TOPIC, Some(newest.to_string()));
     }
 
     /// Returns once the queue is certain to read every record that is stored from now on.

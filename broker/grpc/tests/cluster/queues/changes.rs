@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use tidemill_broker_core::api::{Header, Record};
-use tidemill_types::GroupName;
+use tidemill_types::{GroupName, StartAt};
 
 use super::*;
 
@@ -158,5 +158,27 @@ async fn a_purge_and_a_new_queue_forget_deduplication_ids_and_state() {
     assert_eq!((bodies(&first), first[0].deliveries), (vec!["1"], 1));
     assert_eq!(p.b.receive("q", 1).await, []);
     assert_eq!(p.b.settle("q", &old, Settlement::Acknowledge).await, Err(ErrorCode::ReceiptExpired));
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_that_starts_at_latest_gets_every_record_of_a_topic_that_is_created_again() {
+    let p = Pair::start().await;
+    let publish = async |body: &'static str| {
+        let records = vec![Record { value: Some(body.into()), ..Record::default() }];
+        assert!(p.a.core.messages().publish(&ctx(), "events", records).await.unwrap()[0].offset.is_ok());
+    };
+    p.a.create_topic("events", &[]).await;
+    publish("before the queue").await;
+    let latest =
+        QueueSpec { start_at: Some(StartAt::Latest), ..spec("q", &[LONG, (keys::TOPICS, "events")]) };
+    p.a.core.queues().create_queue(&ctx(), latest).await.unwrap();
+    assert_eq!(p.a.stats("q").await.available, 0);
+
+    p.a.core.admin().delete_topic(&ctx(), "events").await.unwrap();
+    p.a.create_topic("events", &[]).await;
+    publish("first").await;
+    p.a.alter("q", keys::LEASE, "1800000").await.unwrap();
+    assert_eq!(bodies(&p.b.receive("q", 10).await), ["first"]);
     p.stop().await;
 }
