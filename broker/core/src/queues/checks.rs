@@ -124,7 +124,8 @@ impl Queues {
         self.metadata.any_topic(topic).is_ok_and(|topic| topic.compacted)
     }
 
-    /// Refuses to take a topic from a queue that has messages in it.
+    /// Refuses to take a topic from a queue that has messages in it. The same holds for sending a FIFO queue's later
+    /// messages to another topic, where they would not wait for the earlier ones.
     async fn check_removed_topics(
         self: &Arc<Self>,
         ctx: &RequestContext,
@@ -132,17 +133,24 @@ impl Queues {
         new: &Options,
     ) -> Result<(), RequestError> {
         let name = queue.name();
-        let mut removed = queue.topics.clone();
-        removed.retain(|topic| !topic_names(name, new).any(|kept| kept == &*topic.name));
-        if removed.is_empty() {
+        let is_listed = |topic: &str| topic_names(name, new).any(|kept| kept == topic);
+        let first = topic_names(name, &queue.options).next();
+        let reorders = queue.is_fifo() && first != topic_names(name, new).next();
+        let mut affected = queue.topics.clone();
+        affected.retain(|topic| !is_listed(&topic.name) || (reorders && first == Some(&*topic.name)));
+        if affected.is_empty() {
             return Ok(());
         }
         self.wait_until_read(ctx, queue).await?;
         let progress = self.call_queue(ctx, name, ReadShare).await?;
-        for topic in removed {
+        for topic in affected {
             if progress.iter().any(|at| at.partition.topic == topic.id && at.lag != Some(0)) {
                 let why = format!("queue {name} still has messages in topic {}", topic.name);
-                let allowed = "a list that keeps this topic until its messages are settled or purged";
+                let allowed = if is_listed(&topic.name) {
+                    "a list that begins with this topic until its messages are settled or purged, because later sends would overtake them"
+                } else {
+                    "a list that keeps this topic until its messages are settled or purged"
+                };
                 return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, &why, allowed));
             }
         }

@@ -182,3 +182,17 @@ async fn a_queue_that_starts_at_latest_gets_every_record_of_a_topic_that_is_crea
     assert_eq!(bodies(&p.b.receive("q", 10).await), ["first"]);
     p.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fifo_queue_keeps_its_first_topic_while_it_has_messages_there() {
+    let p = Pair::start().await;
+    p.a.core.queues().create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG]) }).await.unwrap();
+    p.a.create_topic("other", &[]).await;
+    p.a.send_all("q", vec![keyed("k", "first")]).await;
+    let leased = p.a.next("q").await;
+    assert_eq!(refusal(p.b.alter("q", keys::TOPICS, "other,q").await), invalid(keys::TOPICS));
+    p.b.alter("q", keys::TOPICS, "q,other").await.unwrap();
+    p.a.settle("q", &leased, Settlement::Acknowledge).await.unwrap();
+    p.b.alter("q", keys::TOPICS, "other,q").await.unwrap();
+    p.stop().await;
+}
