@@ -158,13 +158,15 @@ impl Queues {
     }
 
     /// `None` leaves the message where it is, because it is no dead letter or its queue is gone. It also stays if the
-    /// target is compacted: there it would replace a later record with its key for all readers.
+    /// target is compacted: there it would replace a later record with its key for all readers. And it stays if the target
+    /// would remove it before the queue's delay ends.
     fn redrive_target(&self, record: &Record, destination: Option<&GroupName>) -> Option<(Arc<str>, Reason)> {
         let origin = headers::dead_letter(record);
         let name = destination.cloned().or_else(|| GroupName::new(&origin.as_ref()?.queue).ok())?;
         let queue = self.definition(&name).ok()?;
         let same = queue.topics.iter().find(|topic| origin.as_ref().is_some_and(|o| o.topic == *topic.name));
         let topic = same.or(queue.topics.first()).filter(|topic| !topic.compacted)?;
+        queue.options.check_timing(None, None, topic.retention_ms).ok()?;
         let reason = Reason::Redrive { topic: topic.id, queue: headers::recipient(&name, &queue.options) };
         Some((topic.name.clone(), reason))
     }

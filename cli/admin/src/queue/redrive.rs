@@ -31,7 +31,7 @@ pub(super) async fn run(
         return Ok(());
     }
     let why = format!(
-        "{left} messages have no queue to return to, or its topic is compacted or cannot take their size"
+        "{left} messages have no queue to return to, would expire there before its delay ends, or its topic is compacted or cannot take their size"
     );
     Err(CliError::new(format!("redrive queue {name}"), why, ErrorCode::WrongState)
         .help("name a destination with --to, or receive the messages"))

@@ -196,3 +196,17 @@ async fn a_fifo_queue_keeps_its_first_topic_while_it_has_messages_there() {
     p.b.alter("q", keys::TOPICS, "other,q").await.unwrap();
     p.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redrive_leaves_messages_that_the_destination_could_never_deliver() {
+    let p = Pair::start().await;
+    p.a.create("dead", &[]).await;
+    p.a.create("q", &[(keys::DELAY, "60000"), (keys::TTL, "60000")]).await;
+    p.a.send("dead", &["job"]).await;
+    assert_eq!(p.a.core.queues().redrive_queue(&ctx(), "dead", Some("q"), None).await.unwrap(), 0);
+    assert_eq!(p.a.stats("dead").await.available, 1);
+    p.a.alter("q", keys::TTL, "120000").await.unwrap();
+    assert_eq!(p.a.core.queues().redrive_queue(&ctx(), "dead", Some("q"), None).await.unwrap(), 1);
+    assert_eq!(p.a.stats("q").await.delayed, 1);
+    p.stop().await;
+}
