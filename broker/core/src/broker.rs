@@ -123,6 +123,7 @@ impl Broker {
             writes.clone(),
             messages.clone(),
             admin.clone(),
+            control.clone(),
         ));
         let offload = Arc::new(Offload::new(
             node.clone(),

@@ -47,6 +47,7 @@ mod serve;
 mod share;
 mod start;
 mod state_topic;
+mod topic_deletion;
 mod trim;
 mod window;
 mod wire;
@@ -68,9 +69,9 @@ use self::{
     machine::QueueMachine, pool::Pool, start::Started,
 };
 use crate::{
-    admin::Admin, budget::Budget, coordinator::handle::Coordinators, fetch::Reads, groups::Groups,
-    messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
-    routing::Router,
+    admin::Admin, budget::Budget, control::Control, coordinator::handle::Coordinators, fetch::Reads,
+    groups::Groups, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership,
+    produce::Writes, routing::Router,
 };
 
 /// The cache of message bodies, large reads and the deduplicated writes each get this fraction of the broker's memory.
@@ -91,6 +92,7 @@ pub struct Queues {
     writes: Arc<Writes>,
     messages: Arc<Messages>,
     admin: Arc<Admin>,
+    control: Arc<Control>,
     coordinators: Coordinators<QueueMachine>,
     /// The queues that have a request or a task running here.
     active: Mutex<BTreeMap<GroupName, Weak<Activity>>>,
@@ -124,6 +126,7 @@ impl Queues {
         writes: Arc<Writes>,
         messages: Arc<Messages>,
         admin: Arc<Admin>,
+        control: Arc<Control>,
     ) -> Self {
         let bytes = node.config().memory_bytes / MEMORY_DIVISOR;
         Self {
@@ -149,6 +152,7 @@ impl Queues {
             writes,
             messages,
             admin,
+            control,
         }
     }
 }

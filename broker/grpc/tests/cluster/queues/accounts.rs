@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 
-use tidemill_broker_core::api::{FetchPartition, FetchRequest, QueueAccounts, QueueTally, Record};
+use tidemill_broker_core::api::{
+    DeletedTopic, DeletionSpec, FetchPartition, FetchRequest, QueueAccounts, QueueTally, Record,
+};
 use tidemill_client::{Client, ClientConfig, SendRecord, TransactionConfig};
 use tidemill_types::Offset;
 
@@ -108,5 +110,35 @@ async fn a_dead_letter_is_there_at_once_and_its_redrive_is_hidden_from_other_rea
     p.a.create("mail", &settings).await;
     let again = p.b.accounts("mail").await;
     assert_eq!((again.accepted(), again.stats.available), (1, 1));
+    p.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_counts_what_was_sent_just_before_its_topic_is_deleted() {
+    let p = Pair::start().await;
+    for (topic, queue) in [("removed", "q"), ("restorable", "r")] {
+        p.a.core.admin().create_topic(&ctx(), topic, 1, &HashMap::new(), false).await.unwrap();
+        p.a.create(queue, &[(keys::TOPICS, topic)]).await;
+    }
+    p.a.send("q", &["1", "2", "3"]).await;
+    p.b.core.queues().delete_topic(&ctx(), "removed").await.unwrap();
+    assert_eq!(p.a.accounts("q").await.accepted(), 3);
+    p.a.stats_when("q", |s| s.dropped == 3).await;
+
+    p.a.send("r", &["1", "2"]).await;
+    let deletion = DeletionSpec {
+        name: "restorable".into(),
+        claim_uid: None,
+        purge_after_ms: 3_600_000,
+        only_if_empty: false,
+    };
+    // The quorum refuses this until it knows the time.
+    let deleted = eventually("the deletion", async || {
+        p.b.core.queues().delete_topics(&ctx(), vec![deletion.clone()], false).await.unwrap().remove(0).ok()
+    })
+    .await;
+    assert!(matches!(deleted, DeletedTopic::Deleted(_)));
+    let kept = p.a.accounts("r").await;
+    assert_eq!((kept.accepted(), kept.stats.available), (2, 2));
     p.stop().await;
 }
