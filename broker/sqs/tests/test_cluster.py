@@ -89,6 +89,16 @@ def test_a_message_that_would_expire_before_its_delay_ends_is_refused(create):
     queue.expect_counts(0)
 
 
+def test_an_entry_that_could_never_be_delivered_fails_alone(create):
+    queue = create(MessageRetentionPeriod=60)
+    delays = {"a": 60, "b": 0, "c": 900, "d": 0}
+    entries = [{"Id": name, "MessageBody": name, "DelaySeconds": delay} for name, delay in delays.items()]
+    output = queue.send_message_batch(Entries=entries)
+    assert [entry["Id"] for entry in output["Successful"]] == ["b", "d"]
+    assert [(entry["Id"], entry["SenderFault"]) for entry in output["Failed"]] == [("a", True), ("c", True)]
+    assert bodies(queue.take(2)) == ["b", "d"]
+
+
 def test_the_trace_header_of_a_request_applies_to_messages_without_their_own(cluster, create):
     queue = create()
     own = {"MessageSystemAttributes": {"AWSTraceHeader": string("Root=own")}}

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use serde_json::Value;
-use tidemill_broker_core::api::{OutgoingMessage, QueueInfo};
+use tidemill_broker_core::{
+    RequestError,
+    api::{OutgoingMessage, QueueInfo, SentMessage},
+};
 use tidemill_types::Offset;
 
 use super::{Call, batch, object};
@@ -60,12 +63,7 @@ async fn send(call: &Call, queue: &QueueInfo, messages: Vec<Result<Message>>) ->
     let trace = trace.filter(|text| (1..=MAX_TRACE_BYTES).contains(&text.len()));
     let (outgoing, digests) =
         batch::split(messages.into_iter().map(|m| m?.encode(queue.fifo, limit, trace)).collect());
-    let sent = if outgoing.is_empty() {
-        Vec::new()
-    } else {
-        call.broker.queues().send_messages(&call.ctx, &queue.name, outgoing).await?
-    };
-    let sent = sent.into_iter().map(|result| result.map_err(SqsError::from)).collect();
+    let sent = store(call, queue, outgoing).await?;
     let outcomes = batch::join(digests, sent).map(|outcome| {
         let (mut output, sent) = outcome?;
         output["MessageId"] = sent.id.into();
@@ -75,6 +73,40 @@ async fn send(call: &Call, queue: &QueueInfo, messages: Vec<Result<Message>>) ->
         Ok(output)
     });
     Ok(outcomes.collect())
+}
+
+/// Returns one result for each message. The core stores nothing if it refuses one, whereas in SQS only that entry fails.
+async fn store(
+    call: &Call,
+    queue: &QueueInfo,
+    mut messages: Vec<OutgoingMessage>,
+) -> Result<Vec<Result<SentMessage>>> {
+    let (mut results, mut refused) = (Vec::new(), Vec::new());
+    while !messages.is_empty() {
+        match call.broker.queues().send_messages(&call.ctx, &queue.name, messages.clone()).await {
+            Ok(sent) => {
+                results = sent;
+                break;
+            }
+            Err(error) => {
+                let Some(index) = refused_message(&error).filter(|index| *index < messages.len()) else {
+                    return Err(error.into());
+                };
+                messages.remove(index);
+                refused.push((index, error));
+            }
+        }
+    }
+    for (index, error) in refused.into_iter().rev() {
+        results.insert(index.min(results.len()), Err(error));
+    }
+    Ok(results.into_iter().map(|result| result.map_err(SqsError::from)).collect())
+}
+
+/// The index in an invalid field such as `messages[3].delay`.
+fn refused_message(error: &RequestError) -> Option<usize> {
+    let (field, _) = error.violation()?;
+    field.strip_prefix("messages[")?.split_once(']')?.0.parse().ok()
 }
 
 /// It has a fixed width and no leading zero, so that it sorts the same as text and as a number.
