@@ -25,7 +25,7 @@ use crate::{
     error::RequestError,
 };
 
-/// How long the metrics wait for the quorum to report the feature level.
+/// How long the counts wait for the quorum to report the feature level.
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Adds up the partitions of a queue. `ends` has the last stable offsets of those that it should read.
@@ -64,7 +64,8 @@ impl Queues {
             return;
         }
         match self.metadata.feature_level(&RequestContext::system(Deadline::within(LEVEL_TIMEOUT))).await {
-            Ok(level) => self.tally_level.store(level >= QUEUE_ID_LEVEL, Ordering::Relaxed),
+            Ok(level) if level >= QUEUE_ID_LEVEL => self.tally_level.store(true, Ordering::Relaxed),
+            Ok(_) => {}
             Err(error) => tracing::debug!(%error, "cannot read the feature level; will retry"),
         }
     }
@@ -75,6 +76,8 @@ impl Queues {
         ctx: &RequestContext,
         queue: &Definition,
     ) -> Result<QueueAccounts, RequestError> {
+        // The periodic check has not run yet just after a start, or after the level was raised.
+        Box::pin(self.check_tally_level(std::slice::from_ref(&queue.record))).await;
         if self.allows_tally(queue.options.id) {
             return self.call_queue(ctx, queue.name(), Account).await;
         }
