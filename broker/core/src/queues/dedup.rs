@@ -160,7 +160,7 @@ impl Appender {
             Some(window) => window,
             None => {
                 let (now_ms, share) =
-                    (self.queues.node.clock().realtime_ms(), Share::new(self.queues.pool.clone()));
+                    (self.queues.node.clock().realtime_ms(), Share::new(self.queues.window_pool.clone()));
                 Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
                     RequestError::not_ready(&format!(
                         "cannot read the deduplication window of {}: {e}",

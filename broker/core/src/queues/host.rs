@@ -65,7 +65,12 @@ async fn inspect(queues: &Arc<Queues>) {
         queues.appenders.sweep();
         queues.started.sweep();
         queues.admissions.sweep();
-        queues.node.metrics().queues.memory.set(queues.pool.used().cast_signed());
+        queues
+            .node
+            .metrics()
+            .queues
+            .memory
+            .set((queues.pool.used() + queues.window_pool.used()).cast_signed());
         let mut all = inspect_all(queues).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot inspect the queues");
             BTreeMap::new()

@@ -100,8 +100,10 @@ pub struct Queues {
     moves_due: Mutex<BTreeSet<GroupName>>,
     moves_signal: Notify,
     bodies: BodyCache,
-    /// The memory of indexes, deliveries and deduplication windows.
+    /// The memory of indexes and deliveries.
     pool: Arc<Pool>,
+    /// The memory of deduplication windows. It is separate, so that one queue's backlog cannot stop the sends to others.
+    window_pool: Arc<Pool>,
     /// The memory of the feeds that read much at once.
     large_reads: Budget,
     admissions: Admissions,
@@ -136,6 +138,7 @@ impl Queues {
             moves_signal: Notify::new(),
             bodies: BodyCache::new(bytes.max(MIN_CACHE_BYTES)),
             pool: Pool::new(node.config().memory_bytes / STATE_DIVISOR),
+            window_pool: Pool::new(window::capacity(node.config().memory_bytes)),
             large_reads: Budget::new(bytes),
             admissions: Admissions::default(),
             appenders: Appenders::new(bytes),

@@ -1,4 +1,4 @@
-//! Divides the memory for the state of queues among their indexes, deliveries and deduplication windows.
+//! Divides the memory for the state of queues among their indexes and deliveries, or among their deduplication windows.
 //!
 //! One holder can take half of it, and each later one a part of what is left. As backlogs drain, the shares even out.
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
+use tidemill_runtime::defaults;
 use tidemill_types::Offset;
 
 use super::{bodies::unsigned, chunk::Chunk, headers, pool::Share};
@@ -17,6 +18,14 @@ const READ_BYTES: usize = 1 << 20;
 const KEY_BYTES: u64 = 64;
 /// The window's length is divided into this many generations.
 const GENERATIONS: u64 = 8;
+
+/// The memory of all windows of a broker with this budget.
+///
+/// A window cannot continue in the log, so its size limits the rate of sends. Version 0.2.0 allowed 3 million keys in each
+/// partition, and the default budget must not refuse them until the keys of all partitions exceed what it could hold then.
+pub(super) fn capacity(memory_bytes: u64) -> u64 {
+    if memory_bytes >= defaults::BROKER_MEMORY { memory_bytes } else { memory_bytes / 4 }
+}
 
 /// The deduplication keys that were appended within some time.
 pub(super) struct Window {
@@ -181,6 +190,18 @@ mod tests {
         assert_eq!((window.len(), pool.used(), window.find(5, 900)), (8_192, 512 << 10, Some(5)));
         window.expire(1_100);
         assert_eq!((window.accepts(1, 1_000), pool.used()), (true, 0));
+    }
+
+    #[test]
+    fn the_default_budget_has_room_for_three_million_keys_in_each_of_three_partitions() {
+        let pool = Pool::new(capacity(defaults::BROKER_MEMORY));
+        let mut windows: Vec<_> = (0..4).map(|_| Window::new(100, Share::new(pool.clone()))).collect();
+        windows[..3].iter_mut().for_each(|window| window.share.set(KEY_BYTES * 3_000_000));
+        windows[3].share.set(KEY_BYTES * 2_000_000);
+        assert!(windows.iter().all(|window| window.accepts(1, 0)));
+        windows[3].share.set(KEY_BYTES * 3_000_000);
+        assert!(!windows[3].accepts(1, 0));
+        assert_eq!(capacity(64 << 20), 16 << 20);
     }
 
     #[test]
