@@ -38,6 +38,7 @@ from test_protocol import (
 )
 
 SASL_AUTHENTICATE, SASL_AUTHENTICATION_FAILED = 36, 58
+SHARE_GROUP_HEARTBEAT, COORDINATOR_ERRORS = 76, (14, 15, 16)
 ALL_TOPICS = struct.pack(">i?", -1, False)
 
 
@@ -261,6 +262,31 @@ def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name)
         wait_until("the share group", has_joined)
     cluster.cli("queue", "delete", name, "--yes")
     assert name not in cluster.admin.list_topics(timeout=WAIT).topics
+
+
+def test_a_reader_adds_topics_to_a_share_group_but_not_to_a_queue(cluster, name):
+    first, second, queue = f"{name}-1", f"{name}-2", f"{name}-queue"
+    cluster.create(first)
+    cluster.create(second)
+    cluster.cli("queue", "create", queue, "--topic", first)
+    connection = login(cluster, cluster.user(name, f"--allow=read:queue:{name}*"))
+
+    def subscribe(group, topic):
+        """Join with a ShareGroupHeartbeat, and return its error."""
+        group, topic = (bytes([len(text) + 1]) + text.encode() for text in (group, topic))
+        request = b"\0" + group + b"\2m" + bytes(5) + b"\2" + topic + b"\0"
+        errors = []
+
+        def is_answered():
+            errors.append(struct.unpack_from(">h", connection.call(SHARE_GROUP_HEARTBEAT, 1, request), 5)[0])
+            return errors[-1] not in COORDINATOR_ERRORS
+
+        wait_until("the coordinator", is_answered)
+        return errors[-1]
+
+    assert [subscribe(name, first), subscribe(name, second), subscribe(queue, first)] == [0, 0, 0]
+    assert subscribe(queue, second) == KafkaError.GROUP_AUTHORIZATION_FAILED
+    assert second not in cluster.cli("queue", "describe", queue)
 
 
 def test_byte_quotas_hold_a_client_that_ignores_them(cluster, name, token):

@@ -55,6 +55,8 @@ pub mod keys {
     pub const EARLIER: &str = "internal.earlier";
     /// Comma-separated topics that were added to the queue by a user who could not manage them.
     pub const READ_ONLY_TOPICS: &str = "internal.read.only.topics";
+    /// `true` if a member's subscription created the queue. Its readers may then add topics.
+    pub const SUBSCRIBED: &str = "internal.subscribed";
     /// `true` if a topic had already lost its first records when the queue got it.
     pub const TRIMMED_TOPICS: &str = "internal.trimmed.topics";
     /// The highest ID among the queue's topics when it got them, or 0. A topic with a higher ID was created later.

@@ -36,7 +36,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 impl Queues {
     /// Replaces the validated configuration of a group of any mode, if `version` is its current one. `config` has no
-    /// internal settings.
+    /// internal settings, except [`keys::SUBSCRIBED`] for a new queue.
     pub(super) fn store_config<'a>(
         self: &'a Arc<Self>,
         ctx: &'a RequestContext,

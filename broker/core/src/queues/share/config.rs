@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
-use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, StartAt, TopicName, Version};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, StartAt, TopicName, Version,
+};
 
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
@@ -68,6 +70,14 @@ fn has_fixed_topics(config: &GroupConfig) -> bool {
         GroupMode::Queue => config.settings.get(keys::TOPICS).is_none(),
         GroupMode::FifoQueue => true,
     }
+}
+
+/// Whether a manager chose the queue's topics. Its workers need `read` on all of them, so a reader that added one could lock
+/// the others out. A queue without an ID does not record how it was created.
+fn has_chosen_topics(config: &GroupConfig) -> bool {
+    config.mode != GroupMode::Stream
+        && config.settings.get(keys::ID).is_some()
+        && config.settings.get(keys::SUBSCRIBED).is_none()
 }
 
 fn consumer_group(group: &GroupName) -> RequestError {
@@ -188,9 +198,16 @@ impl Queues {
                 authorize_config(ctx, group, Some(&old), &after.clone().replacing(&old))?;
             }
             self.check_share_change(ctx, group, &old, (&before, &after)).await?;
-            let config = after.replacing(&old);
+            if has_chosen_topics(&old) {
+                authorize(ctx, Permission::Manage, Resource::Group(group.as_str()))?;
+            }
+            let mut config = after.replacing(&old);
             if config.mode != GroupMode::Stream {
                 definition::validate(group, &config)?;
+                if old.mode == GroupMode::Stream && self.metadata.feature_level(ctx).await? >= QUEUE_ID_LEVEL
+                {
+                    config.settings.set(keys::SUBSCRIBED, Some("true".to_owned()));
+                }
             }
             match self.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
