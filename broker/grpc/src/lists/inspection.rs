@@ -17,14 +17,17 @@ use super::shape::{Shape, Shapes, for_each_delimited};
 use crate::{policy, throttle::ChargedBytes, typed};
 
 const PRODUCE: &str = "/tidemill.v1.Producer/Produce";
-/// The field number of `ProduceRequest.topic`.
-const PRODUCE_TOPIC: u32 = 1;
+const PUBLISH: &str = "/tidemill.v1.Messages/Publish";
+/// The field number of `topic` in both requests.
+const TOPIC: u32 = 1;
 /// A list up to this length is decoded even if it is too long. It takes little memory, and the core checks it with the rest.
 const ALWAYS_DECODED: usize = 10_000;
-/// The headers of a `Produce` request are charged to the broker's memory beyond this number.
+/// The headers of a `Produce` or `Publish` request can be charged to the broker's memory beyond this number.
 const UNCHARGED_HEADERS: usize = 50_000;
 /// The memory of a decoded header, with the spare capacity of its list.
 const HEADER_BYTES: usize = 128;
+/// Headers that take at most this many times the size of their request are limited well enough by the budget for bodies.
+const MAX_GROWTH: usize = 16;
 
 pub(crate) struct Inspection {
     ctx: RequestContext,
@@ -64,32 +67,26 @@ impl Inspection {
                 return Err(too_long(&list.path, count, &format!("at most {}", list.max)));
             }
         }
-        match counts {
-            &[records, headers] if shape.method == PRODUCE && headers > UNCHARGED_HEADERS => {
-                self.check_produce_headers(records, headers, message)
-            }
-            _ => Ok(()),
+        let &[records, headers, ..] = counts else { return Ok(()) };
+        if headers <= UNCHARGED_HEADERS || (shape.method != PRODUCE && shape.method != PUBLISH) {
+            return Ok(());
         }
-    }
-
-    /// Only each record of `Produce` has a limit of headers, not the request. Very many are decoded only for a writer, and
-    /// only if the broker has the memory.
-    fn check_produce_headers(
-        &self,
-        records: usize,
-        headers: usize,
-        message: &[u8],
-    ) -> Result<(), RequestError> {
-        if headers > records * MAX_HEADERS {
+        // Only each record of `Produce` has a limit of headers, not the request.
+        if shape.method == PRODUCE && headers > records * MAX_HEADERS {
             return Err(too_long(
                 "records.headers",
                 headers,
                 &format!("at most {MAX_HEADERS} in each record"),
             ));
         }
+        self.check_headers(headers, message)
+    }
+
+    /// Very many headers are decoded only for a writer, and only if the broker has the memory.
+    fn check_headers(&self, headers: usize, message: &[u8]) -> Result<(), RequestError> {
         let mut topic: &[u8] = &[];
         let found = for_each_delimited(message, |number, contents| {
-            if number == PRODUCE_TOPIC {
+            if number == TOPIC {
                 topic = contents;
             }
             Ok(())
@@ -104,7 +101,11 @@ impl Inspection {
                 &format!("at most {max} with this broker's memory-bytes"),
             ));
         }
-        *self.reserved.lock() = Some(self.memory.try_reserve_decoded(headers * HEADER_BYTES)?);
+        // The charge cannot wait, so ordinary requests that are small for this budget do without it.
+        let bytes = headers * HEADER_BYTES;
+        if headers > max / 8 || bytes > message.len() * MAX_GROWTH {
+            *self.reserved.lock() = Some(self.memory.try_reserve_decoded(bytes)?);
+        }
         Ok(())
     }
 }

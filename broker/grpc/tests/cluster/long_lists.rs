@@ -5,6 +5,7 @@ use allocation_counter::measure;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use prost::encoding::{WireType, encode_key, encode_varint};
+use tidemill_broker::BrokerConfig;
 use tidemill_types::ErrorCode;
 use tonic::{Status, body::Body};
 
@@ -82,4 +83,17 @@ fn a_long_list_is_refused_within_a_memory_cap() {
         broker.handle.stop().await;
         cluster.stop().await;
     });
+}
+
+#[tokio::test]
+async fn the_headers_of_a_publish_are_limited_by_a_small_budget() {
+    let cluster = Cluster::start(3).await;
+    let broker = cluster.start_broker(BrokerConfig { memory_bytes: 64 << 20, ..cluster.config("a") }).await;
+    within("a broker", broker.sup.health().ready()).await;
+    let message = framed(&delimited(2, &delimited(3, &[]).repeat(1_000)).repeat(300));
+    let status = status_of(&broker, "Messages/Publish", message).await;
+    let allowed = "at most 262144 with this broker's memory-bytes";
+    assert_eq!(field(&status), ("records.headers".to_owned(), allowed.to_owned()));
+    broker.handle.stop().await;
+    cluster.stop().await;
 }
