@@ -1,5 +1,7 @@
 //! Commits offsets and reads them back.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use futures::future::BoxFuture;
 use tidemill_group::{Commit, CommitDone, Committed, GroupError, MemberId};
 use tidemill_partition_log::OffsetSpec;
@@ -12,6 +14,16 @@ use crate::{
     error::{RequestError, quoted},
     limits::MAX_GROUP_PARTITIONS,
 };
+
+/// The metadata that a response repeats may take this fraction of the broker's memory. At the default, every request fits.
+const REPEATED_DIVISOR: u64 = 16;
+
+/// The bytes of metadata in a response for `wanted`, without those of each partition's first occurrence.
+fn repeated_bytes(offsets: &BTreeMap<PartitionId, Committed>, wanted: &[PartitionId]) -> u64 {
+    let mut seen = BTreeSet::new();
+    let repeated = wanted.iter().filter(|id| !seen.insert(**id));
+    repeated.filter_map(|id| offsets.get(id)).map(|committed| committed.metadata.len() as u64).sum()
+}
 
 impl Groups {
     /// Commits offsets for a group that this broker coordinates, and returns one result for each.
@@ -92,6 +104,9 @@ impl Groups {
         let ids: Vec<_> = partitions.iter().map(|p| self.resolve(ctx, Permission::Describe, p)).collect();
         let wanted: Option<Vec<PartitionId>> =
             (!ids.is_empty()).then(|| ids.iter().flatten().copied().collect());
+        if let Some(wanted) = &wanted {
+            self.check_repeats(ctx, group, wanted).await?;
+        }
         let found = self.query_group(ctx, group, move |c, name| {
             let found = c.fetch(name, member.as_ref(), wanted.as_deref())?;
             if stable && wanted.is_none() && c.is_unstable(name, None) {
@@ -99,7 +114,7 @@ impl Groups {
             }
             let unstable =
                 found.iter().map(|(id, _)| *id).filter(|id| stable && c.is_unstable(name, Some(*id)));
-            let unstable: std::collections::BTreeSet<_> = unstable.collect();
+            let unstable: BTreeSet<_> = unstable.collect();
             Ok((found, unstable))
         });
         let (found, unstable) = found.await?.map_err(|e| group_error(group, &e))?;
@@ -126,6 +141,30 @@ impl Groups {
             FetchedOffset { topic: p.topic, partition: p.partition, result }
         };
         Ok(ids.into_iter().zip(partitions).map(one).collect())
+    }
+
+    /// Refuses a request that lists partitions so often that the copies of their metadata would exceed the budget.
+    async fn check_repeats(
+        &self,
+        ctx: &RequestContext,
+        group: &GroupName,
+        wanted: &[PartitionId],
+    ) -> Result<(), RequestError> {
+        if wanted.iter().collect::<BTreeSet<_>>().len() == wanted.len() {
+            return Ok(());
+        }
+        let wanted = wanted.to_vec();
+        let bytes = self.query_group(ctx, group, move |c, name| {
+            c.group(name).map_or(0, |g| repeated_bytes(&g.offsets, &wanted))
+        });
+        let bytes = bytes.await?;
+        if bytes <= self.node.config().memory_bytes / REPEATED_DIVISOR {
+            return Ok(());
+        }
+        let why = format!(
+            "the response would repeat {bytes} bytes of metadata, which is too much for this broker's memory-bytes"
+        );
+        Err(RequestError::field(ErrorCode::InvalidArgument, "partitions", &why, "each partition once"))
     }
 
     fn resolve(

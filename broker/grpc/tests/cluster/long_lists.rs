@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tidemill_broker::BrokerConfig;
+use tidemill_proto::v1::{self, groups_client::GroupsClient};
 use tidemill_types::ErrorCode;
 use tonic::{Status, body::Body};
 
@@ -94,6 +95,37 @@ async fn the_headers_of_a_publish_are_limited_by_a_small_budget() {
     let status = status_of(&broker, "Messages/Publish", message).await;
     let allowed = "at most 262144 with this broker's memory-bytes";
     assert_eq!(field(&status), ("records.headers".to_owned(), allowed.to_owned()));
+    broker.handle.stop().await;
+    cluster.stop().await;
+}
+
+#[tokio::test]
+async fn a_repeated_partition_does_not_multiply_its_metadata_beyond_the_budget() {
+    let cluster = Cluster::start(3).await;
+    let broker = cluster.start_broker(BrokerConfig { internal_partitions: 1, ..cluster.config("a") }).await;
+    within("a broker", broker.sup.health().ready()).await;
+    broker.create("t", 1, &[]).await;
+    let mut groups = GroupsClient::new(broker.channel());
+    let offset = v1::OffsetToCommit { topic: "t".into(), metadata: "m".repeat(4_000), ..Default::default() };
+    let commit = v1::CommitOffsetsRequest { group: "g".into(), offsets: vec![offset], ..Default::default() };
+    let partition = v1::GroupPartition { topic: "t".into(), ..Default::default() };
+    let fetch = |count| v1::FetchOffsetsRequest {
+        group: "g".into(),
+        partitions: vec![partition.clone(); count],
+        ..Default::default()
+    };
+    within("a commit", async {
+        while !groups
+            .commit_offsets(commit.clone())
+            .await
+            .is_ok_and(|r| r.get_ref().results[0].error.is_none())
+        {}
+    })
+    .await;
+    let offsets = groups.fetch_offsets(fetch(2)).await.unwrap().into_inner().offsets;
+    assert_eq!(offsets.iter().map(|offset| offset.metadata.len()).collect::<Vec<_>>(), [4_000, 4_000]);
+    let status = groups.fetch_offsets(fetch(3_000)).await.unwrap_err();
+    assert_eq!(field(&status), ("partitions".to_owned(), "each partition once".to_owned()));
     broker.handle.stop().await;
     cluster.stop().await;
 }
