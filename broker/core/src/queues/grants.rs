@@ -46,6 +46,25 @@ fn authorize_stored(
     authorize(ctx, permission, Resource::Topic(topic))
 }
 
+/// Checks `write` or `manage` on the topic that a redrive out of `group` moves a message to. The request does not name it, so
+/// the denial does not either.
+pub(super) fn authorize_redrive_target(
+    ctx: &RequestContext,
+    group: &GroupName,
+    topic: &str,
+) -> Result<(), RequestError> {
+    if sees_topic(ctx, group, topic) {
+        return authorize_or_manage(ctx, Permission::Write, Resource::Topic(topic));
+    }
+    require_caller(ctx)?;
+    Err(deny(
+        ctx,
+        Permission::Write,
+        ResourceKind::Topic,
+        &format!("the destination of a message of queue {group}"),
+    ))
+}
+
 /// Checks `read` on every topic of the queue.
 pub(super) fn authorize_reader(ctx: &RequestContext, queue: &Definition) -> Result<(), RequestError> {
     topic_names(queue.name(), &queue.options)

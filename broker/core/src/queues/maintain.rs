@@ -6,11 +6,11 @@ use tidemill_queue::{PartitionQueue, Reason, Runs};
 use tidemill_record::Record;
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, headers};
-use crate::{
-    access::{Permission, RequestContext, Resource, authorize_or_manage},
-    error::RequestError,
+use super::{
+    Queues, activity::Activity, definition::Definition, feed::FAR_BEHIND, grants::authorize_redrive_target,
+    headers,
 };
+use crate::{access::RequestContext, error::RequestError};
 
 /// Messages that a redrive marks at once.
 const REDRIVE_STEP: u64 = 1_000;
@@ -139,7 +139,7 @@ impl Queues {
                 continue;
             };
             // The target can come from the message's headers, which its writer chose.
-            authorize_or_manage(ctx, Permission::Write, Resource::Topic(&target))?;
+            authorize_redrive_target(ctx, queue.name(), &target)?;
             marks.push((offset, reason));
         }
         let marked = activity.update_partition(ctx.deadline, id, move |partition, now| {

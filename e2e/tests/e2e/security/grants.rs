@@ -163,7 +163,10 @@ async fn a_queue_reaches_only_granted_topics() -> Result<()> {
 
     let janitor = secure.user("janitor", &["manage:queue:jobs-dead"]).await?;
     let redrive = v1::RedriveQueueRequest { name: "jobs-dead".into(), ..Default::default() };
-    assert_denied(clients[0].redrive_queue(with_token(&janitor, redrive.clone())?).await, "write:topic:jobs");
+    assert_denied(
+        clients[0].redrive_queue(with_token(&janitor, redrive.clone())?).await,
+        "write:topic for the destination of a message of queue jobs-dead",
+    );
     assert!(clients[1].redrive_queue(with_token(&manager, redrive)?).await?.into_inner().moved > 0);
     Ok(())
 }
