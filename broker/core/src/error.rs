@@ -232,6 +232,10 @@ impl RequestError {
         self
     }
 
+    pub(crate) fn has_subcode(&self, subcode: Subcode<'_>) -> bool {
+        self.0.extra.iter().any(|(key, value)| key == Subcode::METADATA_KEY && value == subcode.wire())
+    }
+
     pub(crate) fn with_field(mut self, field: &str, allowed: &str) -> Self {
         self.0.field = Some((field.to_owned(), allowed.to_owned()));
         self

@@ -143,7 +143,16 @@ impl Appender {
                 }
                 jobs.push(job);
             }
-            let mut outcomes = Box::pin(self.write(&jobs)).await.map(Vec::into_iter);
+            let shared = Box::pin(self.write(&jobs)).await;
+            // A full window must not refuse a request of duplicates because of its neighbours.
+            if jobs.len() > 1 && shared.as_ref().is_err_and(|e| e.has_subcode(Subcode::QUEUE_FULL)) {
+                for job in jobs {
+                    let outcome = Box::pin(self.write(std::slice::from_ref(&job))).await;
+                    drop(job.reply.send(outcome));
+                }
+                continue;
+            }
+            let mut outcomes = shared.map(Vec::into_iter);
             for job in jobs {
                 let outcome = outcomes.as_mut().map_err(|e| e.clone());
                 // A send fails only if the caller has stopped waiting.

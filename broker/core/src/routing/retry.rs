@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemill_runtime::retry::Backoff;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, Subcode};
 use tokio_util::sync::CancellationToken;
 
 use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
@@ -152,7 +152,11 @@ impl RetryPolicy {
             FullDisks::Stop => true,
             FullDisks::StopUnlessInDoubt => !in_doubt,
         };
-        (in_doubt && !self.repeatable) || (stops_if_full && error.code() == ErrorCode::DiskFull)
+        // A queue stays full for longer than most clients wait, and they would never learn why.
+        let is_queue_full = !in_doubt && error.has_subcode(Subcode::QUEUE_FULL);
+        is_queue_full
+            || (in_doubt && !self.repeatable)
+            || (stops_if_full && error.code() == ErrorCode::DiskFull)
     }
 
     /// Returns whether there is time for another attempt.
@@ -257,6 +261,14 @@ mod tests {
             assert_eq!(result(policy, &[DiskFull]).await, at_first, "{full_disks:?}");
             assert_eq!(result(policy, &[OutcomeUnknown, DiskFull]).await, in_doubt, "{full_disks:?}");
         }
+    }
+
+    #[test]
+    fn a_full_queue_ends_the_retries_unless_an_attempt_may_have_taken_effect() {
+        let busy = RequestError::overloaded("busy");
+        let full = busy.clone().with_subcode(Subcode::QUEUE_FULL);
+        let cases = [(&full, false), (&full, true), (&busy, false)];
+        assert_eq!(cases.map(|(error, in_doubt)| PLAIN.forbids_retry(error, in_doubt)), [true, false, false]);
     }
 
     #[tokio::test(start_paused = true)]
