@@ -26,6 +26,9 @@ pub(crate) enum Fault {
     AppliedUnheard,
     /// Lost on the way; the sender does not know.
     Lost,
+    /// Applied just before the sender's next command; the sender does not know.
+    #[allow(dead_code, reason = "sim/drivers does not use it")]
+    Delayed,
     /// Not sent.
     Unavailable,
 }
@@ -82,6 +85,7 @@ pub(crate) struct Client {
     pub(crate) session: SessionId,
     request: AtomicU64,
     faults: Mutex<VecDeque<(&'static str, Fault)>>,
+    delayed: Mutex<Option<Command>>,
     /// Nothing reaches the quorum.
     pub(crate) offline: AtomicBool,
     /// Lookups find no ledger, as if each were replaced just before.
@@ -102,6 +106,7 @@ impl Client {
             session,
             request: AtomicU64::new(0),
             faults: Mutex::default(),
+            delayed: Mutex::default(),
             offline: AtomicBool::new(false),
             ledgers_vanish: AtomicBool::new(false),
             valid: AtomicBool::new(true),
@@ -182,8 +187,15 @@ impl LedgerMeta for Client {
                 let mut faults = self.faults.lock();
                 faults.iter().position(|(k, _)| *k == kind).and_then(|i| faults.remove(i)).map(|(_, f)| f)
             };
+            if let Some(delayed) = self.delayed.lock().take() {
+                self.send(delayed).unwrap();
+            }
             match fault {
                 None => Ok(self.send(command)),
+                Some(Fault::Delayed) => {
+                    *self.delayed.lock() = Some(command);
+                    Err(MetaError::OutcomeUnknown)
+                }
                 Some(Fault::AppliedUnheard) => {
                     self.send(command).unwrap();
                     Err(MetaError::OutcomeUnknown)

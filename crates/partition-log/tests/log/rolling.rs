@@ -6,7 +6,7 @@ use tidemill_partition_log::PartitionLog;
 use tidemill_types::{BookieState, LedgerId, LedgerState, Offset};
 
 use crate::{
-    cluster::{Broker, Cluster, batch, produce, rolled, settle, submit},
+    cluster::{Broker, Cluster, batch, produce, rolled, settle, submit, until},
     quorum::Fault,
 };
 
@@ -114,6 +114,21 @@ async fn a_roll_of_unknown_outcome_is_settled_and_acknowledges_nothing_above_its
         assert_eq!(view.ledgers.iter().filter(|l| l.state == LedgerState::Open).count(), 1);
         assert_eq!(view.ledgers[0].records, Some(2));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_continue_after_a_delayed_roll_has_linked_a_ledger_that_the_owner_gave_up() {
+    let c = Cluster::new();
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    b.meta.fault("roll", Fault::Delayed);
+    make_due(&c, &b, &log).await;
+    until(&log, "the recovery", || log.counters().own_recoveries == 1).await;
+    let third = tokio::time::timeout(Duration::from_secs(60), produce(&log, "third")).await;
+    assert_eq!(third, Ok(Offset(2)));
+    assert_eq!(c.dump(&log).await.len(), 3);
+    let records: Vec<_> = c.quorum.view(c.partition).ledgers.iter().map(|l| l.records).collect();
+    assert_eq!(records, [Some(2), Some(0), None]);
 }
 
 #[tokio::test(start_paused = true)]

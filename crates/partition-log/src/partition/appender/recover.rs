@@ -115,6 +115,22 @@ impl Appender {
         Ok(closed.next.map(|record| self.start_ledger(&mut state, record)))
     }
 
+    /// Closes the chain's last ledger if it is open although this owner has no writer. A delayed command can link a ledger
+    /// after the owner has given it up, and no other can follow it until it is closed.
+    pub(super) async fn close_unopened(&self, view: PartitionView) -> Result<(), Stop> {
+        let Some(last) = view.partition.chain.last() else { return Ok(()) };
+        let is_open = |l: &LedgerRecord| l.id == last.ledger && l.state != LedgerState::Closed;
+        let Some(record) = view.ledgers.into_iter().find(is_open) else { return Ok(()) };
+        let closed = self.recover_and_close(record, last.base_offset, || false).await?;
+        if closed.record.records != Some(0) {
+            return Err(Stop::Drop(format!(
+                "ledger {} has records that this owner did not write",
+                last.ledger
+            )));
+        }
+        Ok(())
+    }
+
     /// Recovers a ledger and stores its end. If `wanted`, the same command links a new ledger.
     async fn recover_and_close(
         &self,

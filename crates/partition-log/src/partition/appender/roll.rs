@@ -41,16 +41,19 @@ impl Appender {
         let mut proposal = Proposal::new(self);
         loop {
             let proposed = proposal.send(|| self.owner.ctx.meta.propose(command.clone())).await?;
-            if matches!(proposed, Proposed::Applied(_))
-                || proposal.read_back().await?.partition.chain.last().is_some_and(|e| e.ledger == record.id)
-            {
+            if matches!(proposed, Proposed::Applied(_)) {
                 break;
             }
-            match proposed {
-                // Not applied: start over with the current chain and another ledger.
-                Proposed::Rejected(r) => return Err(r.into()),
-                _ => proposal.pause().await?,
+            let view = proposal.read_back().await?;
+            if view.partition.chain.last().is_some_and(|e| e.ledger == record.id) {
+                break;
             }
+            if let Proposed::Rejected(r) = proposed {
+                // Not applied: start over with the current chain and another ledger.
+                self.close_unopened(view).await?;
+                return Err(r.into());
+            }
+            proposal.pause().await?;
         }
         let mut state = self.state.lock();
         if !matches!(state.phase, LogState::Serving | LogState::Releasing) {
