@@ -90,7 +90,7 @@ impl PartitionQueue {
                 insert(&mut backlog.held, &runs);
             }
             Part::Delayed(timers) => {
-                timers.into_iter().for_each(|(o, at_ms)| backlog.delayed.set(o..o + 1, at_ms))
+                timers.into_iter().for_each(|(o, at_ms)| backlog.delayed.set(o..o + 1, at_ms));
             }
             Part::Expiring(timers) => {
                 timers.into_iter().for_each(|(o, at_ms)| backlog.restore_expiry(o, at_ms));

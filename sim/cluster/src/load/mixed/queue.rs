@@ -102,7 +102,7 @@ pub(super) async fn create_topic(client: &Client, name: &str) -> Result<(), Clie
     match name {
         EVENTS => config.push(setting("retention.bytes", 3_000)),
         PRICES => {
-            config.extend([setting("cleanup.policy", "compact"), setting("min.cleanable.dirty.ratio", 0.1)])
+            config.extend([setting("cleanup.policy", "compact"), setting("min.cleanable.dirty.ratio", 0.1)]);
         }
         _ => {}
     }
