@@ -8,7 +8,17 @@ import uuid
 
 import pytest
 from cluster import WAIT_LIMIT_SECONDS, wait_until
-from support import BINARY, Queue, bodies, fails, finish_request, post_json, redrive_policy, start_json, string
+from support import (
+    BINARY,
+    Queue,
+    bodies,
+    fails,
+    finish_request,
+    post_json,
+    redrive_policy,
+    start_json,
+    string,
+)
 
 pytestmark = pytest.mark.parametrize("sqs", ["json"], indirect=True)
 
