@@ -77,6 +77,7 @@ impl Cluster {
             fault_every: 0,
             always: Fault::None,
             next_producer: 0,
+            renewed: Vec::new(),
             describes: 0,
             silent: 0,
             fetches: 0,

@@ -101,6 +101,12 @@ async fn a_time_out_in_doubt_is_asked_for_and_the_partition_goes_on() {
         let c = producer.counters();
         assert_eq!(c.sent, c.acked + c.not_written + c.unknown);
         assert!(cluster.world.lock().next_producer >= 2, "{fault:?}: a new producer id");
+        let renewed = cluster.world.lock().renewed.first().copied();
+        assert_eq!(
+            renewed,
+            silence.then_some((1, 0)),
+            "{fault:?}: a new epoch fences a batch that may still arrive"
+        );
         let values = cluster.world.lock().values("t", 0);
         assert_eq!(values.first().unwrap(), "first");
         assert_eq!(values.last().unwrap(), "after");

@@ -166,8 +166,9 @@ impl v1::producer_server::Producer for Broker {
         Ok(Response::new(Box::pin(ReceiverStream::new(rx))))
     }
 
-    async fn init_producer(&self, _: Request<v1::InitProducerRequest>) -> Answer<v1::InitProducerResponse> {
+    async fn init_producer(&self, r: Request<v1::InitProducerRequest>) -> Answer<v1::InitProducerResponse> {
         let mut world = self.world.lock();
+        world.renewed.extend(r.get_ref().producer_id.map(|id| (id, r.get_ref().epoch)));
         world.next_producer += 1;
         Ok(Response::new(v1::InitProducerResponse { producer_id: world.next_producer, epoch: 0 }))
     }

@@ -80,6 +80,8 @@ pub(crate) struct World {
     /// Instead of the dice.
     pub(crate) always: Fault,
     pub(crate) next_producer: i64,
+    /// The producer ids and epochs whose next epoch was requested.
+    pub(crate) renewed: Vec<(i64, i32)>,
     pub(crate) describes: u64,
     /// Frames that got no answer.
     pub(crate) silent: u64,

@@ -52,6 +52,8 @@ impl Driver {
                 linger_armed: false,
                 identity_asked: false,
                 identity_attempt: 0,
+                spent_identity: None,
+                has_unknown: false,
             });
         }
     }
@@ -165,6 +167,9 @@ impl Driver {
             // It shares the fate of those that it waited behind.
             acc.close_held();
             if !transactional {
+                if let Identity::Known { id, epoch } = acc.identity {
+                    seat.spent_identity = Some((id, epoch));
+                }
                 acc.identity = Identity::Wanted;
             }
             let closed = std::mem::take(&mut acc.closed);
@@ -218,6 +223,7 @@ impl Driver {
             .ok();
         self.seats[lane].lane.found(ordinal, fate);
         self.report(lane);
+        self.want_identity(lane);
         self.release(lane);
     }
 
@@ -225,7 +231,9 @@ impl Driver {
     fn report(&mut self, lane: usize) {
         self.inquire(lane);
         let counting = &self.shared.counting;
-        for d in self.seats[lane].lane.decided.drain(..) {
+        let seat = &mut self.seats[lane];
+        for d in seat.lane.decided.drain(..) {
+            seat.has_unknown |= d.outcome.as_ref().is_err_and(|e| e.kind == NotDelivered::Unknown);
             let counter = match &d.outcome {
                 Ok(_) => &counting.acked,
                 Err(e) if e.kind == NotDelivered::Unknown => &counting.unknown,
@@ -244,18 +252,24 @@ impl Driver {
     }
 
     /// Asks for a producer id for a partition that needs one, once its last batches with the old one are decided.
+    ///
+    /// If an old batch may still arrive, it asks for the next epoch of the same id. The first write with that epoch fences
+    /// the old batch, which could otherwise be stored after later records.
     pub(super) fn want_identity(&mut self, lane: usize) {
         let seat = &mut self.seats[lane];
         let wanted = seat.partition.acc.lock().identity == Identity::Wanted;
-        if !wanted || seat.identity_asked || seat.lane.is_spent() {
+        if !wanted || seat.identity_asked || seat.lane.is_spent() || seat.lane.is_inquiring() {
             return;
         }
         seat.identity_asked = true;
+        let previous = seat.spent_identity.filter(|_| seat.has_unknown);
+        let (producer_id, epoch) =
+            (previous.map(|(id, _)| id), previous.map_or(0, |(_, epoch)| epoch.into()));
         let client = self.client.clone();
         self.questions.spawn(async move {
             let answer = client
                 .call_any("get a producer id", |call| {
-                    let request = call.request(v1::InitProducerRequest::default());
+                    let request = call.request(v1::InitProducerRequest { producer_id, epoch });
                     async move { call.producer().init_producer(request).await }
                 })
                 .await;
@@ -281,6 +295,7 @@ impl Driver {
             Ok((id, epoch)) => {
                 seat.identity_asked = false;
                 seat.identity_attempt = 0;
+                seat.spent_identity = None;
                 let partition = seat.partition.clone();
                 let mut acc = partition.acc.lock();
                 let mut closed = std::mem::take(&mut acc.closed);

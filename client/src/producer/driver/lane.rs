@@ -144,6 +144,11 @@ impl Lane {
         self.spent.is_some()
     }
 
+    /// Whether the owner is being asked about a batch that was given up.
+    pub(super) fn is_inquiring(&self) -> bool {
+        !self.inquiring.is_empty()
+    }
+
     /// A batch that the spent id sealed and that never came here.
     pub(super) fn reject(&mut self, batch: Closed, why: &DeliveryError) {
         self.decided.push(Decided { batch, outcome: Err(why.clone()) });

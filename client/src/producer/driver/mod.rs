@@ -93,6 +93,10 @@ struct Seat {
     linger_armed: bool,
     identity_asked: bool,
     identity_attempt: u32,
+    /// The producer id and epoch that were given up, until new ones arrive.
+    spent_identity: Option<(i64, i16)>,
+    /// A batch was given up with an unknown outcome, so it may still arrive.
+    has_unknown: bool,
 }
 
 #[derive(Debug)]
