@@ -832,6 +832,15 @@ spec:
         for: 15m
         labels:
           severity: warning
+      - alert: TidemillQueueLostMessages
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillqueuelostmessages
+          summary: Retention or a truncation deleted messages that queue {{ $labels.queue
+            }} had not settled.
+        expr: max by (namespace, tidemill_dev_cluster, queue) (tidemill_broker_queue_dropped_total{reason="deleted"})
+          > min by (namespace, tidemill_dev_cluster, queue) (min_over_time(tidemill_broker_queue_dropped_total{reason="deleted"}[15m]))
+        labels:
+          severity: warning
       - alert: TidemillDeadLetters
         annotations:
           runbook_url: docs/ops/alerts.md#tidemilldeadletters
