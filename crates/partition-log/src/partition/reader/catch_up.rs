@@ -104,6 +104,8 @@ impl Reader<'_> {
         Ok(match next {
             Some(e) if e.base_offset < end => {
                 let base = e.base_offset;
+                // An empty ledger shares its base offset with the ledger that holds that offset.
+                let e = self.chain.ledger_of(base).unwrap_or(e);
                 Cursor::At(Run::at(base, self.ledger_in(e, base).await?.ledger, EntryId::FIRST))
             }
             Some(e) => Cursor::EmptyUntil(e.base_offset.min(end)),
