@@ -68,6 +68,11 @@ pub(super) fn is_small(record: &LedgerRecord, members: usize, copies: usize) -> 
 /// The work of a repair of this ledger with this target; `copies` is what the topic wants. `None`: there is none any more.
 #[must_use]
 pub fn job(record: &LedgerRecord, table: &BookieTable, copies: usize, target: BookieId) -> Option<Job> {
+    let is_member = !fragments(record, |e| e.contains(&target)).is_empty();
+    // A bookie in limbo cannot join another fragment, and stays in limbo until it is filled.
+    if is_member && table.get(target).is_some_and(|b| b.state == BookieState::Limbo) {
+        return Some(Job::Fill);
+    }
     for from in leaving(record, table).into_iter().filter(|from| *from != target) {
         let of = fragments(record, |e| e.contains(&from) && !e.contains(&target));
         if !of.is_empty() {
@@ -78,5 +83,5 @@ pub fn job(record: &LedgerRecord, table: &BookieTable, copies: usize, target: Bo
     if !small.is_empty() {
         return Some(Job::Grow { fragments: small });
     }
-    (!fragments(record, |e| e.contains(&target)).is_empty()).then_some(Job::Fill)
+    is_member.then_some(Job::Fill)
 }

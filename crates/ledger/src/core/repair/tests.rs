@@ -184,6 +184,8 @@ fn jobs() {
     assert_eq!(job(&closed, &t, 3, bookie(5)), Some(Job::Grow { fragments: first }));
     assert_eq!(job(&closed, &t, 3, bookie(1)), Some(Job::Fill));
     assert_eq!(job(&closed, &t, 2, bookie(5)), None);
+    let partly_in_limbo = record(Some(20), &[(0, &[1, 4, 5]), (10, &[1, 4])]);
+    assert_eq!(job(&partly_in_limbo, &t, 3, bookie(5)), Some(Job::Fill));
     assert_eq!(
         needs(&closed, &t, 3, |_| true).copies,
         Copies::NoTarget,
