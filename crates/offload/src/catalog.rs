@@ -50,7 +50,7 @@ pub struct Catalog {
 }
 
 impl Store {
-    /// Writes a catalog, and deletes all but the newest few.
+    /// Writes a catalog, and deletes all but the newest few. A failed deletion is logged and is not an error.
     ///
     /// # Errors
     /// The store's error. The catalog may exist.
@@ -67,9 +67,14 @@ impl Store {
                     format::frame(CATALOG_MAGIC, vec![len, catalog.snapshot, catalog.offsets]),
                 )
                 .await?;
-            let all = self.catalogs().await?;
-            let old: Vec<String> = all.iter().rev().skip(KEPT).map(ToString::to_string).collect();
-            bucket.delete(old).await
+            let cleanup = async {
+                let all = self.catalogs().await?;
+                bucket.delete(all.iter().rev().skip(KEPT).map(ToString::to_string).collect()).await
+            };
+            if let Err(error) = cleanup.await {
+                tracing::warn!(%error, "cannot delete old catalogs; will retry after the next one");
+            }
+            Ok(())
         })
     }
 
