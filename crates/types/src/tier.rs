@@ -17,6 +17,17 @@ use crate::{
 
 /// The feature level that tiered storage requires.
 pub const TIER_LEVEL: u32 = 9;
+/// The feature level from which the metadata remembers the cluster's bucket.
+pub const BUCKET_LEVEL: u32 = 12;
+
+/// What the metadata knows about the prefix that the cluster writes to.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownBucket {
+    /// The URL that a broker used last, unless an administrator has made the cluster forget it.
+    pub url: Option<String>,
+    /// Whether ledgers are stored there.
+    pub has_ledgers: bool,
+}
 
 /// The name of an object. Every upload has a new `id`, so no object is ever overwritten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

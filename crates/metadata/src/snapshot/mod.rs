@@ -46,6 +46,7 @@ const OPERATOR: u8 = 9;
 const LISTENERS: u8 = 10;
 const TIERS: u8 = 11;
 const GARBAGE: u8 = 12;
+const BUCKET_URL: u8 = 15;
 const RESTORE: u8 = 20;
 const IMPORT_PIECES: u8 = 21;
 const PENDING_OFFSETS: u8 = 22;
@@ -56,6 +57,7 @@ const USERS: u8 = 31;
 fn version_of(state: &State) -> u16 {
     let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
     let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
+    let plain = plain && state.bucket_url.is_none();
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }
 

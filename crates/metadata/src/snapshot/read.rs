@@ -250,6 +250,7 @@ impl State {
                 (OPERATOR, 1) => state.operator = p.record()?,
                 (TIERS, n) => state.tiers = p.records(n, |t: TierRecord| (t.partition, Arc::new(t)))?,
                 (GARBAGE, n) => state.garbage = p.records(n, |g: Garbage| (g.key, g))?,
+                (super::BUCKET_URL, 1) => state.bucket_url = Some(p.record()?),
                 (RESTORE, 1) => state.restore.record = p.record()?,
                 (IMPORT_PIECES, n) => {
                     state.restore.pieces =

@@ -149,6 +149,10 @@ impl Pieces {
             At::Garbage(after) => walk(buffer, full, GARBAGE, &state.garbage, after, |_, g, b| record(b, g))?
                 .then_some(At::Restore),
             At::Restore => {
+                if let Some(url) = &state.bucket_url {
+                    section(buffer, super::BUCKET_URL, 1);
+                    record(buffer, url)?;
+                }
                 if !state.restore.is_empty() {
                     section(buffer, RESTORE, 1);
                     record(buffer, &state.restore.record)?;

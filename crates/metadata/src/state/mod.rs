@@ -55,6 +55,8 @@ pub struct State {
     pub(crate) tiers: CowMap<PartitionId, Arc<TierRecord>>,
     /// Objects that have yet to be deleted.
     pub(crate) garbage: CowMap<TierKey, Garbage>,
+    /// The prefix that the cluster offloads to.
+    pub(crate) bucket_url: Option<String>,
     pub(crate) restore: crate::restore::Restore,
     /// Everything on; not part of what the members agree on.
     pub(crate) rules: StateRules,
@@ -140,6 +142,9 @@ pub fn needed_level(command: &Command) -> u32 {
             action: ControlAction::PutUser(_) | ControlAction::DeleteUser { .. },
             ..
         }) => tidemill_types::user::USERS_LEVEL,
+        Command::Control(ControlCommand { action: ControlAction::SetBucket(_), .. }) => {
+            tidemill_types::tier::BUCKET_LEVEL
+        }
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,

@@ -65,12 +65,12 @@ names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger L
     Groups Control Partitions Tier Restore; );
 names!(name_of_action, ControlAction:
     CheckEpoch;
-    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims PutUser;
+    ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser;
     AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser);
 names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel; );
-names!(name_of_control_query, ControlQuery: Operator Listeners; TopicsNamed Try BookieStanding User;
+names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User;
     Topics Users);
-names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Listeners User Users; );
+names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
@@ -82,10 +82,10 @@ const VARIANTS: [(&str, usize); 11] = [
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 12),
+    ("action", 13),
     ("control-reply", 7),
-    ("control-query", 8),
-    ("control-answer", 7),
+    ("control-query", 9),
+    ("control-answer", 8),
 ];
 
 struct Samples {
@@ -319,6 +319,7 @@ fn actions() -> Vec<(Option<u64>, ControlAction)> {
         (None, crate::listeners::advertise(SessionId(300), "kafka", 9092)),
         (None, users::put(users::full())),
         (None, users::delete("checkout", 300)),
+        (None, ControlAction::SetBucket(Some("s3://logs/prod".into()))),
     ]
 }
 
@@ -370,6 +371,7 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlQuery::Try(Box::new(ControlCommand { epoch: Some(300), action })),
         ControlQuery::BookieStanding(member(1)),
         ControlQuery::Listeners,
+        ControlQuery::Bucket,
         ControlQuery::User(users::user_name("checkout")),
         ControlQuery::Users { after: Some(users::user_name("checkout")), unless_version: Some(300) },
     ] {
@@ -391,6 +393,7 @@ fn controls(s: &mut Samples, topic: &TopicRecord) {
         ControlAnswer::Topics(vec![(topic.clone(), Some(tombstone(topic))), (topic.clone(), None)]),
         ControlAnswer::Tried(Ok(ControlReply::Done)),
         ControlAnswer::BookieStanding(Some(standing)),
+        ControlAnswer::Bucket(crate::bucket::known(&crate::bucket::remembering_cluster().state)),
         ControlAnswer::Listeners(crate::listeners::records(&advertising_cluster().state)),
         ControlAnswer::User(users::get(&cluster_with_users().state, "checkout")),
         ControlAnswer::Users(users::page(&cluster_with_users().state, None, None)),
@@ -639,6 +642,8 @@ fn golden_bytes() {
     let controlled = controlled_cluster();
     s.lines.insert("snapshot/3".into(), controlled.state.snapshot().encode().unwrap());
     s.lines.insert("snapshot/listeners".into(), advertising_cluster().state.snapshot().encode().unwrap());
+    let with_bucket = crate::bucket::remembering_cluster();
+    s.lines.insert("snapshot/bucket".into(), with_bucket.state.snapshot().encode().unwrap());
     let mut with_users = cluster_with_users();
     let user_table = users::page(&with_users.state, None, None);
     s.lines.insert("snapshot/users".into(), with_users.state.snapshot().encode().unwrap());

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "helpers of tests, outside of test functions")]
 
 mod boot;
+mod bucket;
 mod chain;
 mod close;
 mod compact;

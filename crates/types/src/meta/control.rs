@@ -65,6 +65,8 @@ pub enum ControlAction {
         /// The version of its record.
         version: u64,
     },
+    /// Remembers the URL that the cluster offloads to, or forgets it if no ledger is stored there. Requires feature level 12.
+    SetBucket(Option<String>),
 }
 
 /// The policy for a topic that already exists and is unclaimed.
@@ -217,6 +219,8 @@ pub enum ControlQuery {
         /// Return no users if the table has this version.
         unless_version: Option<u64>,
     },
+    /// The cluster's bucket. Requires feature level 12.
+    Bucket,
 }
 
 /// The response to a control query.
@@ -236,6 +240,8 @@ pub enum ControlAnswer {
     User(Option<Box<crate::user::UserRecord>>),
     /// `Users`.
     Users(crate::user::UserPage),
+    /// `Bucket`.
+    Bucket(crate::tier::KnownBucket),
 }
 
 /// Counts from the ledger records about a bookie and its peers.

@@ -1,6 +1,7 @@
 //! `Control`: declared wishes of operators, judged under their epoch.
 
 mod apply_topics;
+mod bucket;
 mod claims;
 mod epoch;
 mod feature;
@@ -62,6 +63,7 @@ impl State {
             ControlAction::AdvertiseListeners { session, addresses } => {
                 self.advertise_listeners(*session, addresses)
             }
+            ControlAction::SetBucket(url) => self.set_bucket(url.as_deref()),
             ControlAction::PutUser(user) => self.put_user(user),
             ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),
         }
