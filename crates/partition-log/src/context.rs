@@ -12,7 +12,7 @@ use tidemill_types::{
 use tokio::sync::Semaphore;
 
 use crate::{
-    CompactionCounters, PartitionLogConfig,
+    CompactionCounters, Failures, PartitionLogConfig,
     cache::TailCache,
     retention::Rule,
     source::{BookieSource, LedgerSource},
@@ -80,6 +80,8 @@ pub struct LogContext {
     pub config: PartitionLogConfig,
     /// Object storage.
     pub tier: Arc<Tier>,
+    /// What keeps failing.
+    pub failures: Failures,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
     pub(crate) in_flight: Arc<Semaphore>,
@@ -125,6 +127,7 @@ impl LogContext {
             source: Box::new(TieredSource { bookies: BookieSource(ledgers.clone()), tier: tier.clone() }),
             tier,
             in_flight: permits(config.in_flight_bytes),
+            failures: Failures::default(),
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
             catch_up: permits(config.catch_up_bytes),

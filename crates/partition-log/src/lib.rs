@@ -11,6 +11,7 @@ mod config;
 mod context;
 pub mod envelope;
 mod error;
+mod failures;
 pub mod index;
 mod partition;
 pub mod producers;
@@ -22,6 +23,7 @@ mod types;
 pub use config::{PartitionLogConfig, roll_bytes, roll_ms};
 pub use context::{LogContext, OwnerSession, PartitionMeta};
 pub use error::{FetchError, ProduceError, WriteOutcome};
+pub use failures::{Activity, Failure, Failures};
 pub use partition::entries::stored_batches;
 pub use partition::{
     ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle, Reservation, force_close,

@@ -18,6 +18,7 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     for log in ownership.owned.logs() {
         match log.state() {
             LogState::Dropped => dropped.push(log.id()),
+            LogState::Recovering => log.maintain(now),
             LogState::Serving => {
                 log.maintain(now);
                 tiers.extend(log.last_tier_status());

@@ -26,6 +26,7 @@ mod retention;
 mod swap;
 mod tail;
 mod transactions;
+mod watch;
 
 use std::{sync::Arc, time::Duration};
 
@@ -223,7 +224,7 @@ impl PartitionLog {
         offset: Offset,
         max_bytes: usize,
     ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
-        Box::pin(async move { self.reader().read_visible(offset, max_bytes, Isolation::ReadCommitted).await })
+        Box::pin(self.read_watched(offset, max_bytes, Isolation::ReadCommitted))
     }
 
     /// Waits until the high watermark is above `offset`, or the log is not serving any more.
@@ -288,6 +289,7 @@ impl PartitionLog {
     /// Roll by size and age, idle close, expiry, memory. To be called about once a second; `now` is
     /// [`tidemill_runtime::Clock::boottime`].
     pub fn maintain(self: &Arc<Self>, now: Duration) {
+        self.watch(now);
         if !self.appender.maintain(now) {
             return;
         }

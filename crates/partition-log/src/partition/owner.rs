@@ -10,7 +10,7 @@ use tidemill_types::{
     meta::{Command, CreateLedger, PartitionView, Rejection, Reply},
 };
 
-use crate::LogContext;
+use crate::{Activity, LogContext, failures::LogId};
 
 /// Why an operation on the chain did not finish.
 #[derive(Debug)]
@@ -42,6 +42,20 @@ pub(super) struct Owner {
 }
 
 impl Owner {
+    pub(super) fn log_id(&self) -> LogId {
+        (self.id, self.epoch)
+    }
+
+    /// Records a failed attempt for the broker's health.
+    pub(super) fn failed(&self, activity: Activity, error: &str) {
+        self.ctx.failures.failed(self.log_id(), activity, self.ctx.clock.boottime(), error);
+    }
+
+    /// Ends what [`Self::failed`] began.
+    pub(super) fn recovered(&self, activity: Activity) {
+        self.ctx.failures.clear(self.log_id(), activity);
+    }
+
     pub(super) fn retry(&self) -> Retry {
         Backoff::new(self.ctx.config.retry.0, self.ctx.config.retry.1).start()
     }

@@ -22,7 +22,7 @@ impl PartitionLog {
         max_bytes: usize,
         isolation: Isolation,
     ) -> BoxFuture<'_, Result<ReadResult, FetchError>> {
-        Box::pin(async move { self.reader().read_visible(offset, max_bytes, isolation).await })
+        Box::pin(self.read_watched(offset, max_bytes, isolation))
     }
 
     /// [`Self::list_offset`] with a choice of isolation.

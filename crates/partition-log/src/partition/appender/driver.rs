@@ -135,6 +135,7 @@ impl Appender {
                 }
                 Err(Stop::Drop(why)) => self.drop_log(&why),
                 Err(Stop::Retry(why)) => {
+                    self.owner.ctx.failures.explain_wait(self.owner.log_id(), &why);
                     if stall.should_warn(Instant::now()) {
                         tracing::warn!(partition = %self.owner.id, epoch = self.owner.epoch.0, why, "the partition is unavailable; retrying. Check the bookies and the metadata quorum");
                     } else {

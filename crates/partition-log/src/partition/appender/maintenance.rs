@@ -6,7 +6,7 @@ use tidemill_types::Replication;
 use tokio::time::timeout;
 
 use super::Appender;
-use crate::{CompactionStatus, Description, LogState};
+use crate::{Activity, CompactionStatus, Description, LogState, failures::Position};
 
 /// The scan visits all producers, so it does not run on every tick. Lookups check expiry themselves.
 const EXPIRY_INTERVAL: Duration = Duration::from_mins(1);
@@ -52,6 +52,17 @@ impl Appender {
         }
         self.drive_if_needed(&mut state);
         true
+    }
+
+    /// What requests are waiting for, if anything.
+    pub(in crate::partition) fn waits_for(&self) -> Option<(Activity, Position)> {
+        let state = self.state.lock();
+        let activity = match state.phase {
+            LogState::Recovering => Activity::Takeover,
+            LogState::Serving if self.tail.in_flight() > 0 || !state.queued.is_empty() => Activity::Write,
+            _ => return None,
+        };
+        Some((activity, (self.tail.high_watermark(), self.tail.lac())))
     }
 
     /// Whether a new ledger would get more replicas than one that was created while bookies were missing (R28).

@@ -31,7 +31,7 @@ use super::{
     swap::{RewriteError, Swapper},
 };
 use crate::{
-    CompactionCounters, CompactionStatus,
+    Activity, CompactionCounters, CompactionStatus,
     compaction::{Decision, Piece, Rule, decide, plan},
     envelope::Compaction,
 };
@@ -115,7 +115,9 @@ impl<'a> Compactor<'a> {
     /// Returns true if a check is due. The caller must then call [`Self::run`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
         if !self.appender.config().cleanup.policy.compacts() {
-            self.progress.lock().take_if(|progress| !progress.running);
+            if self.progress.lock().take_if(|progress| !progress.running).is_some() {
+                self.owner.recovered(Activity::Compaction);
+            }
             return false;
         }
         let Some(fingerprint) = self.fingerprint() else { return false };
@@ -133,6 +135,10 @@ impl<'a> Compactor<'a> {
             result = self.run_once() => result,
             () = self.appender.stopped() => Err(RewriteError::Stopped),
         };
+        match &result {
+            Err(RewriteError::Retry(why)) => self.owner.failed(Activity::Compaction, why),
+            _ => self.owner.recovered(Activity::Compaction),
+        }
         let now = self.owner.ctx.clock.boottime();
         self.with_progress(|p| {
             p.running = false;

@@ -21,7 +21,7 @@ use super::{
     tail::Tail,
 };
 use crate::{
-    FetchError,
+    Activity, FetchError,
     tier::{
         Bucket, OffloadError, Policy, TierStatus,
         plan::{Action, Facts, Wait, decide},
@@ -183,6 +183,13 @@ impl<'a> Offloader<'a> {
 
     pub(super) async fn run(&self) {
         let result = self.run_once().await;
+        match &result {
+            Ok(_) => self.owner.recovered(Activity::Upload),
+            Err(StepError::Failed(why) | StepError::Unreadable(why)) => {
+                self.owner.failed(Activity::Upload, why)
+            }
+            Err(_) => {}
+        }
         let now = self.owner.ctx.clock.boottime();
         self.with_progress(|p| {
             (p.running, p.idle) = (false, None);
@@ -250,6 +257,9 @@ impl<'a> Offloader<'a> {
                     return skipped_because.map_or(Ok(Some((seen, wait))), |why| Err(StepError::Failed(why)));
                 }
             };
+            if result.is_ok() && skipped_because.is_none() {
+                self.owner.recovered(Activity::Upload);
+            }
             match result {
                 Ok(()) => self.with_progress(|p| p.status.error.clone_from(&skipped_because)),
                 Err(StepError::Unreadable(why)) => {
