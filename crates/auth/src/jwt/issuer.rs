@@ -33,19 +33,21 @@ impl Issuer {
         Self { source, cooldown, keys: RwLock::new(None), last_fetch: Arc::default() }
     }
 
-    /// The keys to check `token` with. They are fetched first if the token's key is not among them.
+    /// The keys to check `token` with. They are fetched first if the token's key or its issuer's name is not known.
     pub(super) async fn keys_for(self: &Arc<Self>, token: &Token<'_>) -> Result<Arc<KeySet>, AuthError> {
-        if let Some(keys) = self.cached(token)?.filter(|keys| keys.has_key_of(token)) {
+        let is_known = |keys: &Arc<KeySet>| keys.has_issuer_of(token) && keys.has_key_of(token);
+        if let Some(keys) = self.cached().filter(is_known) {
             return Ok(keys);
         }
         let fetched = self.refresh(self.cooldown).await;
-        self.cached(token)?.filter(|keys| fetched || keys.has_key_of(token)).ok_or_else(|| {
+        let keys = self.cached().filter(|keys| fetched || is_known(keys)).ok_or_else(|| {
             // The caller is not authenticated, so addresses and file names stay in the log.
             AuthError::Unavailable(format!(
                 "cannot fetch the keys to verify a token of issuer {}; the broker's log has the reason",
                 quoted(token.issuer())
             ))
-        })
+        })?;
+        if keys.has_issuer_of(token) { Ok(keys) } else { Err(token.unknown_issuer()) }
     }
 
     pub(super) async fn keep_fresh(self: &Arc<Self>) {
@@ -61,11 +63,8 @@ impl Issuer {
         }
     }
 
-    fn cached(&self, token: &Token<'_>) -> Result<Option<Arc<KeySet>>, AuthError> {
-        match &*self.keys.read() {
-            Some(keys) if keys.issuer != token.issuer() => Err(token.unknown_issuer()),
-            keys => Ok(keys.clone()),
-        }
+    fn cached(&self) -> Option<Arc<KeySet>> {
+        self.keys.read().clone()
     }
 
     /// Fetches the keys, unless a fetch is running or ended less than `max_age` ago. Returns whether that fetch succeeded.
@@ -89,7 +88,10 @@ impl Issuer {
 
     async fn fetch(&self) -> bool {
         match self.source.fetch().await {
-            Ok(keys) => {
+            Ok(mut keys) => {
+                if let Some(old) = self.cached() {
+                    keys.keep_names_of(&old, Instant::now());
+                }
                 if let Some(old) = self.keys.write().replace(Arc::new(keys)) {
                     old.mark_replaced();
                 }

@@ -1,6 +1,9 @@
 //! The public keys of one issuer, as one fetch returned them.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use jsonwebtoken::{
     Algorithm, AlgorithmFamily, DecodingKey,
@@ -8,11 +11,15 @@ use jsonwebtoken::{
 };
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{quoted, token::Token};
 use crate::AuthError::{self, Rejected};
 
 const MAX_KEYS: usize = 100;
+/// How long an issuer's previous name stays valid. The kubelet replaces a pod's token within this time.
+const FORMER_NAME_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
+const MAX_FORMER_NAMES: usize = 4;
 
 /// A JWK set. Its keys are parsed one by one, so that a key of an unknown type does not hide the others.
 #[derive(Deserialize)]
@@ -22,7 +29,9 @@ pub(super) struct Published {
 
 pub(super) struct KeySet {
     /// The `iss` claim of the tokens that these keys sign.
-    pub(super) issuer: String,
+    issuer: String,
+    /// The names that the issuer had before, newest first, and when each was replaced. Only an API server can change its name.
+    former_names: Vec<(String, Instant)>,
     keys: Vec<Key>,
     current: AtomicBool,
 }
@@ -58,7 +67,20 @@ impl KeySet {
             return Err(format!("the issuer publishes {count} keys; the limit is {MAX_KEYS}"));
         }
         let keys = published.keys.iter().filter_map(Key::parse).collect();
-        Ok(Self { issuer, keys, current: AtomicBool::new(true) })
+        Ok(Self { issuer, former_names: Vec::new(), keys, current: AtomicBool::new(true) })
+    }
+
+    /// Keeps accepting the issuer names of `old` for a while, because pods still have tokens with them.
+    pub(super) fn keep_names_of(&mut self, old: &Self, now: Instant) {
+        let names = std::iter::once((old.issuer.clone(), now)).chain(old.former_names.iter().cloned());
+        self.former_names = names
+            .filter(|(name, replaced)| *name != self.issuer && now < *replaced + FORMER_NAME_LIFETIME)
+            .take(MAX_FORMER_NAMES)
+            .collect();
+    }
+
+    pub(super) fn has_issuer_of(&self, token: &Token<'_>) -> bool {
+        self.issuer == token.issuer() || self.former_names.iter().any(|(name, _)| name == token.issuer())
     }
 
     /// Whether no later fetch has replaced these keys.

@@ -24,7 +24,7 @@ use crate::{AuthError, credential};
 
 /// How many verified tokens are remembered.
 const CACHED_TOKENS: usize = 10_000;
-/// After a fetch, tokens with unknown keys cause no other fetch from that issuer for this long.
+/// After a fetch, tokens with unknown keys or issuer names cause no other fetch from that issuer for this long.
 const COOLDOWN: Duration = Duration::from_secs(5);
 
 /// Whose tokens are accepted.
@@ -102,7 +102,7 @@ impl Verifier {
         })
     }
 
-    /// Verifies a token. It waits for the network only if the token's key is not known.
+    /// Verifies a token. It waits for the network only if the token's key or its issuer's name is not known.
     ///
     /// # Errors
     /// [`AuthError::Unavailable`] if the token's key is not known and its issuer's keys cannot be fetched, and

@@ -83,8 +83,36 @@ async fn service_account_keys_come_only_from_the_api_server() {
         ["/.well-known/openid-configuration", "/openid/v1/jwks"]
             .map(|path| (path.to_owned(), Some(format!("Bearer {token}"))))
     };
-    assert_eq!(api.site.lock().requests, [fetch("first"), fetch("second")].concat());
+    // The unknown issuer caused a fetch too.
+    assert_eq!(api.site.lock().requests, [fetch("first"), fetch("first"), fetch("second")].concat());
     assert_eq!(elsewhere.requests(), 0);
+}
+
+#[tokio::test]
+async fn a_new_issuer_name_is_fetched_and_the_old_one_lasts_a_day() {
+    let key = Key::es256("a");
+    let api = Server::http(&[&key]).await;
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("token"), "unused").unwrap();
+    let kubernetes = Some(KubernetesIssuer { url: api.url.clone(), dir: dir.path().to_owned() });
+    let verifier = eager(&VerifierConfig { kubernetes, ..trusting(&[]) });
+    let [old, new, unknown] = [api.url.as_str(), CLUSTER, "https://other.test"].map(|issuer| {
+        key.sign(&with(&api.claims(), &json!({"iss": issuer, "sub": "system:serviceaccount:shop:cart"})))
+    });
+    verifier.verify(&old).await.unwrap();
+
+    api.site.lock().discovery["issuer"] = CLUSTER.into();
+    verifier.verify(&new).await.unwrap();
+    assert_rejected(&verifier, &unknown, "unknown issuer").await;
+    verifier.verify(&old).await.unwrap();
+    assert_eq!(api.requests(), 6);
+
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(24 * 3_600 + 1)).await;
+    tokio::time::resume();
+    assert_rejected(&verifier, &unknown, "unknown issuer").await;
+    assert_rejected(&verifier, &old, "unknown issuer").await;
+    verifier.verify(&new).await.unwrap();
 }
 
 #[tokio::test]
