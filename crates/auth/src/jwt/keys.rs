@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{
     Algorithm, AlgorithmFamily, DecodingKey,
     jwk::{Jwk, KeyOperations, PublicKeyUse},
@@ -17,6 +18,8 @@ use super::{quoted, token::Token};
 use crate::AuthError::{self, Rejected};
 
 const MAX_KEYS: usize = 100;
+/// The sizes of RSA keys whose signatures can be verified.
+const RSA_BITS: std::ops::RangeInclusive<usize> = 2_048..=8_192;
 /// How long an issuer's previous name stays valid. The kubelet replaces a pod's token within this time.
 const FORMER_NAME_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 const MAX_FORMER_NAMES: usize = 4;
@@ -33,6 +36,8 @@ pub(super) struct KeySet {
     /// The names that the issuer had before, newest first, and when each was replaced. Only an API server can change its name.
     former_names: Vec<(String, Instant)>,
     keys: Vec<Key>,
+    /// The ids of the published keys that cannot be used, each with the reason.
+    unusable: Vec<(Option<String>, String)>,
     current: AtomicBool,
 }
 
@@ -44,20 +49,51 @@ struct Key {
 }
 
 impl Key {
-    /// Returns `None` for anything but a public key for signatures.
-    fn parse(value: &Value) -> Option<Self> {
-        let jwk = Jwk::deserialize(value).ok()?;
-        let public = DecodingKey::from_jwk(&jwk).ok()?;
-        let algorithm = value.get("alg").and_then(Value::as_str).map(str::parse).transpose().ok()?;
-        let usable = public.family() != AlgorithmFamily::Hmac
-            && jwk.common.public_key_use.is_none_or(|usage| usage == PublicKeyUse::Signature)
-            && jwk.common.key_operations.is_none_or(|list| list.contains(&KeyOperations::Verify));
-        usable.then_some(Self { id: jwk.common.key_id, algorithm, public })
+    /// Returns `None` for a key that is not a public key for signatures, and the reason if a key cannot be used.
+    fn parse(published: &Value) -> Result<Option<Self>, String> {
+        let value = normalized(published)?;
+        let jwk = Jwk::deserialize(&value).map_err(|error| error.to_string())?;
+        let common = &jwk.common;
+        let signs = common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature)
+            && common.key_operations.as_ref().is_none_or(|list| list.contains(&KeyOperations::Verify));
+        if !signs {
+            return Ok(None);
+        }
+        let public = DecodingKey::from_jwk(&jwk).map_err(|error| error.to_string())?;
+        let algorithm = value["alg"]
+            .as_str()
+            .map(|name| {
+                name.parse::<Algorithm>().map_err(|_| format!("the algorithm {name} is not supported"))
+            })
+            .transpose()?;
+        let is_public = public.family() != AlgorithmFamily::Hmac;
+        Ok(is_public.then_some(Self { id: jwk.common.key_id, algorithm, public }))
     }
 
     fn allows(&self, algorithm: Algorithm) -> bool {
         self.public.family() == algorithm.family() && self.algorithm.is_none_or(|only| only == algorithm)
     }
+}
+
+/// The key as RFC 7518 writes it. Some issuers pad their numbers, use the other base64 alphabet, or add a sign byte to a modulus.
+fn normalized(published: &Value) -> Result<Value, String> {
+    let mut key = published.clone();
+    for field in ["n", "e", "x", "y"] {
+        let Some(Value::String(text)) = key.get_mut(field) else { continue };
+        let url_safe = text.trim_end_matches('=').replace('+', "-").replace('/', "_");
+        let mut bytes =
+            URL_SAFE_NO_PAD.decode(url_safe).map_err(|_| format!("{field} is not valid base64"))?;
+        // The coordinates of a curve have a fixed length, so they keep their zeros.
+        if matches!(field, "n" | "e") {
+            bytes = bytes.into_iter().skip_while(|byte| *byte == 0).collect();
+        }
+        let bits = bytes.len() * 8;
+        if field == "n" && !RSA_BITS.contains(&bits) {
+            return Err(format!("it has {bits} bits: expected {} to {}", RSA_BITS.start(), RSA_BITS.end()));
+        }
+        *text = URL_SAFE_NO_PAD.encode(bytes);
+    }
+    Ok(key)
 }
 
 impl KeySet {
@@ -66,8 +102,14 @@ impl KeySet {
         if count > MAX_KEYS {
             return Err(format!("the issuer publishes {count} keys; the limit is {MAX_KEYS}"));
         }
-        let keys = published.keys.iter().filter_map(Key::parse).collect();
-        Ok(Self { issuer, former_names: Vec::new(), keys, current: AtomicBool::new(true) })
+        let (mut keys, mut unusable) = (Vec::new(), Vec::new());
+        for value in &published.keys {
+            match Key::parse(value) {
+                Ok(key) => keys.extend(key),
+                Err(why) => unusable.push((value["kid"].as_str().map(str::to_owned), why)),
+            }
+        }
+        Ok(Self { issuer, former_names: Vec::new(), keys, unusable, current: AtomicBool::new(true) })
     }
 
     /// Keeps accepting the issuer names of `old` for a while, because pods still have tokens with them.
@@ -99,6 +141,14 @@ impl KeySet {
     /// Tries at most one key, so that a forged token costs one signature check.
     pub(super) fn check_signature(&self, token: &Token<'_>) -> Result<(), AuthError> {
         if !self.has_key_of(token) {
+            if let Some((_, why)) =
+                self.unusable.iter().find(|(id, _)| token.key_id.is_none() || *id == token.key_id)
+            {
+                return Err(Rejected(format!(
+                    "the issuer publishes the token's key in a form that cannot be used: {}",
+                    quoted(why)
+                )));
+            }
             return Err(Rejected(format!(
                 "the token is signed with an unknown key: issuer {} does not publish the key {}",
                 quoted(&self.issuer),

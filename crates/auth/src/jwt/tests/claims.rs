@@ -2,6 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD},
+};
 use serde_json::json;
 use tidemill_types::user::Identity;
 
@@ -102,6 +106,25 @@ async fn only_a_signature_of_a_published_key_is_accepted() {
         assert_rejected(&verifier, text, "not a well-formed JWT").await;
     }
     assert_rejected(&Verifier::new(&VerifierConfig::default()).unwrap(), &valid, "unknown issuer").await;
+}
+
+#[tokio::test]
+async fn a_slightly_wrong_key_is_accepted_and_an_unusable_one_is_explained() {
+    let key = Key::rs256("a");
+    let server = Server::http(&[]).await;
+    let token = key.sign(&server.claims());
+    let modulus = URL_SAFE_NO_PAD.decode(key.jwk()["n"].as_str().unwrap()).unwrap();
+    let signed = [&[0_u8][..], &modulus[..]].concat();
+    let publishing = |n: String| {
+        server.site.lock().keys = vec![with(&key.jwk(), &json!({"n": n}))];
+        eager(&trusting(&[&server.url]))
+    };
+    for n in [URL_SAFE_NO_PAD.encode(&signed), URL_SAFE.encode(&modulus), STANDARD.encode(&signed)] {
+        publishing(n).verify(&token).await.unwrap();
+    }
+    let short = URL_SAFE_NO_PAD.encode(&modulus[..128]);
+    assert_rejected(&publishing(short), &token, "it has 1024 bits: expected 2048 to 8192").await;
+    assert_rejected(&publishing("?".to_owned()), &token, "n is not valid base64").await;
 }
 
 #[tokio::test]
