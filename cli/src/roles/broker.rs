@@ -47,6 +47,10 @@ impl Role for Broker {
         ("auth-kubernetes-url", "Kubernetes API server whose ServiceAccount tokens are accepted"),
         ("auth-kubernetes-dir", "Folder with the token and ca.crt for reading that server's public keys"),
         ("auth-oidc-issuers", "OIDC issuers whose tokens are accepted, comma-separated"),
+        (
+            "auth-oidc-audiences",
+            "Audiences that replace auth-audience for an OIDC issuer, as ISSUER#AUDIENCE, comma-separated",
+        ),
         ("auth-oidc-ca-file", "CA certificates of the OIDC issuers [default: those of the system]"),
         ("name", "Name that identifies the broker; it must be unique in the cluster"),
         ("zone", "Failure zone of the broker"),

@@ -57,6 +57,14 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
                 .map_err(|e| format!("spec.security.delegations[{}].grants: {e}", delegation.namespace))?;
         }
     }
+    if let Some(oidc) = spec.security.as_ref().and_then(|security| security.oidc.as_ref())
+        && let Some(unknown) = oidc.audiences.iter().find(|a| !oidc.issuers.contains(&a.issuer))
+    {
+        return Err(format!(
+            "spec.security.oidc.audiences: the issuer {:?} is not in issuers",
+            unknown.issuer
+        ));
+    }
     let Some(tls) = &spec.tls else { return Ok(()) };
     let outside = |d: &Option<Duration>, allowed| d.as_ref().is_some_and(|d| seconds(d, &allowed).is_none());
     let problems = [

@@ -41,6 +41,7 @@ const RESERVED: [&str; 30] = [
     "auth-kubernetes-url",
     "auth-kubernetes-dir",
     "auth-oidc-issuers",
+    "auth-oidc-audiences",
     "auth-oidc-ca-file",
 ];
 

@@ -70,6 +70,11 @@ impl Additions {
         ]);
         if let Some(oidc) = &security.oidc {
             self.flags.push(("auth-oidc-issuers", oidc.issuers.join(",")));
+            if !oidc.audiences.is_empty() {
+                let items: Vec<String> =
+                    oidc.audiences.iter().map(|a| format!("{}#{}", a.issuer, a.audience)).collect();
+                self.flags.push(("auth-oidc-audiences", items.join(",")));
+            }
             self.mount_ca("oidc-ca", "auth-oidc-ca-file", oidc.ca.as_ref());
         }
         self.mount_ca("client-ca", "tls-client-ca-file", security.client_ca.as_ref());

@@ -72,7 +72,50 @@ pub(super) fn verifier(config: &BrokerConfig) -> Result<Verifier, ConfigError> {
         audience: config.auth_audience.clone(),
         kubernetes,
         oidc_issuers: config.auth_oidc_issuers.clone(),
+        oidc_audiences: oidc_audiences(config)?,
         oidc_ca_file: config.auth_oidc_ca_file.as_ref().map(Into::into),
     };
     Verifier::new(&config).map_err(|e| ConfigError { key, why: e.to_string() })
+}
+
+/// The issuer and the audience of each item of `auth-oidc-audiences`. An issuer's URL has no fragment.
+fn oidc_audiences(config: &BrokerConfig) -> Result<Vec<(String, String)>, ConfigError> {
+    let refuse = |why: String| ConfigError { key: "auth-oidc-audiences", why };
+    let max = crate::limits::MAX_NAME;
+    let mut pairs = Vec::new();
+    for item in &config.auth_oidc_audiences {
+        let parts = item.split_once('#').filter(|(_, audience)| (1..=max).contains(&audience.len()));
+        let Some((issuer, audience)) = parts else {
+            return Err(refuse(format!(
+                "{item:?}: expected ISSUER#AUDIENCE, with an audience of 1 to {max} bytes"
+            )));
+        };
+        if !config.auth_oidc_issuers.iter().any(|known| known == issuer) {
+            return Err(refuse(format!("the issuer {issuer:?} is not in auth-oidc-issuers")));
+        }
+        pairs.push((issuer.to_owned(), audience.to_owned()));
+    }
+    Ok(pairs)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_audience_belongs_to_a_configured_issuer() {
+        let parse = |item: &str| {
+            let config = BrokerConfig {
+                auth_oidc_issuers: vec!["https://id.test".to_owned()],
+                auth_oidc_audiences: vec![item.to_owned()],
+                ..BrokerConfig::default()
+            };
+            oidc_audiences(&config).map_err(|error| error.why)
+        };
+        let expected = ("https://id.test".to_owned(), "api://a#b".to_owned());
+        assert_eq!(parse("https://id.test#api://a#b"), Ok(vec![expected]));
+        assert!(parse("web").unwrap_err().contains("expected ISSUER#AUDIENCE"));
+        assert!(parse("https://id.test#").unwrap_err().contains("expected ISSUER#AUDIENCE"));
+        assert!(parse("https://other.test#web").unwrap_err().contains("is not in auth-oidc-issuers"));
+    }
 }

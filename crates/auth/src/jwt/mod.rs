@@ -36,6 +36,9 @@ pub struct VerifierConfig {
     pub kubernetes: Option<KubernetesIssuer>,
     /// The trusted OIDC issuers, exactly as their tokens name them.
     pub oidc_issuers: Vec<String>,
+    /// Pairs of an OIDC issuer and an audience. An issuer's audiences replace `audience`, and a token without `aud` may have one of
+    /// them in `client_id`.
+    pub oidc_audiences: Vec<(String, String)>,
     /// CA certificates that are trusted for the OIDC issuers in addition to the system's.
     pub oidc_ca_file: Option<PathBuf>,
 }
@@ -63,6 +66,7 @@ pub struct Verifier {
     audience: String,
     kubernetes: Option<Arc<Issuer>>,
     oidc: Vec<(String, Arc<Issuer>)>,
+    oidc_audiences: Vec<(String, String)>,
     /// By the token's digest, with the keys that verified it.
     verified: Cache<[u8; 32], (Verified, Arc<KeySet>)>,
 }
@@ -98,6 +102,7 @@ impl Verifier {
             audience: config.audience.clone(),
             kubernetes: config.kubernetes.as_ref().map(Source::kubernetes).transpose()?.map(issuer),
             oidc: oidc.collect::<Result<_, _>>()?,
+            oidc_audiences: config.oidc_audiences.clone(),
             verified: Cache::new(if has_issuers { CACHED_TOKENS } else { 1 }),
         })
     }
@@ -123,7 +128,14 @@ impl Verifier {
         let issuer = oidc.or(self.kubernetes.as_ref()).ok_or_else(|| token.unknown_issuer())?;
         let keys = issuer.keys_for(&token).await?;
         keys.check_signature(&token)?;
-        let expires = token.check_claims(&self.audience, SystemTime::now())?;
+        let expires = token.check_times(SystemTime::now())?;
+        let own = self.oidc_audiences.iter().filter(|(name, _)| oidc.is_some() && name == token.issuer());
+        let own: Vec<&str> = own.map(|(_, audience)| audience.as_str()).collect();
+        if own.is_empty() {
+            token.check_audience(&[self.audience.as_str()])?;
+        } else {
+            token.check_audience_or_client(&own)?;
+        }
         let identity = if oidc.is_some() { token.oidc_subject() } else { token.service_account() }?;
         let verified = Verified { identity, expires };
         self.verified.insert(digest, (verified.clone(), keys));

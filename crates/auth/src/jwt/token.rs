@@ -70,8 +70,8 @@ impl<'a> Token<'a> {
         Rejected(format!("the token is from an unknown issuer, {}", quoted(&self.issuer)))
     }
 
-    /// Validates the times and the audience, and returns when the token expires.
-    pub(super) fn check_claims(&self, audience: &str, now: SystemTime) -> Result<SystemTime, AuthError> {
+    /// Validates the times, and returns when the token expires.
+    pub(super) fn check_times(&self, now: SystemTime) -> Result<SystemTime, AuthError> {
         let expires = self.time("exp")?;
         if expires <= now {
             return Err(Rejected(format!("the token expired at {}", timestamp(expires))));
@@ -82,20 +82,42 @@ impl<'a> Token<'a> {
                 return Err(Rejected(format!("the token is not valid before {}", timestamp(start))));
             }
         }
+        Ok(expires)
+    }
+
+    /// Requires one of `expected` in `aud`.
+    pub(super) fn check_audience(&self, expected: &[&str]) -> Result<(), AuthError> {
         let audiences = match self.claims.get("aud") {
             Some(Value::Array(list)) => list.iter().filter_map(Value::as_str).collect(),
             Some(Value::String(one)) => vec![one.as_str()],
             _ => Vec::new(),
         };
-        if !audiences.contains(&audience) {
+        if !audiences.iter().any(|audience| expected.contains(audience)) {
             let found = if audiences.is_empty() {
                 "no audience".to_owned()
             } else {
                 format!("the wrong audience, {}", quoted(&audiences.join(", ")))
             };
-            return Err(Rejected(format!("the token has {found}: expected {}", quoted(audience))));
+            return Err(Rejected(format!(
+                "the token has {found}: expected {}",
+                quoted(&expected.join(", "))
+            )));
         }
-        Ok(expires)
+        Ok(())
+    }
+
+    /// Requires one of `expected` in `aud`, or in `client_id` if there is no `aud`, as in Amazon Cognito's access tokens.
+    pub(super) fn check_audience_or_client(&self, expected: &[&str]) -> Result<(), AuthError> {
+        let client = self.claims.get("client_id").and_then(Value::as_str);
+        match client.filter(|_| !self.claims.contains_key("aud")) {
+            None => self.check_audience(expected),
+            Some(client) if expected.contains(&client) => Ok(()),
+            Some(client) => Err(Rejected(format!(
+                "the token has no audience and the wrong client_id, {}: expected {}",
+                quoted(client),
+                quoted(&expected.join(", "))
+            ))),
+        }
     }
 
     pub(super) fn oidc_subject(&self) -> Result<Identity, AuthError> {

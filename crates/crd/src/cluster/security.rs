@@ -51,9 +51,26 @@ pub struct Oidc {
         schemars(length(min = 1, max = 8), inner(regex(pattern = "^https://[^,\\s]+$"), length(max = 512)))
     )]
     pub issuers: Vec<String>,
+    /// Audiences that replace `security.audience` for an issuer. An issuer may have several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 64)))]
+    pub audiences: Vec<OidcAudience>,
     /// CA certificates of the issuers' HTTPS servers. Defaults to the public CAs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<CaRef>,
+}
+
+/// An audience of one issuer's tokens.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct OidcAudience {
+    /// One of `issuers`.
+    #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 512)))]
+    pub issuer: String,
+    /// A value of the `aud` claim, or of `client_id` in tokens without `aud`. It must not contain a comma.
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[!-+.-~-]+$"), length(min = 1, max = 249)))]
+    pub audience: String,
 }
 
 /// PEM certificates in a ConfigMap in the Cluster's namespace.

@@ -84,6 +84,23 @@ fn security_comes_stage_by_stage_and_goes_the_same_way() {
 }
 
 #[test]
+fn an_issuer_can_have_its_own_audiences() {
+    let with = |audiences: Value| {
+        let mut world = World::new(1, 3, 1);
+        world
+            .change(&json!({"security": {"oidc": {"issuers": ["https://id.test"], "audiences": audiences}}}));
+        world
+    };
+    let of = |issuer: &str, audience: &str| json!({"issuer": issuer, "audience": audience});
+    assert!(with(json!([])).broker_flags("--auth-oidc-audiences").is_empty());
+    let two = with(json!([of("https://id.test", "web"), of("https://id.test", "batch")]));
+    let flag = "--auth-oidc-audiences=https://id.test#web,https://id.test#batch";
+    assert_eq!(two.broker_flags("--auth-oidc-audiences"), [flag]);
+    let why = with(json!([of("https://other.test", "web")])).stalled().1;
+    assert!(why.starts_with("spec.security.oidc.audiences"), "{why}");
+}
+
+#[test]
 fn invalid_settings_name_their_field() {
     let delegation = json!({"namespace": "shop", "grants": ["eat:topic:x"]});
     for (fields, field) in [

@@ -71,6 +71,32 @@ async fn each_invalid_claim_has_its_own_message() {
 }
 
 #[tokio::test]
+async fn an_issuers_own_audiences_replace_the_clusters_and_may_be_a_client_id() {
+    let key = Key::es256("a");
+    let (own, other) = (Server::http(&[&key]).await, Server::http(&[&key]).await);
+    let oidc_audiences = ["web", "batch"].map(|audience| (own.url.clone(), audience.to_owned())).to_vec();
+    let verifier = eager(&VerifierConfig { oidc_audiences, ..trusting(&[&own.url, &other.url]) });
+    for (server, changes) in [
+        (&own, json!({"aud": "web"})),
+        (&own, json!({"aud": ["x", "batch"]})),
+        (&own, json!({"aud": null, "client_id": "batch"})),
+        (&other, json!({})),
+    ] {
+        verifier.verify(&key.sign(&with(&server.claims(), &changes))).await.unwrap();
+    }
+    for (server, changes, why) in [
+        (&own, json!({}), "wrong audience, \"tidemill\": expected \"web, batch\""),
+        (&own, json!({"aud": "x", "client_id": "web"}), "wrong audience"),
+        (&own, json!({"aud": null, "client_id": "x"}), "wrong client_id, \"x\""),
+        (&own, json!({"aud": null}), "no audience"),
+        (&other, json!({"aud": "web"}), "wrong audience"),
+        (&other, json!({"aud": null, "client_id": AUDIENCE}), "no audience"),
+    ] {
+        assert_rejected(&verifier, &key.sign(&with(&server.claims(), &changes)), why).await;
+    }
+}
+
+#[tokio::test]
 async fn only_a_signature_of_a_published_key_is_accepted() {
     let (key, other, encryption) = (Key::es256("a"), Key::es256("b"), Key::es256("enc"));
     let server = Server::http(&[&key, &other]).await;
