@@ -12,7 +12,9 @@ use std::{
 
 use rustls::{
     ServerConfig,
-    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
+    client::verify_server_name,
+    pki_types::{CertificateDer, ServerName},
+    server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier, danger::ClientCertVerifier},
 };
 use tidemill_types::role::Role;
 use tokio::{
@@ -40,15 +42,35 @@ static PROCESS: OnceLock<Arc<ServerTls>> = OnceLock::new();
 #[derive(Debug)]
 pub struct ServerTls {
     internal: Reloading<ServerConfig>,
-    clients: Reloading<ServerConfig>,
+    /// The role's certificate, for clients.
+    clients: Reloading<ClientFacing>,
+    /// The certificate that clients get instead, unless they ask for a name that only the role's has.
+    public: Option<Reloading<ClientFacing>>,
     domain: String,
     internal_mode: Mode,
     http_mode: Mode,
 }
 
+/// A configuration for clients, with the certificate that it presents.
+struct ClientFacing {
+    config: ServerConfig,
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+impl ClientFacing {
+    fn new(files: &[Contents]) -> Result<Self, TlsError> {
+        Ok(Self { config: build(files, false)?, certificates: files[0].certificates()? })
+    }
+
+    fn is_valid_for(&self, name: &ServerName<'_>) -> bool {
+        let own = self.certificates.first().and_then(|own| ParsedCertificate::try_from(own).ok());
+        own.is_some_and(|own| verify_server_name(&own, name).is_ok())
+    }
+}
+
 impl ServerTls {
-    /// `dir` has the role's `ca.crt`, `tls.crt` and `tls.key`. Clients get `tls.crt` of `public_dir`, or else that of `dir`, and
-    /// may present a certificate that `client_ca` has signed.
+    /// `dir` has the role's `ca.crt`, `tls.crt` and `tls.key`. Clients get `tls.crt` of `public_dir`, unless there is none or they ask
+    /// for a name that only the certificate of `dir` has. They may present a certificate that `client_ca` has signed.
     ///
     /// # Errors
     /// A file cannot be used.
@@ -70,9 +92,25 @@ impl ServerTls {
             }
             build(files, true)
         })?;
-        let clients =
-            Reloading::new(files(public_dir.unwrap_or(dir), client_ca), |files| build(files, false))?;
-        Ok(Self { internal, clients, domain: domain.to_owned(), internal_mode, http_mode: Mode::Optional })
+        let for_clients = |dir: &Path| Reloading::new(files(dir, client_ca), ClientFacing::new);
+        let (clients, public) = (for_clients(dir)?, public_dir.map(for_clients).transpose()?);
+        Ok(Self {
+            internal,
+            clients,
+            public,
+            domain: domain.to_owned(),
+            internal_mode,
+            http_mode: Mode::Optional,
+        })
+    }
+
+    /// What a client gets that asks for the server name `requested`. One that connects to an IP address asks for none.
+    fn for_client(&self, requested: Option<&str>) -> Arc<ClientFacing> {
+        let own = self.clients.current();
+        let Some(public) = self.public.as_ref().map(Reloading::current) else { return own };
+        let name = requested.and_then(|name| ServerName::try_from(name).ok());
+        let is_inside = name.is_some_and(|name| !public.is_valid_for(&name) && own.is_valid_for(&name));
+        if is_inside { own } else { public }
     }
 
     /// Sets what the HTTP port accepts. The default is both TLS and plain text.
@@ -180,8 +218,11 @@ impl Acceptor {
             Protocol::Broker => start.client_hello().server_name().is_some_and(is_role_name),
             _ => false,
         };
-        let mut config =
-            ServerConfig::clone(&if is_internal { &tls.internal } else { &tls.clients }.current());
+        let mut config = if is_internal {
+            ServerConfig::clone(&tls.internal.current())
+        } else {
+            tls.for_client(start.client_hello().server_name()).config.clone()
+        };
         config.alpn_protocols = match self.protocol {
             Protocol::Internal | Protocol::Broker => vec![b"h2".to_vec()],
             Protocol::Http | Protocol::Monitoring => vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()],

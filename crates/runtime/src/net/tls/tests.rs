@@ -39,6 +39,10 @@ async fn serve(ca: &Authority, role: Role, protocol: Protocol, mode: Mode) -> (S
     let dir = TempDir::new().unwrap();
     write(dir.path(), &ca.0.certificate, &issue(ca, role));
     let tls = ServerTls::load(dir.path(), None, Some(&dir.path().join("ca.crt")), DOMAIN, mode).unwrap();
+    (listen(tls, protocol).await, dir)
+}
+
+async fn listen(tls: ServerTls, protocol: Protocol) -> SocketAddr {
     let listener = bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
     let address = listener.local_addr();
     let mut incoming = listener.with_acceptor(Arc::new(tls).acceptor(protocol)).incoming();
@@ -51,7 +55,7 @@ async fn serve(ca: &Authority, role: Role, protocol: Protocol, mode: Mode) -> (S
             }
         }
     });
-    (address, dir)
+    address
 }
 
 async fn ask(dialer: &Dialer, address: SocketAddr) -> Result<String, String> {
@@ -133,6 +137,35 @@ async fn a_brokers_port_tells_its_peers_apart() {
     assert!(ask(&as_role(&ca, &alice, Role::Broker, Mode::Required), address).await.is_err());
     let peer = ask(&as_role(&ca, &broker, Role::Broker, Mode::Required), address).await.unwrap();
     assert_eq!(peer, "Internal([Broker])");
+}
+
+#[tokio::test]
+async fn a_name_that_only_the_roles_certificate_has_gets_that_certificate() {
+    let (inside, outside) = (authority(), authority());
+    let (dir, public_dir) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+    let hosts = ["*.pods.test", "both.test", "127.0.0.1"].map(str::to_owned);
+    write(
+        dir.path(),
+        &inside.0.certificate,
+        &inside.issue_role(&[Role::Broker], DOMAIN, &hosts, later()).unwrap(),
+    );
+    let hosts = ["outside.test", "both.test", "127.0.0.1"].map(str::to_owned);
+    write(public_dir.path(), "", &outside.issue_role(&[], DOMAIN, &hosts, later()).unwrap());
+    let client_ca = dir.path().join("ca.crt");
+    let tls = ServerTls::load(dir.path(), Some(public_dir.path()), Some(&client_ca), DOMAIN, Mode::Required)
+        .unwrap();
+    let address = listen(tls, Protocol::Broker).await;
+    let alice = inside.issue_client("alice", later()).unwrap();
+    for (name, ca) in [
+        ("broker-0.pods.test", &inside),
+        ("outside.test", &outside),
+        ("both.test", &outside),
+        ("127.0.0.1", &outside),
+    ] {
+        let client = ClientTls { server_name: Some(name.to_owned()), ..settings(ca, Some(&alice)) };
+        let peer = ask(&Dialer::with_tls(&client).unwrap(), address).await.unwrap();
+        assert!(peer.starts_with("Client(") && peer.contains("alice"), "{name}: {peer}");
+    }
 }
 
 #[tokio::test]
