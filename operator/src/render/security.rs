@@ -16,6 +16,8 @@ use crate::{
 const FOLDER: &str = "/etc/tidemill";
 /// Annotation of a pod whose HTTP port accepts only TLS. The chart's monitors read it.
 const ANNOTATION_SCHEME: &str = "tidemill.dev/http-scheme";
+/// The longest common name in a certificate, in bytes (RFC 5280).
+const MAX_COMMON_NAME: usize = 64;
 
 /// What is added to a role's pod.
 #[derive(Debug, Default, serde::Serialize)]
@@ -143,9 +145,23 @@ fn cluster_hosts(names: &Names, role: Role) -> Vec<String> {
 }
 
 /// The brokers' names that the spec gives. None of them can name a role.
+///
+/// A wildcard replaces the names that it covers. The certificate then stays the same when brokers are added, and Let's Encrypt refuses
+/// a request with both.
 fn spec_hosts(spec: &ClusterSpec) -> impl Iterator<Item = String> {
-    let given = spec.tls.iter().flat_map(|tls| tls.hosts.iter().cloned());
-    given.chain(listeners::advertised_hosts(spec)).filter(|h| !h.to_ascii_lowercase().ends_with(TRUST_SUFFIX))
+    let given: &[String] = spec.tls.as_ref().map(|tls| tls.hosts.as_slice()).unwrap_or_default();
+    let all = given.iter().cloned().chain(listeners::advertised_hosts(spec));
+    all.filter(move |host| {
+        !host.to_ascii_lowercase().ends_with(TRUST_SUFFIX) && !given.iter().any(|other| covers(other, host))
+    })
+}
+
+/// Whether `wildcard` is one, and stands for the name `host`.
+fn covers(wildcard: &str, host: &str) -> bool {
+    match (wildcard.strip_prefix("*."), host.split_once('.')) {
+        (Some(domain), Some((label, rest))) => label != "*" && rest.eq_ignore_ascii_case(domain),
+        _ => false,
+    }
 }
 
 /// The DNS names and addresses in a role's certificate, besides the role's own name.
@@ -185,8 +201,13 @@ pub fn public_certificate(cluster: &Cluster, names: &Names) -> Option<Value> {
     if tls.hosts.is_empty() {
         hosts.extend(cluster_hosts(names, Role::Broker));
     }
-    let (addresses, dns): (Vec<_>, Vec<_>) = hosts.into_iter().partition(|h| h.parse::<IpAddr>().is_ok());
-    Some(json!({
+    let (addresses, dns): (Vec<String>, Vec<String>) =
+        hosts.into_iter().partition(|h| h.parse::<IpAddr>().is_ok());
+    // Vault and Venafi require a common name by default, and ACME requires that it is one of the DNS names.
+    let service = format!("{}.{}.svc", names.cluster, names.namespace);
+    let mut candidates = tls.hosts.iter().chain([&service]).chain(&dns);
+    let common_name = candidates.find(|&host| host.len() <= MAX_COMMON_NAME && dns.contains(host));
+    let mut certificate = json!({
         "apiVersion": "cert-manager.io/v1",
         "kind": "Certificate",
         "metadata": child(cluster, names, &names.public_secret()),
@@ -200,7 +221,11 @@ pub fn public_certificate(cluster: &Cluster, names: &Names) -> Option<Value> {
                 "group": issuer.group.as_deref().unwrap_or("cert-manager.io"),
             },
         },
-    }))
+    });
+    if let Some(name) = common_name {
+        certificate["spec"]["commonName"] = json!(name);
+    }
+    Some(certificate)
 }
 
 /// The egress rule with which brokers fetch the keys of the API server and of OIDC issuers. A NetworkPolicy cannot name a Service.

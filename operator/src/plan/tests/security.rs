@@ -136,6 +136,43 @@ fn no_broker_is_replaced_while_its_public_certificate_is_missing() {
     }
 }
 
+fn public_certificate(world: &World) -> Value {
+    render::public_certificate(&world.cluster, &world.names).unwrap()["spec"].clone()
+}
+
+#[test]
+fn the_common_name_is_the_first_dns_name_that_fits() {
+    let long = format!("{}.example.com", "a".repeat(53));
+    for (hosts, expected) in [
+        (json!([]), json!("c.ns.svc")),
+        (json!(["10.0.0.1", long, "mq.example.com", "b.example.com"]), json!("mq.example.com")),
+        (json!([long]), Value::Null),
+    ] {
+        let mut world = World::new(1, 3, 1);
+        world.change(&json!({"tls": {"issuerRef": {"name": "vault"}, "hosts": hosts}}));
+        assert_eq!(public_certificate(&world)["commonName"], expected);
+    }
+}
+
+#[test]
+fn a_wildcard_keeps_the_certificates_the_same_for_any_number_of_brokers() {
+    let external = json!({"type": "LoadBalancer", "advertisedHost": "kafka-{id}.mq.example.com"});
+    let hosts = ["all.mq.example.com", "*.mq.example.com", "mq.example.com", "a.b.mq.example.com"];
+    let mut world = World::new(1, 3, 1);
+    world.change(&json!({
+        "listeners": [{"name": "kafka", "port": 9092, "protocol": "Kafka", "external": external}],
+        "tls": {"issuerRef": {"name": "acme"}, "hosts": hosts},
+    }));
+    let both = |w: &World| {
+        (public_certificate(w), render::certificate_hosts(&w.cluster.spec, &w.names, Role::Broker))
+    };
+    let before = both(&world);
+    assert_eq!(before.0["dnsNames"], json!(["*.mq.example.com", "a.b.mq.example.com", "mq.example.com"]));
+    assert_eq!(before.0["commonName"], "*.mq.example.com");
+    world.cluster.spec.brokers.replicas = 5;
+    assert_eq!(both(&world), before);
+}
+
 fn issued() -> CertificatesView {
     let public = PublicCertificate::Available;
     CertificatesView {
