@@ -68,6 +68,9 @@ pub fn children(cluster: &Cluster, names: &Names, wishes: &Wishes) -> Result<Vec
     }
     out.push(service::client(spec, names));
     out.extend(listeners::external_services(spec, names));
+    if wishes.protection.internal != Stage::Off {
+        out.iter_mut().filter(|child| child["kind"] == "Service").for_each(service::mark_opaque);
+    }
     out.push(client_config(spec, names, wishes.protection));
     out.push(set::meta(spec, names, wishes)?);
     for (pool, replicas) in &wishes.pools {

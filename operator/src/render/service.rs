@@ -37,3 +37,11 @@ pub(super) fn client(spec: &ClusterSpec, names: &Names) -> Value {
         "spec": {"type": "ClusterIP", "selector": names.selector(Role::Broker, None), "ports": ports},
     })
 }
+
+/// Tells a service mesh to pass the bytes of every port through. Istio expects plain text on a port that is named `grpc` or `http`,
+/// unless `appProtocol` says otherwise. The value is not `tls`, because a port may serve plain text too.
+pub(super) fn mark_opaque(service: &mut Value) {
+    for port in service["spec"]["ports"].as_array_mut().into_iter().flatten() {
+        port["appProtocol"] = json!("tcp");
+    }
+}

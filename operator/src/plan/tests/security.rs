@@ -84,6 +84,29 @@ fn security_comes_stage_by_stage_and_goes_the_same_way() {
 }
 
 #[test]
+fn a_mesh_passes_ports_through_from_the_first_stage_of_tls() {
+    let mut world = World::settled(1, 3, 1);
+    world.change(
+        &json!({"listeners": [{"name": "grpc", "port": 7450, "external": {"type": "LoadBalancer"}}]}),
+    );
+    let ports = |world: &World| -> Vec<Value> {
+        let services = ["c-meta", "c-bookie", "c-broker", "c", "c-grpc"];
+        let of = |name| world.child("Service", name)["spec"]["ports"].as_array().unwrap().clone();
+        services.into_iter().flat_map(of).collect()
+    };
+    let mut expected = ports(&world);
+    assert_eq!(expected.len(), 8);
+    assert!(expected.iter().all(|port| port.get("appProtocol").is_none()));
+
+    world.change(&json!({"tls": {"internal": true}}));
+    assert_eq!(stages(&world), (Optional, Off));
+    for port in &mut expected {
+        port["appProtocol"] = json!("tcp");
+    }
+    assert_eq!(ports(&world), expected);
+}
+
+#[test]
 fn an_issuer_can_have_its_own_audiences() {
     let with = |audiences: Value| {
         let mut world = World::new(1, 3, 1);
