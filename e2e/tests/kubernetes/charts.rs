@@ -72,3 +72,21 @@ fn helm_finds_nothing_wrong_with_the_charts() -> Result<()> {
     }
     seen("helm lint --strict: nothing; four wrong values are refused by the schema")
 }
+
+#[test]
+fn the_chart_label_is_valid_for_any_version() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let destination = folder.path().display().to_string();
+    let long = "a".repeat(38);
+    for (version, label) in [
+        ("1.2.3+4fda46fd8c4e".to_owned(), "1.2.3_4fda46fd8c4e".to_owned()),
+        (format!("1.2.3-{long}+4fda46fd8c4e"), format!("1.2.3-{long}")),
+    ] {
+        let source = chart("tidemill-operator");
+        Operator::helm(&["package", &source, "--version", &version, "--destination", &destination])?.ok()?;
+        let package = format!("{destination}/tidemill-operator-{version}.tgz");
+        let text = Operator::helm(&["template", "x", &package, VERSION])?.ok()?.stdout;
+        ensure!(text.contains(&format!("helm.sh/chart: tidemill-operator-{label}\n")), "{version}: {text}");
+    }
+    seen("the chart's label is valid with a revision in the version")
+}
