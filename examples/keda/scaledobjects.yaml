@@ -1,4 +1,5 @@
-# KEDA scales two Deployments with the metrics that Prometheus scrapes from the Cluster "demo". Change serverAddress to your Prometheus.
+# KEDA scales two Deployments with the metrics that Prometheus scrapes from the Cluster "demo" in the namespace "default".
+# Change serverAddress to your Prometheus.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -13,8 +14,10 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: http://prometheus-operated.monitoring:9090
-        query: sum(tidemill_broker_queue_messages{tidemill_dev_cluster="demo", queue="jobs", state=~"available|unread|in_flight"})
+        query: sum(tidemill_broker_queue_messages{namespace="default", tidemill_dev_cluster="demo", queue="jobs", state=~"available|unread|in_flight"})
         threshold: "20"
+        # By default KEDA reads a missing series as zero, and would stop all workers when scrapes fail.
+        ignoreNullValues: "false"
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -31,5 +34,6 @@ spec:
     - type: prometheus
       metadata:
         serverAddress: http://prometheus-operated.monitoring:9090
-        query: sum(tidemill_broker_group_lag{tidemill_dev_cluster="demo", group="billing"})
+        query: sum(tidemill_broker_group_lag{namespace="default", tidemill_dev_cluster="demo", group="billing"})
         threshold: "10000"
+        ignoreNullValues: "false"
