@@ -98,6 +98,8 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
         "offload": s.offload.as_ref().map(|o| json!({
             "url": o.url, "healthy": o.healthy, "reason": o.reason, "error": o.error, "catalogMs": o.catalog_ms,
             "restoredFrom": o.restored_from, "offsetsMoved": o.offsets_moved,
+            "recoveryPointMs": o.recovery_point_ms, "recoveryPointStalled": o.recovery_point_stalled,
+            "recoveryPointHeldBackBy": o.recovery_point_held_back_by, "excludedTopics": o.excluded_topics,
         })),
         "quorum": s.quorum.iter().map(|q| json!({
             "address": q.address, "role": q.role, "term": q.term, "applied": q.applied, "reachable": q.reachable, "voter": q.voter,
@@ -116,6 +118,7 @@ fn offload_text(o: &v1::OffloadStatus) -> String {
             "none".to_owned()
         };
         text += &format!("bucket:                    {} (newest catalog: {catalog})\n", o.url);
+        text += &recovery_text(o);
     }
     if !o.restored_from.is_empty() {
         text += &format!(
@@ -125,6 +128,25 @@ fn offload_text(o: &v1::OffloadStatus) -> String {
     }
     if !o.error.is_empty() {
         text += &format!("  the object store is not usable: {}\n", escape(&o.error));
+    }
+    text
+}
+
+fn recovery_text(o: &v1::OffloadStatus) -> String {
+    let point = match o.recovery_point_ms {
+        0 => "none".to_owned(),
+        ms => tidemill_cli_common::progress::time(ms),
+    };
+    let mut text = format!("recovery point:            {point}\n");
+    if !o.recovery_point_held_back_by.is_empty() {
+        let state = if o.recovery_point_stalled { "it is not advancing" } else { "the next one is waiting" };
+        text += &format!("  {state}: {}\n", escape(&o.recovery_point_held_back_by));
+    }
+    if !o.excluded_topics.is_empty() {
+        text += &format!(
+            "  it leaves out the topics with offload.enabled=false: {}\n",
+            o.excluded_topics.join(", ")
+        );
     }
     text
 }

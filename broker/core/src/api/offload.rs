@@ -19,6 +19,21 @@ pub struct OffloadStatus {
     pub restored_from: Option<String>,
     /// Committed offsets that the restore moved back to the end of their partition.
     pub offsets_moved: u64,
+    /// How much a restore from the bucket would bring back.
+    pub recovery: RecoveryStatus,
+}
+
+/// The cluster's recovery point, and what holds it back.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecoveryStatus {
+    /// The quorum time that a restore returns to, in milliseconds since the Unix epoch. `None` if the bucket has no recovery point.
+    pub point_ms: Option<i64>,
+    /// The next recovery point has been due for too long.
+    pub stalled: bool,
+    /// What the next recovery point waits for. Empty if none is due.
+    pub held_back_by: String,
+    /// The first 100 topics with `offload.enabled=false`. They never hold the recovery point back, and a restore lacks their records.
+    pub excluded_topics: Vec<String>,
 }
 
 /// Where a partition's records are stored.

@@ -6,6 +6,7 @@ pub(crate) mod cleaner;
 mod guard;
 pub(crate) mod monitor;
 pub(crate) mod open;
+mod progress;
 pub(crate) mod restore;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ struct Health {
     checked: bool,
     problem: Option<Problem>,
     catalog: Option<CatalogKey>,
+    recovery: progress::Progress,
 }
 
 #[derive(Clone, PartialEq, Eq)]

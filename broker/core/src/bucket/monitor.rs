@@ -147,6 +147,7 @@ impl Offload {
             catalog_ms: health.catalog.map(|key| key.created_ms),
             restored_from: bucket.record.sources.last().map(|source| source.location.clone()),
             offsets_moved: bucket.record.offsets_moved,
+            recovery: self.recovery_status(bucket),
         }))
     }
 
@@ -162,6 +163,7 @@ impl Offload {
             catalog_ms: None,
             restored_from: None,
             offsets_moved: 0,
+            recovery: crate::api::RecoveryStatus::default(),
         })
     }
 }

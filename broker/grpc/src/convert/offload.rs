@@ -19,6 +19,10 @@ pub(crate) fn status(s: OffloadStatus) -> v1::OffloadStatus {
         catalog_ms: s.catalog_ms.unwrap_or(0),
         restored_from: s.restored_from.unwrap_or_default(),
         offsets_moved: s.offsets_moved,
+        recovery_point_ms: s.recovery.point_ms.unwrap_or(0),
+        recovery_point_stalled: s.recovery.stalled,
+        recovery_point_held_back_by: s.recovery.held_back_by,
+        excluded_topics: s.recovery.excluded_topics,
     }
 }
 

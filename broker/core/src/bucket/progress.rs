@@ -1,0 +1,83 @@
+//! The recovery point as this broker knows it, and what holds the next one back.
+
+use std::time::Duration;
+
+use tidemill_partition_log::tier;
+use tokio::time::Instant;
+
+use super::{Bucket, Offload};
+use crate::api::RecoveryStatus;
+
+/// A recovery point may take this many catalog intervals, 15 minutes by default, before it counts as stalled.
+const STALL_INTERVALS: u32 = 15;
+/// Sealing and uploading take a few seconds however short the interval is.
+const MIN_STALL: Duration = Duration::from_secs(20);
+const MAX_EXCLUDED: usize = 100;
+
+#[derive(Clone, Default)]
+pub(super) struct Progress {
+    /// The time of the newest recovery point in the bucket.
+    pub(super) point_ms: Option<i64>,
+    /// Since when the next one is due, and what it waits for.
+    pub(super) waiting: Option<(Instant, String)>,
+    /// The feature level is too low for recovery points.
+    pub(super) needs_level: bool,
+}
+
+impl Progress {
+    /// Notes a new reason without restarting the time.
+    pub(super) fn wait_for(&mut self, why: String) {
+        let since = self.waiting.as_ref().map_or_else(Instant::now, |(since, _)| *since);
+        self.waiting = Some((since, why));
+    }
+
+    pub(super) fn is_stalled(&self, interval: Duration) -> bool {
+        let limit = interval.saturating_mul(STALL_INTERVALS).max(MIN_STALL);
+        self.waiting.as_ref().is_some_and(|(since, _)| since.elapsed() >= limit)
+    }
+
+    fn held_back_by(&self) -> String {
+        match &self.waiting {
+            Some((_, why)) => why.clone(),
+            None if self.needs_level => "recovery points need feature level 12".to_owned(),
+            None => String::new(),
+        }
+    }
+}
+
+impl Offload {
+    pub(super) fn catalog_interval(&self) -> Duration {
+        Duration::from_millis(self.node.config().offload_catalog_ms)
+    }
+
+    pub(super) fn recovery_status(&self, bucket: &Bucket) -> RecoveryStatus {
+        let progress = bucket.health.lock().recovery.clone();
+        let table = self.metadata.mirror().table();
+        let excluded = table.topics().filter(|t| !t.name.is_internal() && !tier::is_enabled(&t.config));
+        RecoveryStatus {
+            point_ms: progress.point_ms,
+            stalled: progress.is_stalled(self.catalog_interval()),
+            held_back_by: progress.held_back_by(),
+            excluded_topics: excluded.take(MAX_EXCLUDED).map(|t| t.name.to_string()).collect(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_recovery_point_stalls_15_intervals_after_it_became_due_whatever_it_waits_for() {
+        let (mut progress, minute) = (Progress::default(), Duration::from_secs(60));
+        tokio::time::advance(100 * minute).await;
+        assert!(!progress.is_stalled(minute));
+        progress.wait_for("orders/0".to_owned());
+        tokio::time::advance(14 * minute).await;
+        progress.wait_for("orders/1".to_owned());
+        assert!(!progress.is_stalled(minute));
+        tokio::time::advance(minute).await;
+        assert!(progress.is_stalled(minute));
+        assert_eq!(progress.held_back_by(), "orders/1");
+    }
+}
