@@ -225,6 +225,34 @@ impl Admin {
         })
     }
 
+    /// The reasons why requests keep failing or the bucket falls behind. [`Self::cluster_status`] shows lost redundancy.
+    ///
+    /// # Errors
+    /// `UNSUPPORTED` from a broker of an older version, or no response within the deadline.
+    pub fn health_problems(&self) -> BoxFuture<'_, Result<Vec<v1::HealthProblem>, ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("check the cluster's health", |call| {
+                let request = self.epoch.request(&call, v1::DescribeHealthRequest {});
+                async move { call.admin().describe_health(request).await }
+            });
+            response.await.map(|r| r.problems)
+        })
+    }
+
+    /// Makes the cluster forget its bucket, so that it is healthy without one.
+    ///
+    /// # Errors
+    /// `WRONG_STATE` while the brokers have a bucket, or records are stored in it.
+    pub fn forget_bucket(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let response = self.client.call_any("forget the bucket", |call| {
+                let request = self.epoch.request(&call, v1::ForgetBucketRequest {});
+                async move { call.admin().forget_bucket(request).await }
+            });
+            response.await.map(drop)
+        })
+    }
+
     /// One page of ledgers in order of id; `after` of the next page is the last id of this one.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ use crate::{
     error::RequestError,
     fetch::Reads,
     groups::Groups,
+    health::Diagnostics,
     listeners::Directory,
     memory::Memory,
     messages::Messages,
@@ -49,6 +50,7 @@ struct Parts {
     control: Arc<Control>,
     queues: Arc<Queues>,
     offload: Arc<Offload>,
+    diagnostics: Arc<Diagnostics>,
 }
 
 impl Broker {
@@ -65,7 +67,7 @@ impl Broker {
         let node = Arc::new(node);
         let memory = Arc::new(Memory::new(node.clone()));
         let metadata = Arc::new(Metadata::new(node.clone(), client));
-        let users = Arc::new(Users::new(node.clone(), metadata.clone(), access));
+        let users = Arc::new(Users::new(node.clone(), metadata.clone(), access.clone()));
         let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
         let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
@@ -133,6 +135,18 @@ impl Broker {
             groups.clone(),
             bucket,
         ));
+        let diagnostics = Arc::new(Diagnostics::new(
+            node.clone(),
+            access,
+            metadata.clone(),
+            listeners.clone(),
+            ownership.clone(),
+            router.clone(),
+            groups.clone(),
+            transactions.clone(),
+            queues.clone(),
+            offload.clone(),
+        ));
         Self(Opaque::new(Parts {
             node,
             memory,
@@ -149,6 +163,7 @@ impl Broker {
             control,
             queues,
             offload,
+            diagnostics,
         }))
     }
 
@@ -238,6 +253,12 @@ impl Broker {
     #[must_use]
     pub fn offload(&self) -> &Arc<Offload> {
         &self.0.offload
+    }
+
+    /// Finds out why requests keep failing.
+    #[must_use]
+    pub fn diagnostics(&self) -> &Arc<Diagnostics> {
+        &self.0.diagnostics
     }
 }
 

@@ -5,7 +5,7 @@
 //! listener        accepts connections, authenticates and meters requests
 //!    │  RequestContext and the types in `api`
 //! Broker          assembles the parts and hands them out
-//!    ├── Queues, Messages, Admin, Control, Offload, Users
+//!    ├── Queues, Messages, Admin, Control, Offload, Diagnostics, Users
 //!    ├── Writes, Transactions, Groups, Reads
 //!    ├── Ownership ──> PartitionLog ──> bookies
 //!    ├── Router ──> Peers ──> other brokers
@@ -35,6 +35,7 @@ mod error;
 mod fetch;
 mod fronts;
 mod groups;
+mod health;
 mod identity;
 mod lifecycle;
 pub mod limits;
@@ -65,7 +66,7 @@ pub use access::{
     Access, Credentials, ListenerName, Method, Patience, Pause, Principal, Profile, RequestContext,
     ScramExchange, Work,
 };
-pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead};
+pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
 pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
 pub use bucket::Offload;
@@ -78,6 +79,7 @@ pub use fronts::{Front, FrontContext, Fronts};
 pub use groups::Groups;
 pub use groups::classic::GroupStatus;
 pub use groups::members::heartbeat_interval_ms;
+pub use health::Diagnostics;
 pub use identity::member_id;
 pub use lifecycle::{Frontend, Lifecycle};
 pub use listeners::{Directory, ListenerAddress};

@@ -157,6 +157,7 @@ impl Lifecycle {
         self.tasks.spawn_until_stop("bucket cleaner", bucket::cleaner::run(broker.offload().clone()));
         self.tasks
             .spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.offload().clone()));
+        self.tasks.spawn_until_stop("diagnostics", crate::health::run(broker.diagnostics().clone()));
         self.tasks.health().has(&self.key("quorum"));
         let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);
         while !drain.is_cancelled() {

@@ -50,6 +50,7 @@ pub struct Directory {
     metadata: Arc<Metadata>,
     /// Cancelled once this broker has published its addresses, which also proves the feature level.
     advertised: CancellationToken,
+    advertising_error: parking_lot::Mutex<Option<String>>,
     cache: Mutex<Cache>,
 }
 
@@ -83,8 +84,10 @@ pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<Str
                 (published, last_error) = (Some(session), None);
                 directory.cache.lock().await.read_at = None;
                 directory.advertised.cancel();
+                *directory.advertising_error.lock() = None;
             }
             Err(error) => {
+                *directory.advertising_error.lock() = Some(error.to_string());
                 if last_error.replace(error.code()) != Some(error.code()) {
                     tracing::warn!(%error, "Kafka clients cannot find this broker yet; retrying");
                 }
@@ -96,7 +99,18 @@ pub(crate) async fn advertise(directory: Arc<Directory>, addresses: BTreeMap<Str
 
 impl Directory {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>) -> Self {
-        Self { advertised: CancellationToken::new(), cache: Mutex::default(), node, metadata }
+        Self {
+            advertised: CancellationToken::new(),
+            advertising_error: parking_lot::Mutex::default(),
+            cache: Mutex::default(),
+            node,
+            metadata,
+        }
+    }
+
+    /// Why the last attempt to publish this broker's addresses failed, if it did.
+    pub(crate) fn advertising_error(&self) -> Option<String> {
+        self.advertising_error.lock().clone()
     }
 
     /// Waits until this broker has published the addresses of its listeners.

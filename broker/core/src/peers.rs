@@ -55,6 +55,13 @@ pub trait Peers: Send + Sync + 'static {
         request: ResetRequest,
     ) -> Forwarded<'a, ResetResult>;
 
+    /// [`Diagnostics::problems`](crate::Diagnostics::problems) of another broker. One of an older version has none.
+    fn problems<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+    ) -> Forwarded<'a, Vec<crate::api::Problem>>;
+
     /// What another broker knows about a partition that it owns.
     fn owner_status<'a>(
         &'a self,

@@ -14,7 +14,7 @@ use tidemill_broker_core::{
     Forwarded, Peers, RequestContext, RequestError,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
-        OwnerStatus, PartitionRef, ResetRequest, ResetResult, SubscribeRequest, Truncated,
+        OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest, Truncated,
     },
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
@@ -33,7 +33,7 @@ use tonic::{
 
 use crate::{
     context::{FORWARDED, PRINCIPAL},
-    convert::{error, fetch, forward, group, offload, topic},
+    convert::{error, fetch, forward, group, health, offload, topic},
 };
 
 /// The cache of connections is cleared when it grows beyond this many addresses.
@@ -195,6 +195,19 @@ impl Peers for GrpcPeers {
                 groups.reset_offsets(r).await.map_err(|status| in_doubt(address, status))
             };
             self.call(ctx, address, request, send).await.map(forward::reset_result)
+        })
+    }
+
+    fn problems<'a>(&'a self, ctx: &'a RequestContext, address: &'a str) -> Forwarded<'a, Vec<Problem>> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                AdminClient::new(c).describe_health(r).await.or_else(|status| match status.code() {
+                    tonic::Code::Unimplemented => Ok(Response::new(v1::DescribeHealthResponse::default())),
+                    _ => Err(status),
+                })
+            };
+            let response = self.call(ctx, address, v1::DescribeHealthRequest {}, send).await?;
+            Ok(response.problems.into_iter().map(health::problem).collect())
         })
     }
 

@@ -49,6 +49,7 @@ const ORDER: &[&str] = &[
     "control",
     "queues",
     "bucket",
+    "health",
     // What assembles the parts and serves them.
     "broker",
     "lifecycle",

@@ -96,6 +96,11 @@ impl Access {
         tokio::join!(self.accounts.follow(quorum), self.verifier.keep_fresh());
     }
 
+    /// The error of each issuer whose tokens cannot be verified.
+    pub(crate) fn issuers_without_keys(&self) -> Vec<String> {
+        self.verifier.issuers_without_keys()
+    }
+
     /// Who has to authenticate.
     #[must_use]
     pub fn mode(&self) -> AuthMode {

@@ -5,6 +5,7 @@ mod control;
 mod fetch;
 mod group_overview;
 mod groups;
+mod health;
 mod messages;
 mod offload;
 mod produce;
@@ -17,6 +18,6 @@ mod users;
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
-    admin::*, control::*, fetch::*, group_overview::*, groups::*, messages::*, offload::*, produce::*,
-    queue::*, redrive::*, share::*, transactions::*, users::*,
+    admin::*, control::*, fetch::*, group_overview::*, groups::*, health::*, messages::*, offload::*,
+    produce::*, queue::*, redrive::*, share::*, transactions::*, users::*,
 };

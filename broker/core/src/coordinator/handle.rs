@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::RwLock;
 use tidemill_group::Now;
-use tidemill_partition_log::PartitionLog;
+use tidemill_partition_log::{LogState, PartitionLog};
 use tidemill_runtime::Opaque;
 use tidemill_types::{Epoch, ErrorCode, PartitionId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -13,7 +13,7 @@ use super::{
     inbox::{Operation, Reply, Waiter},
     machine::{Effects, StateMachine},
 };
-use crate::{deadline::Deadline, error::RequestError};
+use crate::{deadline::Deadline, error::RequestError, metadata::Metadata, ownership::Ownership};
 
 /// The state of a coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -191,6 +191,29 @@ impl<M: StateMachine> Coordinators<M> {
     /// Each coordinator with the index of its partition.
     pub(crate) fn all(&self) -> Vec<(u32, Handle<M>)> {
         self.handles.read().iter().map(|(id, h)| (id.index, h.clone())).collect()
+    }
+
+    /// The partitions of the topic `name` whose logs this broker serves, but not their coordinators, each with the reason.
+    pub(crate) fn stopped(
+        &self,
+        metadata: &Metadata,
+        ownership: &Ownership,
+        name: &str,
+    ) -> Vec<(PartitionId, String)> {
+        let Ok(topic) = metadata.topic(name) else { return Vec::new() };
+        let is_served =
+            |id: &PartitionId| ownership.owned().log(*id).is_some_and(|log| log.state() == LogState::Serving);
+        let why = |id: &PartitionId| {
+            // The handle of a task that has panicked stays.
+            let handle = self.handles.read().get(id).filter(|h| !h.operations.is_closed()).cloned();
+            match handle.map(|handle| handle.stage.borrow().clone()) {
+                Some(Stage::Serving) => None,
+                Some(Stage::Loading) => Some("the coordinator is still loading".to_owned()),
+                Some(Stage::Broken(why)) => Some(why),
+                None => Some("the coordinator has stopped; the broker's log has the reason".to_owned()),
+            }
+        };
+        topic.partitions().filter(is_served).filter_map(|id| Some((id, why(&id)?))).collect()
     }
 
     pub(super) fn insert(&self, handle: Handle<M>) {

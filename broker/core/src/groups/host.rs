@@ -13,6 +13,13 @@ use super::{
 };
 use crate::{coordinator, metadata::Topic};
 
+impl Groups {
+    /// This broker's coordinators that do not serve, each with the reason.
+    pub(crate) fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
+        self.coordinators.stopped(&self.metadata, &self.ownership, OFFSETS_TOPIC)
+    }
+}
+
 /// Runs until the broker stops.
 pub(crate) async fn run(groups: Arc<Groups>) {
     let mut events = groups.metadata.mirror().events();

@@ -86,6 +86,7 @@ impl Peers for NoPeers {
         'a;
         list_offsets(Vec<OffsetQuery>) -> Vec<Result<FoundOffset, RequestError>>;
         list_groups() -> GroupList;
+        problems() -> Vec<crate::api::Problem>;
         group_overview(&'a GroupName) -> GroupOverview;
         reset_offsets(ResetRequest) -> ResetResult;
         owner_status(&'a str, u32) -> OwnerStatus;

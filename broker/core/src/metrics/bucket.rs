@@ -21,6 +21,7 @@ pub(crate) struct BucketMetrics(Arc<Inner>);
 struct Inner {
     observed: OnceLock<(Arc<StoreStats>, BlockCache)>,
     healthy: AtomicBool,
+    uploads_fail: AtomicBool,
     catalog_ms: AtomicI64,
 }
 
@@ -31,6 +32,10 @@ impl BucketMetrics {
 
     pub(crate) fn observe(&self, store: &Store, cache: &BlockCache) {
         self.0.observed.get_or_init(|| (store.stats().clone(), cache.clone()));
+    }
+
+    pub(crate) fn note_uploads(&self, fail: bool) {
+        self.0.uploads_fail.store(fail, Relaxed);
     }
 
     pub(crate) fn note(&self, healthy: bool, catalog_ms: i64) {
@@ -75,8 +80,8 @@ impl Collector for BucketMetrics {
         for (name, help, value) in [
             (
                 "store_up",
-                "Whether the last check of the object store succeeded",
-                self.0.healthy.load(Relaxed).into(),
+                "Whether the last check of the object store succeeded and uploads do not keep failing",
+                (self.0.healthy.load(Relaxed) && !self.0.uploads_fail.load(Relaxed)).into(),
             ),
             ("store_cache_bytes", "Memory held by blocks from the object store", cached),
             ("store_catalog_timestamp_seconds", "Time of the newest catalog in the bucket", catalog_seconds),

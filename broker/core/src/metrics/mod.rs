@@ -55,6 +55,7 @@ pub(crate) struct BrokerMetrics {
     /// Groups and members by partition of the offsets topic.
     group_counts: Arc<Mutex<HashMap<u32, (usize, usize)>>>,
     pub(crate) degraded_ledgers: Gauge,
+    pub(crate) problems: Gauge,
     pub(crate) tail_cache_bytes: Gauge<u64, AtomicU64>,
     pub(crate) tail_cache_hits: Counter,
     pub(crate) tail_cache_misses: Counter,
@@ -101,6 +102,7 @@ impl BrokerMetrics {
             group_commits: Counter::default(),
             group_counts: Arc::default(),
             degraded_ledgers: Gauge::default(),
+            problems: Gauge::default(),
             tail_cache_bytes: Gauge::default(),
             tail_cache_hits: Counter::default(),
             tail_cache_misses: Counter::default(),
@@ -193,6 +195,7 @@ impl BrokerMetrics {
             "Open ledgers with fewer replicas than configured",
             self.degraded_ledgers.clone(),
         );
+        r.register("problems", "Lasting failures on this broker", self.problems.clone());
         r.register("groups", "Consumer groups that this broker coordinates", self.groups.clone());
         r.register(
             "group_members",

@@ -26,6 +26,13 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Each queue in the metrics counts as this many series against `group-lag-series`.
 const SERIES: u64 = 9;
 
+impl Queues {
+    /// This broker's coordinators that do not serve, each with the reason.
+    pub(crate) fn stopped_coordinators(&self) -> Vec<(PartitionId, String)> {
+        self.coordinators.stopped(&self.metadata, &self.ownership, state_topic::NAME)
+    }
+}
+
 /// Runs until the broker stops.
 pub(crate) async fn run(queues: Arc<Queues>) {
     let empty = |_: &Topic, _| QueueMachine::new(queues.clone());

@@ -72,6 +72,13 @@ impl Transactions {
     }
 }
 
+impl Transactions {
+    /// This broker's coordinators that do not serve, each with the reason.
+    pub(crate) fn stopped_coordinators(&self) -> Vec<(tidemill_types::PartitionId, String)> {
+        self.coordinators.stopped(&self.metadata, &self.ownership, TRANSACTIONS_TOPIC)
+    }
+}
+
 /// Runs until the broker stops.
 pub(crate) async fn run(transactions: Arc<Transactions>) {
     let empty = |_: &Topic, id| TransactionMachine::new(transactions.clone(), id);

@@ -6,7 +6,7 @@ use tidemill_types::{BookieState, LedgerId, Offset};
 use tonic::Request;
 
 use super::dispatch::{Reply, call_admin};
-use crate::convert::{ledger, member, offload, optional, topic};
+use crate::convert::{health, ledger, member, offload, optional, topic};
 
 /// The service.
 pub(crate) struct AdminService(pub(crate) BrokerSlot);
@@ -49,6 +49,28 @@ impl Admin for AdminService {
                 offload: broker.offload().offload_status(&ctx)?.map(offload::status),
                 ..status
             })
+        })
+        .await
+    }
+
+    async fn describe_health(
+        &self,
+        request: Request<v1::DescribeHealthRequest>,
+    ) -> Reply<v1::DescribeHealthResponse> {
+        call_admin(&self.0, request, |broker, ctx, _| async move {
+            let problems = broker.diagnostics().problems(&ctx).await?;
+            Ok(v1::DescribeHealthResponse { problems: problems.into_iter().map(health::to_proto).collect() })
+        })
+        .await
+    }
+
+    async fn forget_bucket(
+        &self,
+        request: Request<v1::ForgetBucketRequest>,
+    ) -> Reply<v1::ForgetBucketResponse> {
+        call_admin(&self.0, request, |broker, ctx, _| async move {
+            broker.diagnostics().forget_bucket(&ctx).await?;
+            Ok(v1::ForgetBucketResponse {})
         })
         .await
     }

@@ -7,6 +7,7 @@ mod control;
 mod failover;
 mod groups;
 mod harness;
+mod health;
 mod hostile;
 mod huge;
 mod life;

@@ -18,6 +18,8 @@ pub(super) struct Issuer {
     cooldown: Duration,
     /// The result of the last successful fetch. Reading it never waits for a fetch.
     keys: RwLock<Option<Arc<KeySet>>>,
+    /// Why the latest failed fetch failed.
+    error: RwLock<Option<String>>,
     /// Locked for the whole of a fetch.
     last_fetch: Arc<Mutex<Option<Fetch>>>,
 }
@@ -30,7 +32,13 @@ struct Fetch {
 
 impl Issuer {
     pub(super) fn new(source: Source, cooldown: Duration) -> Self {
-        Self { source, cooldown, keys: RwLock::new(None), last_fetch: Arc::default() }
+        Self {
+            source,
+            cooldown,
+            keys: RwLock::new(None),
+            error: RwLock::new(None),
+            last_fetch: Arc::default(),
+        }
     }
 
     /// The keys to check `token` with. They are fetched first if the token's key or its issuer's name is not known.
@@ -48,6 +56,12 @@ impl Issuer {
             ))
         })?;
         if keys.has_issuer_of(token) { Ok(keys) } else { Err(token.unknown_issuer()) }
+    }
+
+    /// Why none of its tokens can be verified, if no fetch has ever succeeded and one has failed.
+    pub(super) fn without_keys(&self) -> Option<String> {
+        let error = self.error.read().clone().filter(|_| self.cached().is_none())?;
+        Some(format!("cannot fetch the keys of {}: {error}", self.source.url()))
     }
 
     pub(super) async fn keep_fresh(self: &Arc<Self>) {
@@ -99,6 +113,7 @@ impl Issuer {
             }
             Err(error) => {
                 tracing::warn!(url = self.source.url(), %error, "cannot fetch the keys of a token issuer");
+                *self.error.write() = Some(error);
                 false
             }
         }

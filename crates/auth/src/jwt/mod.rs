@@ -149,6 +149,13 @@ impl Verifier {
         futures::future::join_all(loops).await;
         std::future::pending::<()>().await;
     }
+
+    /// The error of each issuer whose keys could never be fetched. It is for administrators, because it names addresses.
+    #[must_use]
+    pub fn issuers_without_keys(&self) -> Vec<String> {
+        let issuers = self.kubernetes.iter().chain(self.oidc.iter().map(|(_, issuer)| issuer));
+        issuers.filter_map(|issuer| issuer.without_keys()).collect()
+    }
 }
 
 /// Text from outside as it may appear in a message: shortened, escaped and in quotes.

@@ -63,9 +63,13 @@ async fn service_account_keys_come_only_from_the_api_server() {
     fs::write(dir.path().join("token"), "first\n").unwrap();
     fs::write(dir.path().join("ca.crt"), authority().0.certificate).unwrap();
     assert_unavailable(&verifier, &key.sign(&claims)).await;
+    assert!(
+        matches!(&verifier.issuers_without_keys()[..], [why] if why.starts_with("cannot fetch the keys of https://"))
+    );
     fs::write(dir.path().join("ca.crt"), &ca.0.certificate).unwrap();
     let cart = Identity::ServiceAccount { namespace: "shop".to_owned(), name: "cart".to_owned() };
     assert_eq!(verifier.verify(&key.sign(&claims)).await.unwrap().identity, cart);
+    assert!(verifier.issuers_without_keys().is_empty());
 
     for (changes, why) in [
         (json!({"iss": api.url}), "unknown issuer"),

@@ -194,6 +194,8 @@ fn administration() -> Vec<Rule> {
         rule("v1.Admin/DescribePartition", &["describe:topic:orders"], Succeeds, &v1::DescribePartitionRequest { topic: "orders".into(), partition: 0 }),
         rule("v1.Admin/DescribeTiers", &["describe:topic:orders"], Succeeds, &v1::TiersRequest { topic: "orders".into(), partition: 0 }),
         rule("v1.Admin/ClusterStatus", &["describe:cluster"], Succeeds, &()),
+        rule("v1.Admin/DescribeHealth", &["describe:cluster"], Succeeds, &()),
+        rule("v1.Admin/ForgetBucket", &["manage:cluster"], Passes, &()),
         rule("v1.Admin/ListLedgers", &["describe:cluster"], Succeeds, &()),
         rule("v1.Admin/DescribeBookie", &["describe:cluster"], Succeeds, &v1::DescribeBookieRequest { bookie: "bookie-0".into() }),
         rule("v1.Admin/DescribeOffload", &["describe:cluster"], Succeeds, &()),

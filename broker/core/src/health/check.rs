@@ -1,0 +1,98 @@
+//! Asks all brokers what keeps failing.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::{BoxFuture, join_all};
+
+use super::{
+    Diagnostics,
+    finding::{Finding, Subject, summarize},
+};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize, may_describe},
+    api::Problem,
+    error::RequestError,
+    peers::Forwarded,
+    routing::{Call, Remote},
+};
+
+/// Timeout for the other brokers. It leaves each of them time to report that the quorum does not respond.
+const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most problems of one reason, over all brokers.
+const MAX_PER_REASON: usize = 10;
+
+impl Diagnostics {
+    /// What keeps failing in the cluster, or only on this broker if the request was forwarded. Topics that the caller may not
+    /// describe are not named.
+    ///
+    /// # Errors
+    /// The request is not authorized. A quorum or a broker that does not respond is a problem, not an error.
+    pub fn problems<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<Problem>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Cluster)?;
+            let (mut problems, others) = tokio::join!(self.own_problems(ctx), self.problems_of_others(ctx));
+            problems.extend(others);
+            let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+            problems.retain(|problem| {
+                let count = counts.entry(problem.reason.clone()).or_default();
+                *count += 1;
+                *count <= MAX_PER_REASON
+            });
+            Ok(problems)
+        })
+    }
+
+    async fn own_problems(&self, ctx: &RequestContext) -> Vec<Problem> {
+        let mut findings = Vec::new();
+        let reading = ctx.with_deadline(ctx.deadline.at_most(QUORUM_TIMEOUT));
+        if let Err(error) = self.read_known_bucket(&reading).await {
+            let text = format!("cannot reach the metadata quorum: {error}");
+            findings.push(Finding::new("QuorumUnavailable", Subject::ThisBroker, text));
+        }
+        // All brokers see the same metadata, so only the one that was asked reports what it shows.
+        if !ctx.forwarded {
+            findings.extend(self.shared_findings());
+        }
+        findings.extend(self.local_findings());
+        self.describe(ctx, &findings)
+    }
+
+    pub(super) fn describe(&self, ctx: &RequestContext, findings: &[Finding]) -> Vec<Problem> {
+        let name =
+            |id| self.metadata.topic_name_of(id).filter(|name| may_describe(ctx, Resource::Topic(name)));
+        summarize(findings, |finding| finding.message(&self.node.config().name, name))
+    }
+
+    async fn problems_of_others(&self, ctx: &RequestContext) -> Vec<Problem> {
+        let others = if ctx.forwarded { Vec::new() } else { self.metadata.other_brokers() };
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(PEER_TIMEOUT));
+        let responses = join_all(others.iter().map(|other| self.router.send(ctx, other, AskBroker))).await;
+        let mut problems = Vec::new();
+        for (address, response) in others.iter().zip(responses) {
+            match response {
+                Ok(reported) => problems.extend(reported),
+                Err(error) => {
+                    let text = format!("gets no report from the broker at {address}: {error}");
+                    let finding = Finding::new("BrokerUnreachable", Subject::ThisBroker, text);
+                    problems.extend(self.describe(ctx, &[finding]));
+                }
+            }
+        }
+        problems
+    }
+}
+
+/// Asks another broker for its own problems.
+struct AskBroker;
+
+impl Call for AskBroker {
+    type Response = Vec<Problem>;
+
+    fn send(self, to: Remote<'_>) -> Forwarded<'_, Self::Response> {
+        to.peers.problems(to.ctx, to.address)
+    }
+}

@@ -1,0 +1,118 @@
+//! One failure, and how many of them become a short list for a caller.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemill_types::{PartitionId, TopicId};
+
+use crate::api::Problem;
+
+/// A failure is reported once it has lasted this long. Failovers and restarts cause shorter ones.
+pub(super) const LASTING: Duration = Duration::from_secs(10);
+/// A broker describes this many findings for each reason, and counts the rest.
+const EXAMPLES: usize = 3;
+/// Errors of an object store can contain a whole web page.
+const MAX_TEXT_CHARS: usize = 1_000;
+
+/// What a finding is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Cluster,
+    ThisBroker,
+    Topic(TopicId),
+    Partition(PartitionId),
+}
+
+/// A failure, without the names that a caller may not be allowed to see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Finding {
+    pub(super) reason: &'static str,
+    pub(super) subject: Subject,
+    /// The rest of a sentence that starts with the subject.
+    pub(super) text: String,
+    pub(super) offload: bool,
+}
+
+impl Finding {
+    pub(super) fn new(reason: &'static str, subject: Subject, text: impl Into<String>) -> Self {
+        Self { reason, subject, text: text.into(), offload: false }
+    }
+
+    pub(super) fn of_offload(self) -> Self {
+        Self { offload: true, ..self }
+    }
+
+    /// `topic_name` returns `None` for a topic that the caller may not describe.
+    pub(super) fn message(&self, broker: &str, topic_name: impl Fn(TopicId) -> Option<String>) -> String {
+        let subject = match self.subject {
+            Subject::Cluster => "the cluster".to_owned(),
+            Subject::ThisBroker => format!("broker {broker}"),
+            Subject::Topic(id) => {
+                topic_name(id).map_or_else(|| "a topic".to_owned(), |name| format!("topic {name}"))
+            }
+            Subject::Partition(id) => topic_name(id.topic)
+                .map_or_else(|| "a partition".to_owned(), |name| format!("partition {name}/{}", id.index)),
+        };
+        let printable = |c: char| if c.is_control() { ' ' } else { c };
+        format!("{subject} {}", self.text.chars().take(MAX_TEXT_CHARS).map(printable).collect::<String>())
+    }
+}
+
+/// The first findings of each reason, in their order. The last one of a reason says how many are left out.
+pub(super) fn summarize(findings: &[Finding], message: impl Fn(&Finding) -> String) -> Vec<Problem> {
+    let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
+    for finding in findings {
+        *totals.entry(finding.reason).or_default() += 1;
+    }
+    let (mut shown, mut problems) = (BTreeMap::<&str, usize>::new(), Vec::new());
+    for finding in findings {
+        let count = shown.entry(finding.reason).or_default();
+        *count += 1;
+        if *count > EXAMPLES {
+            continue;
+        }
+        let mut message = message(finding);
+        let left_out = totals.get(finding.reason).map_or(0, |total| total.saturating_sub(EXAMPLES));
+        if *count == EXAMPLES && left_out > 0 {
+            message += &format!(" (and {left_out} more like this)");
+        }
+        problems.push(Problem { reason: finding.reason.to_owned(), message, offload: finding.offload });
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unreadable(topic: u64, index: u32) -> Finding {
+        let partition = PartitionId { topic: TopicId(topic), index };
+        Finding::new("ReadsFailing", Subject::Partition(partition), "cannot be read: no\nobject")
+    }
+
+    fn message(finding: &Finding) -> String {
+        finding.message("broker-0", |id| (id == TopicId(1)).then(|| "orders".to_owned()))
+    }
+
+    #[test]
+    fn a_message_is_one_short_line_that_names_only_visible_topics() {
+        assert_eq!(message(&unreadable(1, 3)), "partition orders/3 cannot be read: no object");
+        assert_eq!(message(&unreadable(2, 3)), "a partition cannot be read: no object");
+        let long = Finding::new("Unreachable", Subject::ThisBroker, "é".repeat(5_000));
+        assert_eq!(message(&long), format!("broker broker-0 {}", "é".repeat(1_000)));
+    }
+
+    #[test]
+    fn many_findings_of_one_reason_do_not_hide_another() {
+        let mut findings: Vec<_> = (0..10).map(|index| unreadable(1, index)).collect();
+        findings.push(Finding::new("Unreachable", Subject::ThisBroker, "cannot use the bucket").of_offload());
+        let problems = summarize(&findings, message);
+        let listed: Vec<_> = problems.iter().map(|p| (p.message.as_str(), p.offload)).collect();
+        let expected = [
+            ("partition orders/0 cannot be read: no object", false),
+            ("partition orders/1 cannot be read: no object", false),
+            ("partition orders/2 cannot be read: no object (and 7 more like this)", false),
+            ("broker broker-0 cannot use the bucket", true),
+        ];
+        assert_eq!(listed, expected);
+    }
+}

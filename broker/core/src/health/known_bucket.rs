@@ -1,0 +1,183 @@
+//! Keeps the URL of the bucket in the metadata, and compares this broker's bucket with it.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode,
+    meta::{ControlAction, ControlAnswer, ControlQuery},
+    tier::{BUCKET_LEVEL, KnownBucket},
+};
+
+use super::{
+    Diagnostics,
+    finding::{Finding, Subject},
+};
+use crate::{
+    access::{Permission, RequestContext, Resource},
+    api::OffloadStatus,
+    deadline::Deadline,
+    error::RequestError,
+};
+
+/// The time between two reads of the metadata. A request for the cluster's health reads it too.
+const INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What this broker last read from the metadata.
+#[derive(Clone, Default)]
+pub(super) struct Remembered {
+    known: KnownBucket,
+    /// Whether the metadata has had this broker's URL. Until then another URL means that the bucket was moved.
+    was_own: bool,
+}
+
+impl Diagnostics {
+    /// Makes the cluster forget its bucket, so that it is healthy without one.
+    ///
+    /// # Errors
+    /// `WRONG_STATE` if this broker still has a bucket or records are stored in it, or `FEATURE_LEVEL_TOO_LOW`.
+    pub fn forget_bucket<'a>(&'a self, ctx: &'a RequestContext) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
+            if self.bucket_status().is_some_and(|status| status.url.is_some()) {
+                let why = "forget the bucket: the brokers still use it; restart them without --offload first";
+                return Err(RequestError::new(ErrorCode::WrongState, why));
+            }
+            // An older quorum cannot decode the command.
+            let Some(known) = self.read_known_bucket(ctx).await? else {
+                let why = format!(
+                    "forget the bucket: a cluster remembers it only from feature level {BUCKET_LEVEL}"
+                );
+                return Err(RequestError::new(ErrorCode::FeatureLevelTooLow, why));
+            };
+            if known.has_ledgers {
+                let why = "forget the bucket: topics still have records in it; delete or truncate them first";
+                return Err(RequestError::new(ErrorCode::WrongState, why));
+            }
+            self.metadata.control(ctx, "forget the bucket", ControlAction::SetBucket(None)).await.map(drop)
+        })
+    }
+
+    fn bucket_status(&self) -> Option<OffloadStatus> {
+        // It fails only for a caller without the grant.
+        self.offload.offload_status(&RequestContext::system(Deadline::NONE)).ok().flatten()
+    }
+
+    /// `None` if the cluster's feature level is too low.
+    pub(super) async fn read_known_bucket(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<Option<KnownBucket>, RequestError> {
+        const ACTION: &str = "read the cluster's bucket";
+        if self.metadata.feature_level(ctx).await? < BUCKET_LEVEL {
+            return Ok(None);
+        }
+        let (ControlAnswer::Bucket(known), _) =
+            self.metadata.control_query(ctx, ACTION, ControlQuery::Bucket).await?
+        else {
+            return Err(RequestError::unexpected_response(ACTION));
+        };
+        self.bucket.lock().known = known.clone();
+        Ok(Some(known))
+    }
+
+    /// It never returns.
+    pub(super) async fn follow_bucket(&self) {
+        loop {
+            let pause = match self.bucket_status().filter(|status| status.url.is_some()) {
+                // A mistyped bucket is not remembered.
+                Some(status) if !status.healthy => RETRY_INTERVAL,
+                status => match self.remember(status.and_then(|status| status.url)).await {
+                    Ok(()) => INTERVAL,
+                    Err(error) => {
+                        tracing::debug!(%error, "cannot compare the bucket with the metadata yet");
+                        RETRY_INTERVAL
+                    }
+                },
+            };
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    async fn remember(&self, own: Option<String>) -> Result<(), RequestError> {
+        let ctx = &RequestContext::system(Deadline::within(TIMEOUT));
+        let (Some(known), Some(_)) = (self.read_known_bucket(ctx).await?, &own) else { return Ok(()) };
+        // Brokers with different buckets do not take turns: the difference has to stay visible.
+        if known.url.is_some() && self.bucket.lock().was_own {
+            return Ok(());
+        }
+        if known.url != own {
+            self.metadata.control(ctx, "remember the bucket", ControlAction::SetBucket(own.clone())).await?;
+        }
+        *self.bucket.lock() = Remembered { known: KnownBucket { url: own, ..known }, was_own: true };
+        Ok(())
+    }
+
+    pub(super) fn bucket_findings(&self) -> Vec<Finding> {
+        let (remembered, status) = (self.bucket.lock().clone(), self.bucket_status());
+        let own = status.as_ref().and_then(|status| status.url.as_deref());
+        let problem = compare(&remembered, own).or_else(|| {
+            let failing = status.as_ref().filter(|status| !status.error.is_empty())?;
+            Some((failing.reason, format!("cannot use the bucket: {}", failing.error)))
+        });
+        let finding = |(reason, text)| Finding::new(reason, Subject::ThisBroker, text).of_offload();
+        problem.into_iter().map(finding).collect()
+    }
+}
+
+/// The reason and the text, if a broker with the bucket `own` does not fit the cluster.
+fn compare(remembered: &Remembered, own: Option<&str>) -> Option<(&'static str, String)> {
+    let KnownBucket { url, has_ledgers } = &remembered.known;
+    match (url.as_deref(), own) {
+        (None, None) if !*has_ledgers => None,
+        (url, None) => {
+            let mut text = format!(
+                "has no bucket, but the cluster offloads to one; start it with --offload {}",
+                url.unwrap_or("URL")
+            );
+            if !*has_ledgers {
+                text += ", or run `tidemill admin forget-bucket`";
+            }
+            Some(("BucketNotConfigured", text))
+        }
+        (Some(url), Some(own)) if remembered.was_own && url != own => {
+            Some(("BucketMismatch", format!("offloads to {own}, but another broker offloads to {url}")))
+        }
+        (_, Some(_)) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn remembered(url: Option<&str>, has_ledgers: bool, was_own: bool) -> Remembered {
+        Remembered { known: KnownBucket { url: url.map(str::to_owned), has_ledgers }, was_own }
+    }
+
+    #[test]
+    fn a_missing_bucket_is_noticed_by_its_url_or_by_its_ledgers() {
+        assert_eq!(compare(&remembered(None, false, false), None), None);
+        let remedy = |url, has_ledgers| {
+            let (reason, text) = compare(&remembered(url, has_ledgers, false), None).unwrap();
+            assert_eq!(reason, "BucketNotConfigured");
+            text.split_once("; ").unwrap().1.to_owned()
+        };
+        assert_eq!(remedy(Some("s3://a"), true), "start it with --offload s3://a");
+        assert_eq!(remedy(None, true), "start it with --offload URL");
+        assert_eq!(
+            remedy(Some("s3://a"), false),
+            "start it with --offload s3://a, or run `tidemill admin forget-bucket`"
+        );
+    }
+
+    #[test]
+    fn a_bucket_may_move_but_brokers_may_not_differ() {
+        assert_eq!(compare(&remembered(Some("s3://a"), true, true), Some("s3://a")), None);
+        assert_eq!(compare(&remembered(Some("s3://a"), true, false), Some("s3://b")), None);
+        let differs = compare(&remembered(Some("s3://a"), true, true), Some("s3://b"));
+        assert_eq!(differs.unwrap().0, "BucketMismatch");
+    }
+}

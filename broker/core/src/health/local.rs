@@ -1,0 +1,70 @@
+//! The failures that only this broker knows about.
+
+use tidemill_partition_log::{Activity, Failure};
+
+use super::{
+    Diagnostics,
+    finding::{Finding, LASTING, Subject},
+    shared::is_in_use,
+};
+
+impl Diagnostics {
+    /// Causes come before their effects.
+    pub(super) fn local_findings(&self) -> Vec<Finding> {
+        let mut findings = self.bucket_findings();
+        findings.extend(self.log_findings());
+        findings.extend(self.lasting(self.local_suspects()));
+        findings
+    }
+
+    fn log_findings(&self) -> Vec<Finding> {
+        let mut failures = self.ownership.logs().failures.lasting(LASTING);
+        // A request may still hold a log that this broker has given up.
+        failures
+            .retain(|f| self.ownership.owned().log(f.partition).is_some_and(|log| log.epoch() == f.epoch));
+        let table = self.metadata.mirror().table();
+        failures.iter().filter(|f| is_in_use(&table, f.partition.topic)).map(of_log).collect()
+    }
+
+    /// What is normal for a moment, and a failure if it lasts.
+    pub(super) fn local_suspects(&self) -> Vec<Finding> {
+        let mut suspects = Vec::new();
+        for (what, stopped) in [
+            ("consumer groups", self.groups.stopped_coordinators()),
+            ("transactions", self.transactions.stopped_coordinators()),
+            ("queues", self.queues.stopped_coordinators()),
+        ] {
+            for (id, why) in stopped {
+                let text = format!("does not serve its {what}: {why}");
+                suspects.push(Finding::new("CoordinatorUnavailable", Subject::Partition(id), text));
+            }
+        }
+        if let Some(why) = self.listeners.advertising_error() {
+            let text = format!("cannot be found by Kafka clients: {why}");
+            suspects.push(Finding::new("ListenersNotAdvertised", Subject::ThisBroker, text));
+        }
+        for why in self.access.issuers_without_keys() {
+            let text = format!("cannot verify tokens: {why}");
+            suspects.push(Finding::new("IssuerUnavailable", Subject::ThisBroker, text));
+        }
+        suspects
+    }
+}
+
+/// The reason of a partition whose ledgers do not reach the bucket.
+pub(super) const UPLOADS_FAILING: &str = "UploadsFailing";
+
+fn of_log(failure: &Failure) -> Finding {
+    let (reason, what) = match failure.activity {
+        Activity::Takeover => ("TakeoverStalled", "cannot be opened"),
+        Activity::Write => ("WritesStalled", "cannot be written"),
+        Activity::Read => ("ReadsFailing", "cannot be read"),
+        Activity::Upload => (UPLOADS_FAILING, "cannot be uploaded to the bucket"),
+        Activity::Compaction => ("CompactionFailing", "cannot be compacted"),
+    };
+    let text = format!("{what}: {}", failure.error);
+    Finding {
+        offload: failure.activity == Activity::Upload,
+        ..Finding::new(reason, Subject::Partition(failure.partition), text)
+    }
+}

@@ -1,0 +1,67 @@
+//! Finds out why requests keep failing. It only reports: readiness, placement and upgrades never depend on it, because a restart
+//! cures few of these failures.
+
+mod check;
+mod finding;
+mod known_bucket;
+mod local;
+mod shared;
+mod watch;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+pub(crate) use self::watch::run;
+use self::{known_bucket::Remembered, watch::Suspects};
+use crate::{
+    access::Access, bucket::Offload, groups::Groups, listeners::Directory, metadata::Metadata, node::Node,
+    ownership::Ownership, queues::Queues, routing::Router, transactions::Transactions,
+};
+
+/// Collects the failures of this broker's parts and of the other brokers.
+pub struct Diagnostics {
+    node: Arc<Node>,
+    access: Arc<Access>,
+    metadata: Arc<Metadata>,
+    listeners: Arc<Directory>,
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    groups: Arc<Groups>,
+    transactions: Arc<Transactions>,
+    queues: Arc<Queues>,
+    offload: Arc<Offload>,
+    suspects: Mutex<Suspects>,
+    bucket: Mutex<Remembered>,
+}
+
+impl Diagnostics {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
+    pub(crate) fn new(
+        node: Arc<Node>,
+        access: Arc<Access>,
+        metadata: Arc<Metadata>,
+        listeners: Arc<Directory>,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        groups: Arc<Groups>,
+        transactions: Arc<Transactions>,
+        queues: Arc<Queues>,
+        offload: Arc<Offload>,
+    ) -> Self {
+        Self {
+            suspects: Mutex::default(),
+            bucket: Mutex::default(),
+            node,
+            access,
+            metadata,
+            listeners,
+            ownership,
+            router,
+            groups,
+            transactions,
+            queues,
+            offload,
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Looks at the broker regularly, to tell lasting failures from passing ones and to keep the metrics current.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{
+    Diagnostics,
+    finding::{Finding, LASTING, Subject},
+    local::UPLOADS_FAILING,
+};
+use crate::{access::RequestContext, deadline::Deadline};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// Since when each suspect has been seen at every look.
+#[derive(Default)]
+pub(super) struct Suspects(BTreeMap<(&'static str, Subject), Instant>);
+
+impl Suspects {
+    fn observe(&mut self, current: &[Finding], now: Instant) {
+        let before = std::mem::take(&mut self.0);
+        for key in current.iter().map(|finding| (finding.reason, finding.subject)) {
+            self.0.insert(key, before.get(&key).copied().unwrap_or(now));
+        }
+    }
+
+    fn has_lasted(&self, finding: &Finding, now: Instant) -> bool {
+        self.0.get(&(finding.reason, finding.subject)).is_some_and(|since| now >= *since + LASTING)
+    }
+}
+
+/// Runs until the broker stops.
+pub(crate) async fn run(diagnostics: Arc<Diagnostics>) {
+    tokio::join!(diagnostics.watch(), Box::pin(diagnostics.follow_bucket()));
+}
+
+impl Diagnostics {
+    /// Those of the current suspects that have lasted.
+    pub(super) fn lasting(&self, mut current: Vec<Finding>) -> Vec<Finding> {
+        let (suspects, now) = (self.suspects.lock(), Instant::now());
+        current.retain(|finding| suspects.has_lasted(finding, now));
+        current
+    }
+
+    async fn watch(&self) {
+        let mut logged = BTreeSet::new();
+        loop {
+            tokio::time::sleep(INTERVAL).await;
+            logged = self.look(&logged);
+        }
+    }
+
+    /// Logs the problems whose reasons are not in `logged`, and returns all current reasons.
+    fn look(&self, logged: &BTreeSet<&'static str>) -> BTreeSet<&'static str> {
+        let mut suspects = self.shared_suspects();
+        suspects.extend(self.local_suspects());
+        self.suspects.lock().observe(&suspects, Instant::now());
+
+        let mut findings = self.local_findings();
+        let reasons: BTreeSet<_> = findings.iter().map(|finding| finding.reason).collect();
+        let metrics = self.node.metrics();
+        metrics.problems.set(i64::try_from(findings.len()).unwrap_or(i64::MAX));
+        metrics.bucket.note_uploads(reasons.contains(UPLOADS_FAILING));
+        findings.retain(|finding| !logged.contains(finding.reason));
+        for problem in self.describe(&RequestContext::system(Deadline::NONE), &findings) {
+            tracing::warn!(reason = problem.reason, problem = problem.message, "the broker is unhealthy");
+        }
+        reasons
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspect_counts_only_if_it_was_seen_at_every_look_for_ten_seconds() {
+        let finding = Finding::new("RestorePending", Subject::Cluster, "waits");
+        let (seen, start, mut suspects) =
+            (std::slice::from_ref(&finding), Instant::now(), Suspects::default());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        suspects.observe(seen, at(0));
+        suspects.observe(seen, at(5));
+        assert!(!suspects.has_lasted(&finding, at(9)));
+        assert!(suspects.has_lasted(&finding, at(10)));
+        suspects.observe(&[], at(10));
+        suspects.observe(seen, at(15));
+        assert!(!suspects.has_lasted(&finding, at(24)));
+    }
+}

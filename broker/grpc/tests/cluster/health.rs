@@ -1,0 +1,63 @@
+//! Any broker names what keeps failing in the cluster.
+
+use tidemill_broker::BrokerConfig;
+use tidemill_proto::v1;
+use tidemill_types::{
+    ErrorCode,
+    meta::{ControlAnswer, ControlQuery},
+};
+
+use crate::harness::{Broker, Cluster, code, eventually, within};
+
+async fn problems(b: &Broker) -> Vec<(String, String)> {
+    let response = b.admin().describe_health(v1::DescribeHealthRequest {}).await.unwrap();
+    response.into_inner().problems.into_iter().map(|p| (p.reason, p.message)).collect()
+}
+
+async fn first_problem(b: &Broker) -> (String, String) {
+    eventually("a problem", async || problems(b).await.into_iter().next()).await
+}
+
+async fn healthy(b: &Broker) {
+    eventually("health", async || problems(b).await.is_empty().then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_that_cannot_be_written_is_named_before_anybody_tries() {
+    let c = Cluster::start(2).await;
+    let b = c.broker("broker-0").await;
+    b.create("orders", 1, &[("copies", "2"), ("ackQuorum", "2")]).await;
+    healthy(&b).await;
+    c.bookies[0].stop().await;
+    let message = "topic orders cannot be written: too few bookies are available (1 writable, 2 required)";
+    assert_eq!(first_problem(&b).await, ("NotEnoughBookies".to_owned(), message.to_owned()));
+    b.kill().await;
+    c.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_without_the_clusters_bucket_is_reported_until_the_bucket_is_forgotten() {
+    let (c, folder) = (Cluster::start(1).await, tempfile::tempdir().unwrap());
+    let url = folder.path().to_str().unwrap().to_owned();
+    let with = c.start_broker(BrokerConfig { offload: Some(url.clone()), ..c.config("broker-0") }).await;
+    within("a broker", with.sup.health().ready()).await;
+    eventually("the bucket in the metadata", async || {
+        let (answer, _) = c.client.control_query(ControlQuery::Bucket).await.unwrap();
+        matches!(answer, ControlAnswer::Bucket(known) if known.url.is_some()).then_some(())
+    })
+    .await;
+    healthy(&with).await;
+
+    let without = c.broker("broker-1").await;
+    let (reason, message) = first_problem(&with).await;
+    assert_eq!(reason, "BucketNotConfigured");
+    assert!(message.starts_with("broker broker-1 has no bucket") && message.contains(&url), "{message}");
+    let refused = with.admin().forget_bucket(v1::ForgetBucketRequest {}).await.unwrap_err();
+    assert_eq!(code(&refused), ErrorCode::WrongState);
+
+    with.stop().await;
+    without.admin().forget_bucket(v1::ForgetBucketRequest {}).await.unwrap();
+    healthy(&without).await;
+    without.stop().await;
+    c.stop().await;
+}
