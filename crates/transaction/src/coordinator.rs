@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{
-    AbortReason, Entry, Marker, Now, Participant, Producer, Rules, TransactionError, TransactionalId,
-    log::Record,
+    AbortReason, Connection, Entry, Marker, Now, Participant, Producer, Rules, TransactionError,
+    TransactionalId, log::Record,
 };
 
 /// The limits of a coordinator.
@@ -75,6 +75,8 @@ pub struct Coordinator {
     by_producer: BTreeMap<i64, TransactionalId>,
     /// The monotonic time at which each unfinished transaction times out.
     deadlines: BTreeMap<TransactionalId, Duration>,
+    /// The oldest connection that may end each open transaction (T10). It is never stored.
+    pub(crate) connections: BTreeMap<TransactionalId, Connection>,
     effects: Effects,
 }
 
@@ -176,6 +178,9 @@ impl Coordinator {
     /// Replaces the state of an id. Every change goes through here, so memory always equals a replay of the log.
     pub(crate) fn store(&mut self, id: &TransactionalId, mut entry: Entry, now: Now) {
         entry.updated_ms = now.wall_ms;
+        if !entry.is_open() {
+            self.connections.remove(id);
+        }
         let old = self.entries.get(id);
         if entry.transaction.is_none() {
             self.deadlines.remove(id);

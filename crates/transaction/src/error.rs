@@ -22,6 +22,9 @@ pub enum TransactionError {
     /// The markers of the previous transaction are not confirmed yet.
     #[error("the previous transaction is still being completed")]
     Completing,
+    /// The request may have been meant for an earlier transaction.
+    #[error("the connection is older than the open transaction; repeat the request on a new one")]
+    ReplacedConnection,
     /// The caller must allocate a producer id and repeat the operation with it.
     #[error("a new producer id is needed")]
     NeedsProducerId,
@@ -48,7 +51,7 @@ impl TransactionError {
             Self::Aborted(_) => ErrorCode::TransactionAborted,
             Self::InvalidState(_) => ErrorCode::InvalidTransactionState,
             Self::Completing => ErrorCode::ConcurrentTransactions,
-            Self::NeedsProducerId => ErrorCode::NotReady,
+            Self::ReplacedConnection | Self::NeedsProducerId => ErrorCode::NotReady,
             Self::TooManyIds(_) => ErrorCode::Overloaded,
             Self::Invalid { .. } => ErrorCode::InvalidArgument,
         }

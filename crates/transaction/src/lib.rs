@@ -9,6 +9,7 @@
 //! operation durable before it responds or sends a marker, and replays the log after a failed append.
 //! [`PartitionTransactions`] is what a data partition knows: open transactions, the last stable offset and aborted ranges.
 
+mod connections;
 mod coordinator;
 mod entry;
 mod error;
@@ -18,6 +19,7 @@ mod partition;
 mod rules;
 mod types;
 
+pub use connections::Connection;
 pub use coordinator::{Completion, Coordinator, Effects, Settings};
 pub use entry::{Entry, Transaction};
 pub use error::TransactionError;

@@ -15,5 +15,7 @@ tidemill_types::safety_rules! {
         pub markers_void_guards: bool = true,
         /// T7: a marker whose number a partition has seen changes nothing.
         pub repeated_markers_are_ignored: bool = true,
+        /// T10: in the explicit flow, a transaction is not ended through an older connection than the one that began it.
+        pub replaced_connections_end_nothing: bool = true,
     }
 }

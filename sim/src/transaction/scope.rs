@@ -27,6 +27,8 @@ pub struct TransactionScope {
     pub slow_writes: bool,
     /// A producer's requests may arrive after it has moved on to its next transaction. Markers always may.
     pub late_requests: bool,
+    /// Its commits and aborts may, on a connection that it has replaced. Each transaction then has its own connection.
+    pub late_ends: bool,
     /// The letters of the invariants to check.
     pub invariants: &'static str,
     /// The rules of the coordinator and the partitions.
@@ -54,6 +56,7 @@ impl Default for TransactionScope {
             duplicates: 0,
             slow_writes: false,
             late_requests: true,
+            late_ends: false,
             invariants: "ATHFO",
             rules: Rules::default(),
             markers_wait_for_the_log: true,

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use tidemill_transaction::{
-    Completion, Coordinator, Decision, Flow, Init, Marker, Now, Producer, Settings, TransactionError,
-    TransactionalId, log::Record,
+    Completion, Connection, Coordinator, Decision, Flow, Init, Marker, Now, Producer, Settings,
+    TransactionError, TransactionalId, log::Record,
 };
 use tidemill_types::GroupName;
 
@@ -136,6 +136,11 @@ impl World {
             self.coordinator.replay(Record { id: id.clone(), entry: Some(entry.clone()) });
         }
         self.coordinator.loaded(NOW);
+        if scope.late_ends {
+            // The producer connects again, so the connection of its latest transaction is a new one.
+            let latest = self.transactions.len().saturating_sub(1);
+            self.coordinator.distrust_connections_before(Connection(latest as u64));
+        }
         self.completion = None;
         self.coordinator_failovers += 1;
     }
@@ -152,6 +157,9 @@ impl World {
             u8::try_from(self.transactions.len() - 1).unwrap_or(u8::MAX)
         });
         c.wrote |= 1 << to;
+        if scope.late_ends {
+            self.coordinator.note_connection(&self.id, Connection(tag.into()));
+        }
         self.network.insert(Message::Produce(Write { tag, producer, to }));
     }
 
@@ -196,7 +204,9 @@ impl World {
     fn end(&mut self, scope: &TransactionScope, tag: u8, commit: bool) -> Option<Message> {
         let truth = &mut self.transactions[usize::from(tag)];
         let decision = if commit { Decision::Commit } else { Decision::Abort };
-        let result = self.coordinator.end(&self.id, truth.producer, decision, None, NOW);
+        let checked = self.coordinator.check_connection(&self.id, truth.producer, Connection(tag.into()));
+        let result =
+            checked.and_then(|()| self.coordinator.end(&self.id, truth.producer, decision, None, NOW));
         if commit && result.is_ok() && !truth.committed {
             truth.committed = true;
             self.zombie_committed |= truth.client + 1 < self.clients.len();
@@ -209,7 +219,11 @@ impl World {
             Err(_) => {}
             Ok(producer) => {
                 *client = Client { producer, tag: None, wrote: 0, ending: false };
-                self.network.retain(|m| scope.late_requests || matches!(m, Message::Marker(..)));
+                self.network.retain(|m| match m {
+                    Message::Marker(..) => true,
+                    Message::End(..) => scope.late_requests || scope.late_ends,
+                    _ => scope.late_requests,
+                });
             }
         }
         None

@@ -137,6 +137,12 @@ fn the_explicit_flow_is_unsafe_with_late_requests() {
     breaks("A", explicit(), |s| s.late_requests = true);
 }
 
+#[test]
+fn t10_a_late_commit_on_a_replaced_connection_commits_the_next_transaction() {
+    let late = explicit().with(|s| (s.late_ends, s.duplicates, s.coordinator_failovers) = (true, 1, 1));
+    breaks("A", late, |s| s.rules.replaced_connections_end_nothing = false);
+}
+
 /// A search needs too many states to get this deep, so the steps are given.
 #[test]
 fn in_the_explicit_flow_a_repeated_abort_tears_the_next_transaction() {

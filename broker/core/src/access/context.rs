@@ -1,7 +1,14 @@
 //! What the core knows about a request besides its payload.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
+use tidemill_transaction::Connection;
 use tokio_util::sync::CancellationToken;
 
 use crate::{access::principal::Principal, deadline::Deadline};
@@ -19,6 +26,13 @@ impl ListenerName {
     pub const ADVERTISED_EXTERNAL: Self = Self("kafka-external");
 }
 
+/// A number for a new connection, which is higher than all earlier ones of this process.
+#[must_use]
+pub fn next_connection() -> Connection {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    Connection(NEXT.fetch_add(1, Ordering::Relaxed))
+}
+
 /// Passed to every operation of the core. A front gets it from [`Request::admit`](crate::listener::Request::admit).
 #[derive(Clone, Debug)]
 pub struct RequestContext {
@@ -34,6 +48,9 @@ pub struct RequestContext {
     pub remote: Option<SocketAddr>,
     /// Closes the caller's connection when cancelled.
     pub(crate) disconnect: Option<CancellationToken>,
+    /// The caller's connection, from [`next_connection`]. A front sets it on the requests that add to or end a transaction of
+    /// the explicit flow. Only the coordinator's broker serves those then, and it refuses a late one on a replaced connection.
+    pub connection: Option<Connection>,
     /// Set by a Kubernetes operator. Administrative requests are rejected once another operator has a later epoch.
     pub operator_epoch: Option<u64>,
     /// Another broker forwarded the request, so it is not forwarded again.
@@ -50,6 +67,7 @@ impl RequestContext {
             deadline,
             remote: None,
             disconnect: None,
+            connection: None,
             operator_epoch: None,
             forwarded: false,
         }

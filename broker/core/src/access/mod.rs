@@ -31,7 +31,7 @@ pub(crate) use self::authorize::{
 };
 pub use self::{
     authenticate::{Access, Credentials},
-    context::{ListenerName, RequestContext},
+    context::{ListenerName, RequestContext, next_connection},
     pacing::{Patience, Pause},
     principal::{Method, Principal, Profile},
     scram::ScramExchange,

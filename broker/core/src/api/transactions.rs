@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 use tidemill_group::{Committed, MemberId};
 pub use tidemill_transaction::{
-    AbortReason, Decision, Flow, Isolation, Producer, TRANSACTIONS_TOPIC, TransactionOutcome,
+    AbortReason, Connection, Decision, Flow, Isolation, Producer, TRANSACTIONS_TOPIC, TransactionOutcome,
     TransactionState, TransactionalId,
 };
 use tidemill_types::{GroupName, Offset};
@@ -54,6 +54,8 @@ pub struct TransactionOffsets {
     pub member: Option<(MemberId, u64)>,
     /// Accept offsets without a member even if the group has members, as Kafka does.
     pub member_optional: bool,
+    /// Accept offsets beyond the end of their partitions.
+    pub beyond_end: bool,
     /// All of them are accepted, or none.
     pub offsets: Vec<(PartitionRef, Committed)>,
     /// The flow of the request. In the explicit one, the group must have been added to the transaction.

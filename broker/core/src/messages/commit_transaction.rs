@@ -55,6 +55,7 @@ impl Messages {
                 group: token.group,
                 member,
                 member_optional: false,
+                beyond_end: false,
                 offsets,
                 flow: Flow::Implicit,
             };

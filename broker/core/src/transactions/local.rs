@@ -23,6 +23,7 @@ fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
     let error = RequestError::new(e.code(), format!("transactional id {}: {e}", quoted(id.as_str())));
     match e {
         TransactionError::Invalid { field, allowed } => error.with_field(field, allowed),
+        TransactionError::TooManyIds(max) => error.with_field("transactional_ids", &format!("at most {max}")),
         _ => error,
     }
 }
@@ -94,6 +95,15 @@ impl<'a> Local<'a> {
                     if !self.markers_confirmed(&id).await {
                         return Err(rejected(&id, &e));
                     }
+                }
+                Err(e @ TransactionError::ReplacedConnection) => {
+                    let error = rejected(&id, &e);
+                    tracing::info!(remote = ?self.ctx.remote, %error, "closing a producer's connection");
+                    // A producer that still uses this connection would otherwise retry on it for ever.
+                    if let Some(disconnect) = &self.ctx.disconnect {
+                        disconnect.cancel();
+                    }
+                    return Err(error);
                 }
                 result => return result.map_err(|e| rejected(&id, &e)),
             }

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::{Transactions, markers};
 use crate::{
+    access::next_connection,
     coordinator::machine::{self, Pieces, StateMachine},
     limits,
 };
@@ -62,6 +63,7 @@ impl StateMachine for TransactionMachine {
     fn start(&mut self, now: Now) -> Effects {
         self.next_expiry = now.mono + EXPIRY_INTERVAL;
         self.state.loaded(now_of(now));
+        self.state.distrust_connections_before(next_connection());
         self.state.take_effects()
     }
 

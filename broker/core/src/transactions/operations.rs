@@ -99,7 +99,15 @@ impl CoordinatorRequest for Add {
     fn run(self, local: Local<'_>) -> Forwarded<'_, u64> {
         Box::pin(async move {
             let Self(id, producer, participants) = self;
-            local.run(Ok(id), move |c, id, _, now| c.add(id, producer, &participants, now)).await
+            let connection = local.ctx.connection;
+            let added = local.run(Ok(id), move |c, id, _, now| {
+                let number = c.add(id, producer, &participants, now)?;
+                if let Some(connection) = connection {
+                    c.note_connection(id, connection);
+                }
+                Ok(number)
+            });
+            added.await
         })
     }
 }
@@ -145,7 +153,11 @@ impl CoordinatorRequest for EndTransaction {
     fn run(self, local: Local<'_>) -> Forwarded<'_, Producer> {
         Box::pin(async move {
             let (producer, decision, flow) = (self.producer, self.decision, self.flow);
+            let connection = local.ctx.connection;
             let next = local.run(Ok(self.id.clone()), move |c, id, fresh, now| {
+                if let Some(connection) = connection {
+                    c.check_connection(id, producer, connection)?;
+                }
                 c.use_flow(id, producer, flow, now);
                 c.end(id, producer, decision, fresh, now)
             });

@@ -9,8 +9,8 @@ use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Transactions,
-    calls::{Encoded, List, Producers},
-    operations::{Abort, Add, CoordinatorRequest, Describe, Enrol, Outcome},
+    calls::{Encoded, List, Producers, TransactionRequest},
+    operations::{Abort, Add, CoordinatorRequest, Describe, Enrol, Outcome, ToCoordinator},
     route::{ask, call},
     topic,
     wire::Stage,
@@ -107,17 +107,32 @@ impl Transactions {
         request: TransactionOffsets,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            let TransactionOffsets { id, producer, group, member, member_optional, offsets, flow } = request;
+            let TransactionOffsets {
+                id,
+                producer,
+                group,
+                member,
+                member_optional,
+                beyond_end,
+                offsets,
+                flow,
+            } = request;
             authorize(ctx, Permission::Write, Resource::Transaction(id.as_str()))?;
             authorize(ctx, Permission::Read, Resource::Group(group.as_str()))?;
             RequestError::check_count("offsets", offsets.len(), 1, MAX_GROUP_PARTITIONS)?;
             let ctx = &with_retry_deadline(ctx);
+            let mut topics = Vec::with_capacity(offsets.len());
             for (partition, _) in &offsets {
                 authorize(ctx, Permission::Read, Resource::Topic(&partition.topic))?;
-                self.metadata.existing_topic(ctx, "topic", &partition.topic).await?;
+                topics.push(self.metadata.existing_topic(ctx, "topic", &partition.topic).await?);
             }
             let mut retry = BACKOFF.start_for(ctx.deadline.remaining().unwrap_or_default());
             let ids = loop {
+                if beyond_end {
+                    let all = topics.into_iter().zip(&offsets);
+                    let ids = all.map(|(topic, (p, _))| topic.with_id(p.topic_id)?.partition(p.partition));
+                    break ids.collect::<Result<Vec<_>, _>>()?;
+                }
                 match self
                     .groups
                     .check_offsets(ctx, &offsets)
@@ -140,7 +155,8 @@ impl Transactions {
     ///
     /// # Errors
     /// `UNKNOWN_TRANSACTION`, `PRODUCER_FENCED`, `TRANSACTION_ABORTED`, `INVALID_TRANSACTION_STATE`, or a retryable error. After
-    /// `OUTCOME_UNKNOWN`, repeat the request or call [`Self::transaction_outcome`].
+    /// `OUTCOME_UNKNOWN`, repeat the request or call [`Self::transaction_outcome`]. With [`RequestContext::connection`], also
+    /// `NOT_OWNER`, and `NOT_READY` on a replaced connection, which is then closed.
     pub fn end_transaction<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -343,6 +359,11 @@ impl Transactions {
     ) -> Result<R::Response, RequestError> {
         authorize(ctx, permission, Resource::Transaction(id.as_str()))?;
         let topic = topic::existing(self, ctx).await?;
-        ask(self, ctx, topic::partition_of_id(&topic, id), request).await
+        let partition = topic::partition_of_id(&topic, id);
+        // T10: the order of connections is known only on their own broker.
+        if ctx.connection.is_some() {
+            return ToCoordinator(partition, request).run(self, ctx).await;
+        }
+        ask(self, ctx, partition, request).await
     }
 }

@@ -47,7 +47,7 @@ pub(super) enum Operation {
     OwesMarker(Producer, Participant),
 }
 
-/// Offsets for a transaction, whose partitions exist and are long enough.
+/// Offsets for a transaction, whose partitions exist.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Stage {
     pub(super) id: TransactionalId,

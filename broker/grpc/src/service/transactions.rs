@@ -65,6 +65,7 @@ impl Transactions for TransactionService {
                 group: group_name(&r.group)?,
                 member: offsets::member(&r.member, r.epoch)?,
                 member_optional: false,
+                beyond_end: false,
                 offsets: r.offsets.iter().map(offsets::to_commit).collect(),
                 flow: Flow::Implicit,
             };

@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use tidemill_transaction::{
-    AbortReason, Completion, Coordinator,
+    AbortReason, Completion, Connection, Coordinator,
     Decision::{self, Abort, Commit},
     Flow, Init, LAST_EPOCH, Now, Participant, Producer, Settings, TransactionError as Error,
     TransactionOutcome as Outcome, TransactionState as State, TransactionalId,
@@ -348,4 +348,26 @@ proptest::proptest! {
         let _ = Record::decode(b"\x01\x03pay", Some(&bytes));
         let _ = tidemill_transaction::PartitionTransactions::new(tidemill_types::Offset(0), Default::default()).restore(&bytes);
     }
+}
+
+#[test]
+fn t10_a_replaced_connection_cannot_end_the_next_transaction() {
+    let (mut w, producer) = World::start(Flow::Explicit);
+    let may_end = |w: &World, number| w.c.check_connection(&id(), producer, Connection(number));
+    w.add(producer, 0).unwrap();
+    w.c.note_connection(&id(), Connection(1));
+    assert_eq!((may_end(&w, 1), may_end(&w, 2)), (Ok(()), Ok(())));
+    w.end(producer, Commit).unwrap();
+    w.confirm_markers();
+    assert_eq!(may_end(&w, 0), Ok(()), "without an open transaction, a late request changes nothing");
+
+    w.add(producer, 0).unwrap();
+    w.c.note_connection(&id(), Connection(2));
+    // A late request to add a partition does not make its connection current again.
+    w.c.note_connection(&id(), Connection(1));
+    assert_eq!((may_end(&w, 1), may_end(&w, 2)), (Err(Error::ReplacedConnection), Ok(())));
+
+    w.fail_over();
+    w.c.distrust_connections_before(Connection(5));
+    assert_eq!((may_end(&w, 4), may_end(&w, 5)), (Err(Error::ReplacedConnection), Ok(())));
 }
