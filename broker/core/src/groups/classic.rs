@@ -8,7 +8,8 @@ use tidemill_group::{
     Outcome, Poll,
     classic::{ClassicGroup, ClassicJoin, Identity, Joined, Phase, SyncRequest, Synced},
 };
-use tidemill_types::{Assignor, GroupName, PartitionId};
+use tidemill_partition_log::OffsetSpec;
+use tidemill_types::{Assignor, GroupName, Offset, PartitionId};
 
 use super::{Groups, grants::authorize_subscription, machine::GroupMachine};
 use crate::{
@@ -191,7 +192,8 @@ impl Groups {
         })
     }
 
-    /// Commits offsets as a member, or without a generation for an empty group. An offset may be beyond its partition's end.
+    /// Commits offsets as a member, or without a generation for an empty group. An offset may be beyond its partition's end,
+    /// and a negative one deletes the committed offset.
     ///
     /// # Errors
     /// As [`Self::join_classic_group`].
@@ -213,6 +215,22 @@ impl Groups {
         })
     }
 
+    /// The first stored offset of each partition, for a commit that moves a group there.
+    ///
+    /// # Errors
+    /// The caller may not read a topic, or an owner does not respond.
+    pub fn log_starts<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        partitions: &'a [PartitionId],
+    ) -> BoxFuture<'a, Result<Vec<Offset>, RequestError>> {
+        Box::pin(async move {
+            self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
+            let queries: Vec<_> = partitions.iter().map(|id| (*id, OffsetSpec::Earliest)).collect();
+            self.reads.partition_offsets(ctx, &queries).await.into_iter().collect()
+        })
+    }
+
     /// See [`Coordinator::delete_offsets`].
     ///
     /// # Errors
@@ -224,7 +242,7 @@ impl Groups {
         partitions: Vec<PartitionId>,
     ) -> BoxFuture<'a, GroupResult<Vec<bool>>> {
         Box::pin(async move {
-            let coordinator = self.classic_coordinator(ctx, Permission::Manage, &group).await?;
+            let coordinator = self.classic_coordinator(ctx, Permission::Delete, &group).await?;
             self.metadata.authorize_partitions(ctx, partitions.iter().copied())?;
             apply(&coordinator, ctx, move |c, now| c.delete_offsets(&group, &partitions, now)).await
         })

@@ -1,11 +1,13 @@
 //! Heartbeats, commits and departures of classic members.
 
+use std::collections::BTreeSet;
+
 use tidemill_types::{GroupName, PartitionId};
 
 use super::{ClassicError, ClassicGroup, ClassicMember, Identity, Phase, rebalance};
 use crate::{
     Commit, CommitDone, Committed, Coordinator, Effects, GroupError, GroupState, MemberId, Now, Outcome,
-    Reset, settle,
+    Reset, settle, topics::Patterns,
 };
 
 /// Limit on a group's member metadata, and again on its assignments, in bytes. A rebalance rewrites both in one log entry.
@@ -76,8 +78,9 @@ impl Coordinator {
             Err(e) => Outcome::refused(e),
             // The member does not know yet which partitions it has in this generation.
             Ok(Phase::Completing) => Outcome::refused(ClassicError::RebalanceInProgress.into()),
-            Ok(_) => self.commit(
+            Ok(_) => self.commit_with(
                 Commit { group: who.group, member: Some((who.member, generation)), number: 0, offsets },
+                true,
                 now,
             ),
         }
@@ -102,15 +105,14 @@ impl Coordinator {
             let Outcome { effects, answer } = self.reset(reset, now);
             return Outcome { effects, answer: answer.map(|_| vec![true; partitions.len()]) };
         }
-        if g.state.classic.as_ref().is_none_or(|c| c.protocol_type != "consumer") {
+        if g.state.classic.as_ref().is_some_and(|c| c.protocol_type != "consumer") {
             return Outcome::refused(GroupError::NotEmpty { members: members.len() });
         }
-        let is_unused = |p: &PartitionId| {
-            self.topics
-                .name(p.topic)
-                .is_none_or(|topic| !members.values().any(|m| m.subscription.topics.contains(topic)))
-        };
-        let deleted: Vec<bool> = partitions.iter().map(is_unused).collect();
+        let (mut patterns, mut subscribed) = (Patterns::default(), BTreeSet::new());
+        for m in members.values() {
+            subscribed.extend(self.topics.resolve(&m.subscription, &mut patterns).into_keys());
+        }
+        let deleted: Vec<bool> = partitions.iter().map(|p| !subscribed.contains(&p.topic)).collect();
         let effects = self.edit(name, now, |g, dirty| {
             let unused = partitions.iter().zip(&deleted).filter(|(_, deleted)| **deleted).map(|(p, _)| *p);
             dirty.offsets.extend(unused.filter(|p| g.state.offsets.remove(p).is_some()));

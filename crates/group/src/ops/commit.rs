@@ -11,12 +11,22 @@ use super::heartbeat::check_epoch;
 
 impl Coordinator {
     /// Commits offsets; the partitions are judged one by one. Whether an offset lies within its partition was checked
-    /// before, by whoever knows where that ends.
+    /// before, by whoever knows where that ends. A negative offset deletes the committed one.
     ///
     /// # Errors
     /// In the outcome: `UnknownGroup`, `UnknownMember`, `Fenced`, `NotEmpty`, `TooMany`, `Mode`; per partition `Fenced`,
     /// `Invalid`.
     pub fn commit(&mut self, commit: Commit, now: Now) -> Outcome<Vec<Result<CommitDone, GroupError>>> {
+        self.commit_with(commit, false, now)
+    }
+
+    /// With `any_partition`, a member that [`is_current`] may also commit partitions that it does not own.
+    pub(crate) fn commit_with(
+        &mut self,
+        commit: Commit,
+        any_partition: bool,
+        now: Now,
+    ) -> Outcome<Vec<Result<CommitDone, GroupError>>> {
         if let Err(e) = self.check_commit(&commit) {
             return Outcome::refused(e);
         }
@@ -36,7 +46,6 @@ impl Coordinator {
         for (p, mut c) in commit.offsets {
             c.commit_ms = now.wall_ms;
             let verdict = match &commit.member {
-                _ if c.offset < 0 => Err(GroupError::invalid("offset", "0 or above")),
                 _ if c.metadata.len() > max => {
                     Err(GroupError::invalid("metadata", format!("at most {max} bytes")))
                 }
@@ -46,14 +55,21 @@ impl Coordinator {
                     .members
                     .get(id)
                     .ok_or(GroupError::UnknownMember)
-                    .and_then(|m| grant(m, p, *epoch, rules))
+                    .and_then(|m| match grant(m, p, *epoch, rules) {
+                        Err(_) if any_partition && is_current(m, *epoch) => Ok(0),
+                        granted => granted,
+                    })
                     .map(|granted| order(g.state.offsets.get(&p), granted, commit.number, rules)),
             };
             let verdict = verdict.map(|order| {
                 let Some(order) = order else { return CommitDone::Superseded };
                 c.order = order;
-                records.push(Record::offset(&name, p, Some(&c)));
-                g.state.offsets.insert(p, c);
+                if c.offset >= 0 {
+                    records.push(Record::offset(&name, p, Some(&c)));
+                    g.state.offsets.insert(p, c);
+                } else if g.state.offsets.remove(&p).is_some() {
+                    records.push(Record::offset(&name, p, None));
+                }
                 CommitDone::Written
             });
             answer.push(verdict);
@@ -81,6 +97,11 @@ impl Coordinator {
             ),
         }
     }
+}
+
+/// Whether a request with this epoch was sent after the member last gave up a partition, which always changes its epoch.
+pub(super) fn is_current(m: &Member, epoch: u64) -> bool {
+    epoch == m.epoch && m.revoking.is_empty() && !m.away
 }
 
 /// The epoch at which a member got the partition, if it may commit it.

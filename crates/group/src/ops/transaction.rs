@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use tidemill_types::{GroupName, PartitionId};
 
-use super::commit::grant;
+use super::commit::{grant, is_current};
 use crate::{
     Commit, Coordinator, Effects, Group, GroupError, Now, Outcome, Staged,
     log::{Key, Record, Value},
@@ -34,7 +34,8 @@ pub struct Enrolment {
     pub number: u64,
     /// What [`Coordinator::guard_staging`] returned before the transaction coordinator was asked.
     pub guard: u64,
-    /// Accept offsets without a member even if the group has members, as Kafka does.
+    /// Accept offsets without a member even if the group has members, as Kafka does, and a member's offsets for partitions
+    /// that nobody owns.
     pub member_optional: bool,
 }
 
@@ -147,6 +148,8 @@ impl Coordinator {
             .as_ref()
             .and_then(|(id, epoch)| Some((self.group(&commit.group)?.members.get(id)?, *epoch)));
         let max = self.settings.max_metadata;
+        let is_unowned =
+            |p: &PartitionId| self.groups.get(&commit.group).is_some_and(|g| !g.owners.contains_key(p));
         for (partition, committed) in &commit.offsets {
             if committed.offset < 0 {
                 return Err(GroupError::invalid("offset", "0 or above"));
@@ -154,7 +157,9 @@ impl Coordinator {
             if committed.metadata.len() > max {
                 return Err(GroupError::invalid("metadata", format!("at most {max} bytes")));
             }
-            if let Some((member, epoch)) = member {
+            if let Some((member, epoch)) = member
+                && !(member_optional && is_current(member, epoch) && is_unowned(partition))
+            {
                 grant(member, *partition, epoch, self.settings.rules)?;
             }
         }

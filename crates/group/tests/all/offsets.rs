@@ -40,7 +40,10 @@ fn from_outside_only_while_nobody_is_in() {
     assert_eq!(w.took(deleted), Err(GroupError::NotEmpty { members: 1 }));
     w.leave(&a).unwrap();
     w.commit(None, p(0), 2).unwrap();
-    assert!(matches!(w.commit(None, p(0), -1), Err(GroupError::Invalid { field: "offset", .. })));
+    w.commit(None, p(0), -1).unwrap();
+    w.fail_over(orders(2));
+    assert_eq!(w.offset(p(0)), None, "a negative offset deletes the committed one");
+    w.commit(None, p(0), 2).unwrap();
     w.reset(Reset { forget: vec![p(0), p(1)], ..reset() }).unwrap();
     assert_eq!(w.offset(p(0)), None);
     w.commit(None, p(1), 2).unwrap();

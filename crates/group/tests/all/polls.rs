@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use tidemill_group::{Assignment, Coordinator, Poll, PollAction, Settings};
-use tidemill_types::PartitionId;
+use tidemill_group::{Assignment, Coordinator, GroupError, Poll, PollAction, Settings, classic::Identity};
+use tidemill_types::{PartitionId, TopicId};
 
 use crate::harness::*;
 
@@ -33,6 +33,27 @@ fn a_partition_moves_only_after_its_owner_reports_that_it_gave_it_up() {
     assert_eq!((a.assigned.len(), w.beat(&b).unwrap().assigned.len()), (1, 0));
     poll(&mut w, "a", a.epoch, Some(partitions(&a)));
     assert_eq!(w.beat(&b).unwrap().assigned.len(), 1);
+}
+
+#[test]
+fn a_member_commits_any_partition_at_its_current_epoch_and_unused_offsets_can_be_deleted() {
+    let mut w = World::new(2);
+    let other = PartitionId { topic: TopicId(9), index: 0 };
+    let commit = |w: &mut World, epoch| {
+        let who = Identity { group: group(), member: id("a"), instance: None };
+        let outcome = w.c.classic_commit(who, epoch, vec![(other, committed(7))], w.now);
+        w.took(outcome).unwrap().remove(0).map(drop)
+    };
+    let first = poll(&mut w, "a", 0, None);
+    assert_eq!(commit(&mut w, first.epoch), Ok(()));
+    w.join("b");
+    let revoking = poll(&mut w, "a", first.epoch, None);
+    let current = poll(&mut w, "a", revoking.epoch, Some(partitions(&revoking)));
+    assert!(matches!(commit(&mut w, first.epoch), Err(GroupError::Fenced { .. })));
+    assert_eq!((commit(&mut w, current.epoch), w.offset(other)), (Ok(()), Some(7)));
+
+    let outcome = w.c.delete_offsets(&group(), &[p(0), other], w.now);
+    assert_eq!((w.took(outcome), w.offset(other)), (Ok(vec![false, true]), None));
 }
 
 /// A client that reports its partitions only after they changed, or after a heartbeat failed.

@@ -124,6 +124,18 @@ fn a_stale_member_or_one_bad_offset_stages_nothing() {
 }
 
 #[test]
+fn a_kafka_member_stages_partitions_that_nobody_owns_but_not_those_of_others() {
+    let mut w = World::new(1);
+    w.join("a");
+    let b = w.join("b");
+    let guard = w.c.guard_staging(&request(None, &[(0, 5)]), PRODUCER).unwrap();
+    let optional = Enrolment { member_optional: true, ..enrolment(1, guard) };
+    let mut staged = |index| w.c.stage(request(Some(("b", b.epoch)), &[(index, 5)]), optional, w.now).answer;
+    assert!(matches!(staged(0), Err(GroupError::Fenced { .. })));
+    assert_eq!(staged(1), Ok(true));
+}
+
+#[test]
 fn staged_offsets_keep_their_bytes() {
     let staged =
         Staged { producer_epoch: 1, number: 3, staged_ms: 4, offsets: [(p(2), committed(5))].into() };
