@@ -47,4 +47,4 @@ pub use murmur2::{murmur2, partition_for_key};
 pub use producer::ProducerFields;
 pub use reader::{Records, records};
 pub use record::{Header, PlacedRecord, Record};
-pub use stamp::{assign_offset, clear_transactional, set_append_time};
+pub use stamp::{assign_offset, clear_transactional, normalize, set_append_time};

@@ -40,10 +40,12 @@ pub enum ExpiredProducer {
     /// It is unknown, so it has to start at sequence 0.
     Refuse,
     /// It may also continue after its last batch, if the partition still has that.
-    ///
-    /// Accepting any sequence would lose records: a batch could overtake one that was refused, and the retry of that one
-    /// would then count as a duplicate.
     Resume,
+    /// As [`Self::Resume`], and a producer of which the partition has nothing may continue with any sequence.
+    ///
+    /// Its batch can then overtake one that was refused, whose retry is a [`Verdict::OldDuplicate`] although it was never
+    /// written. The caller must not report that verdict as a success.
+    Adopt,
 }
 
 /// Identity and sequence numbers of a batch.
@@ -177,6 +179,14 @@ impl Producers {
     pub(crate) fn judge_expired(&self, b: &Sequenced, high_watermark: Offset) -> Verdict {
         let kept = self.expired.iter().find(|(id, _)| *id == b.id).map(|(_, last)| VecDeque::from([*last]));
         self.unless_closed(b, Self::judge_after(self.map.get(&b.id).or(kept.as_ref()), b, high_watermark))
+    }
+
+    /// As [`Self::judge_expired`], but any sequence of an unknown producer follows.
+    pub(crate) fn judge_forgotten(&self, b: &Sequenced, high_watermark: Offset) -> Verdict {
+        match self.judge_expired(b, high_watermark) {
+            Verdict::UnknownProducer => self.unless_closed(b, Verdict::Append),
+            verdict => verdict,
+        }
     }
 
     fn unless_closed(&self, b: &Sequenced, verdict: Verdict) -> Verdict {

@@ -107,6 +107,23 @@ fn a_resumed_producer_continues_after_its_last_written_batch() {
 }
 
 #[test]
+fn a_forgotten_producer_continues_at_any_sequence_and_is_known_from_then_on() {
+    let mut p = Producers::default();
+    assert_eq!(p.judge_forgotten(&b(2, 40, 44), Offset(0)), Verdict::Append);
+    p.push(&b(2, 40, 44), Offset(0), 1, Offset(0));
+    for p in [restored(&p, 5), p] {
+        let judge = |batch: Sequenced| p.judge_forgotten(&batch, Offset(5));
+        assert!(matches!(judge(b(2, 40, 44)), Verdict::Duplicate { offset: Offset(0), .. }));
+        assert_eq!(judge(b(2, 45, 45)), Verdict::Append);
+        assert_eq!(judge(b(2, 46, 46)), Verdict::OutOfOrder { expected: 45 });
+        assert_eq!(judge(b(1, 45, 45)), Verdict::Fenced { current: 2 });
+    }
+    let mut closed = Producers::default();
+    assert!(closed.close(7, 2, 1));
+    assert_eq!(closed.judge_forgotten(&b(2, 40, 44), Offset(0)), Verdict::Closed);
+}
+
+#[test]
 fn an_expired_producer_that_starts_over_has_no_duplicates_from_before() {
     let mut p = Producers::default();
     p.replay(&b(0, 0, 4), Offset(0), 1);

@@ -234,6 +234,9 @@ impl Appender {
                     (Verdict::UnknownProducer, ExpiredProducer::Resume) => {
                         state.producers.judge_expired(s, hwm)
                     }
+                    (Verdict::UnknownProducer, ExpiredProducer::Adopt) => {
+                        state.producers.judge_forgotten(s, hwm)
+                    }
                     (verdict, _) => verdict,
                 },
                 None => Verdict::Append,
