@@ -11,6 +11,7 @@ use std::{
 
 use tidemill_broker_core::{
     AuthMode, Broker, Deadline, RequestContext,
+    api::Connection,
     listener::{Meter, Operation},
 };
 use tidemill_kafka_wire::{ApiKey, RequestHeader};
@@ -23,7 +24,9 @@ use tokio::sync::{Mutex, Semaphore};
 use crate::{
     codes::{self, Refusal},
     names,
+    refused_writes::RefusedWrites,
     share_sessions::Sessions,
+    turn_away::Warnings,
 };
 
 /// Timeout of a request that names none. It is below the 30 seconds after which clients give up.
@@ -43,6 +46,7 @@ pub(crate) struct Settings {
     pub(crate) metrics: crate::metrics::ListenerMetrics,
     /// What its share sessions may still use.
     pub(crate) share_budget: Arc<Semaphore>,
+    pub(crate) warnings: Warnings,
 }
 
 /// One request.
@@ -53,6 +57,9 @@ pub(crate) struct Call {
     /// It has no deadline until [`Self::started`] or [`Self::with_timeout`].
     pub(crate) ctx: RequestContext,
     pub(crate) meter: Meter,
+    /// The number of its connection.
+    pub(crate) connection: Connection,
+    pub(crate) refused_writes: Arc<RefusedWrites>,
     /// The share sessions of its connection.
     pub(crate) share_sessions: Arc<Mutex<Sessions>>,
     /// The refusals that have passed [`Self::abridge`].

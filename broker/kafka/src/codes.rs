@@ -70,9 +70,11 @@ pub(crate) fn write(e: &RequestError) -> Code {
             Code::INVALID_RECORD
         }
         (ErrorCode::MessageTooLarge, _) => Code::MESSAGE_TOO_LARGE,
-        (ErrorCode::OutOfOrderSequence, _) => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        (ErrorCode::DuplicateSequence, _) => Code::DUPLICATE_SEQUENCE_NUMBER,
-        (ErrorCode::UnknownProducer, _) => Code::UNKNOWN_PRODUCER_ID,
+        // Clients take `DUPLICATE_SEQUENCE_NUMBER` for a success, but a batch from before the first one that the partition got
+        // from its producer was never written. Kafka returns this code for all three.
+        (ErrorCode::OutOfOrderSequence | ErrorCode::DuplicateSequence | ErrorCode::UnknownProducer, _) => {
+            Code::OUT_OF_ORDER_SEQUENCE_NUMBER
+        }
         _ => common(e, Code::NOT_ENOUGH_REPLICAS),
     }
 }
@@ -81,6 +83,7 @@ pub(crate) fn write(e: &RequestError) -> Code {
 pub(crate) fn read(e: &RequestError) -> Code {
     match e.code() {
         ErrorCode::Corrupt | ErrorCode::DataLoss => Code::KAFKA_STORAGE_ERROR,
+        ErrorCode::InvalidTopicName => Code::UNKNOWN_TOPIC_OR_PARTITION,
         _ => common(e, Code::NOT_LEADER_OR_FOLLOWER),
     }
 }
@@ -137,7 +140,6 @@ pub(crate) fn group(e: &GroupError) -> Code {
         GroupError::TooMany { .. } => Code::GROUP_MAX_SIZE_REACHED,
         GroupError::Invalid { field: "session_timeout_ms", .. } => Code::INVALID_SESSION_TIMEOUT,
         GroupError::Invalid { field: "metadata", .. } => Code::OFFSET_METADATA_TOO_LARGE,
-        GroupError::Invalid { field: "offset", .. } => Code::OFFSET_OUT_OF_RANGE,
         _ => Code::INVALID_REQUEST,
     }
 }

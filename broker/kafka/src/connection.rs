@@ -14,9 +14,10 @@ use bytes::Bytes;
 use tidemill_broker_core::{
     Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError, Work,
     listener::{Admitted, Operation, Session, SessionMemory},
+    next_connection,
 };
 use tidemill_kafka_wire::{
-    ApiKey, Code, DecodeError, Reader, RequestHeader, Wire,
+    ApiKey, DecodeError, Reader, RequestHeader, Wire,
     messages::{ProduceRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
 };
 use tidemill_runtime::net::{Restricted, Socket};
@@ -30,6 +31,7 @@ use crate::{
     call::{Call, Settings},
     dispatch::{self, Pending, Reply},
     login::Login,
+    turn_away,
 };
 
 /// Largest produce request, in bytes. It is Kafka's default limit.
@@ -96,6 +98,9 @@ pub(crate) async fn serve(
     let connection = Connection { session, settings };
     match connection.run(socket, &slot).await {
         Ok(()) => {}
+        Err(Closed::Broker(error)) if turn_away::applies(&error) && connection.settings.warnings.allow() => {
+            tracing::warn!(?remote, %error, "refused a Kafka connection");
+        }
         Err(error @ (Closed::Io(_) | Closed::Timeout(_) | Closed::Broker(_))) => {
             tracing::debug!(?remote, %error, "closing a Kafka connection");
         }
@@ -130,7 +135,7 @@ impl Connection {
         self.settings.operations.get(&api).copied().unwrap_or(Operation::OTHER)
     }
 
-    /// Waits for the next request, and authenticates the client by its certificate if the request needs that.
+    /// Waits for the next request. A client that stays silent is authenticated by its certificate.
     async fn next_request(
         &self,
         login: &Login<'_>,
@@ -147,12 +152,7 @@ impl Connection {
         if input.fill_buf().await?.is_empty() {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
-        let (api, len, start) = timeout(TRANSFER_TIMEOUT, read_start(input)).await??;
-        if !(self.session.is_authenticated() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
-            let ctx = self.session.unauthenticated(self.operation(api));
-            Box::pin(login.use_certificate(&ctx)).await?;
-        }
-        Ok((api, len, start))
+        timeout(TRANSFER_TIMEOUT, read_start(input)).await?
     }
 
     async fn read(
@@ -163,10 +163,25 @@ impl Connection {
         queue: mpsc::Sender<Pending>,
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
-        let share_sessions = Arc::default();
+        let (connection, refused_writes, share_sessions) =
+            (next_connection(), Arc::default(), Arc::default());
         let max_elements = self.session.memory().max_decoded_bytes()? / ELEMENT_BYTES;
         loop {
             let (api, len, start) = self.next_request(&login, &mut input).await?;
+            if !(self.session.is_authenticated() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
+                let ctx = self.session.unauthenticated(self.operation(api));
+                if let Err(error) = Box::pin(login.use_certificate(&ctx)).await {
+                    if turn_away::applies(&error) && len <= MAX_LOGIN_FRAME {
+                        let (frame, _) = self.read_frame(&mut input, start, len).await?;
+                        let request = RequestHeader::decode(api, frame)?;
+                        if let Some(reply) = Box::pin(turn_away::reply(broker, &ctx, request, &error)).await?
+                        {
+                            send(&queue, Ok(reply)).await?;
+                        }
+                    }
+                    return send(&queue, Err(error.into())).await;
+                }
+            }
             let mut request = self.session.request(self.operation(api));
             let Admitted { ctx, meter, .. } = request.admit(len, Deadline::NONE).await?;
             let Ok(place) = queue.reserve().await else { return Ok(()) };
@@ -203,6 +218,8 @@ impl Connection {
                 header,
                 ctx,
                 meter,
+                connection,
+                refused_writes: Arc::clone(&refused_writes),
                 share_sessions: Arc::clone(&share_sessions),
                 refusals: AtomicUsize::new(0),
             };
@@ -331,10 +348,9 @@ async fn sasl(
             Ok(response) => return send(queue, Ok(Reply::new(&header, &response))).await,
             Err(error) => error,
         };
-        // Clients give up after a refusal, but try again after a lost connection.
-        if !error.code().retryable() {
-            let (error, message) = (Code::SASL_AUTHENTICATION_FAILED, Some(error.to_string()));
-            let response = SaslAuthenticateResponse { error, message, ..Default::default() };
+        if let Some(code) = turn_away::sasl_code(&error) {
+            let message = Some(error.to_string());
+            let response = SaslAuthenticateResponse { error: code, message, ..Default::default() };
             send(queue, Ok(Reply::new(&header, &response))).await?;
         }
         return Err(error.into());

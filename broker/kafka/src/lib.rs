@@ -17,9 +17,11 @@ mod handlers;
 mod login;
 mod metrics;
 mod names;
+mod refused_writes;
 mod sasl;
 mod server;
 mod share_sessions;
 mod topic_config;
+mod turn_away;
 
 pub use server::{DEFAULT_PORT, external_front, front};

@@ -8,6 +8,14 @@ use tidemill_types::{Epoch, GroupName, TopicId, TopicName};
 
 use crate::call::Call;
 
+/// The name of the group whose id is empty. No other id has it, because a single `%` is not escaped.
+const UNNAMED_GROUP: &str = "%25";
+
+/// As [`group`], for the requests that also accept the empty id: those about offsets, which older clients send without a group.
+pub(crate) fn group_or_unnamed(id: &str) -> Result<GroupName, Code> {
+    if id.is_empty() { GroupName::new(UNNAMED_GROUP).map_err(|_| Code::INVALID_GROUP_ID) } else { group(id) }
+}
+
 /// The group that a Kafka client means. Bytes that a group name cannot contain are percent-encoded.
 pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
     let mut name = String::with_capacity(id.len());
@@ -23,6 +31,9 @@ pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
 
 /// The id by which Kafka clients know a group.
 pub(crate) fn group_id(name: &GroupName) -> String {
+    if name.as_str() == UNNAMED_GROUP {
+        return String::new();
+    }
     let (mut rest, mut id) = (name.as_str().as_bytes(), Vec::new());
     while let Some(first) = rest.first() {
         let (byte, len) = escaped(rest).map_or((*first, 1), |byte| (byte, 3));
@@ -113,11 +124,14 @@ mod tests {
             ("my group", "my%20group"),
             ("my%20group", "my%2520group"),
             ("% ", "%%20"),
+            ("%", "%"),
+            ("%25", "%2525"),
             ("größe", "gr%C3%B6%C3%9Fe"),
         ] {
             assert_eq!(group(id).unwrap().as_str(), name);
             assert_eq!(group_id(&group(id).unwrap()), id);
         }
         assert_eq!(group(""), Err(Code::INVALID_GROUP_ID));
+        assert_eq!(group_id(&group_or_unnamed("").unwrap()), "");
     }
 }

@@ -65,6 +65,7 @@ impl Code {
     pub const GROUP_SUBSCRIBED_TO_TOPIC: Self = Self(86);
     pub const INVALID_RECORD: Self = Self(87);
     pub const UNSTABLE_OFFSET_COMMIT: Self = Self(88);
+    pub const THROTTLING_QUOTA_EXCEEDED: Self = Self(89);
     pub const PRODUCER_FENCED: Self = Self(90);
     pub const UNKNOWN_TOPIC_ID: Self = Self(100);
     pub const TRANSACTIONAL_ID_NOT_FOUND: Self = Self(105);
@@ -72,6 +73,7 @@ impl Code {
     pub const UNRELEASED_INSTANCE_ID: Self = Self(111);
     pub const UNSUPPORTED_ASSIGNOR: Self = Self(112);
     pub const STALE_MEMBER_EPOCH: Self = Self(113);
+    pub const MISMATCHED_ENDPOINT_TYPE: Self = Self(114);
     pub const UNSUPPORTED_ENDPOINT_TYPE: Self = Self(115);
     pub const INVALID_RECORD_STATE: Self = Self(121);
     pub const SHARE_SESSION_NOT_FOUND: Self = Self(122);

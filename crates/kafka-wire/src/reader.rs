@@ -33,9 +33,6 @@ pub enum DecodeError {
     /// A name is too long for a topic or a group, and many array elements belong to it.
     #[error("the message has too many array elements for a name of more than {MAX_NAME} bytes")]
     LongName,
-    /// A string is not UTF-8.
-    #[error("a string is not valid UTF-8")]
-    Utf8,
 }
 
 /// A position in a frame.

@@ -112,8 +112,13 @@ impl Wire for Option<String> {
         if len > MAX_STRING {
             return Err(DecodeError::Length);
         }
-        let bytes = r.take(len)?;
-        Ok(Some(std::str::from_utf8(&bytes).map_err(|_| DecodeError::Utf8)?.to_owned()))
+        // Kafka replaces invalid UTF-8 too. Its replacement is longer, and this one keeps the length that was checked.
+        let mut text = String::with_capacity(len);
+        for chunk in r.take(len)?.utf8_chunks() {
+            text.push_str(chunk.valid());
+            text.extend(chunk.invalid().iter().map(|_| '?'));
+        }
+        Ok(Some(text))
     }
 
     fn write(&self, w: &mut Writer) {

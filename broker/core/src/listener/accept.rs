@@ -5,7 +5,10 @@ use std::{io, sync::Arc, time::Duration};
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket};
-use tokio::task::{JoinError, JoinSet};
+use tokio::{
+    task::{JoinError, JoinSet},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -17,6 +20,8 @@ use crate::{
 
 /// Pause after a failed accept, which usually means that the process has no file descriptors left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Minimum time between two warnings about the connection limit.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves one connection in a front's protocol.
 type Handler = dyn Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync;
@@ -106,6 +111,7 @@ impl Listener {
         async move {
             let mut open = Connections { tasks: JoinSet::new(), on_abort: transport.on_abort };
             let _drain_if_dropped = self.draining.clone().drop_guard();
+            let mut warned = None;
             loop {
                 // A fixed order keeps simulations deterministic.
                 tokio::select! {
@@ -113,7 +119,7 @@ impl Listener {
                     () = self.draining.cancelled() => break,
                     Some(ended) = open.tasks.join_next() => self.report(ended),
                     accepted = incoming.next() => match accepted {
-                        Some(Ok(socket)) if open.tasks.len() >= self.max_connections => self.refuse(&socket),
+                        Some(Ok(socket)) if open.tasks.len() >= self.max_connections => self.refuse(&socket, &mut warned),
                         Some(Ok(socket)) => {
                             let session = Arc::new(self.open(socket.info()));
                             open.tasks.spawn(connection(session, socket, transport, handler.clone()));
@@ -132,10 +138,15 @@ impl Listener {
         .boxed()
     }
 
-    fn refuse(&self, socket: &Socket) {
+    fn refuse(&self, socket: &Socket, warned: &mut Option<Instant>) {
         self.refused_connections.inc();
         let (listener, remote) = (self.name.0, socket.info().remote_addr);
-        tracing::debug!(listener, ?remote, "closing a connection at the connection limit");
+        if warned.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
+            return tracing::debug!(listener, ?remote, "closing a connection at the connection limit");
+        }
+        *warned = Some(Instant::now());
+        let limit = self.max_connections;
+        tracing::warn!(listener, ?remote, limit, "refusing connections at the listener's limit");
     }
 
     async fn accept_failed(&self, error: io::Error) {

@@ -34,7 +34,8 @@ fn size(bytes: i32) -> u32 {
 }
 
 pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchResponse, ResponseCharge) {
-    if request.session_id != 0 {
+    // The epochs 0 and -1 ask for a full fetch, whatever the session id is.
+    if request.session_id != 0 && !matches!(request.session_epoch, -1 | 0) {
         let response = FetchResponse { error: Code::FETCH_SESSION_ID_NOT_FOUND, ..Default::default() };
         return (response, ResponseCharge::default());
     }

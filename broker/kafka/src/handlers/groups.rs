@@ -89,7 +89,7 @@ async fn describe_one(call: &Call, id: &str) -> Result<DescribedGroup, Code> {
     let found = call
         .broker
         .groups()
-        .group_members(&call.ctx, &names::group(id)?)
+        .group_members(&call.ctx, &names::group_or_unnamed(id)?)
         .await
         .map_err(|e| codes::coordinator(&e))?;
     let Some((group, members)) = found else {
@@ -166,7 +166,7 @@ pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGr
         let deleted = async {
             call.broker
                 .queues()
-                .delete_group_or_share_group(&call.ctx, &names::group(&group)?)
+                .delete_group_or_share_group(&call.ctx, &names::group_or_unnamed(&group)?)
                 .await
                 .map_err(|e| codes::coordinator(&e))
         };

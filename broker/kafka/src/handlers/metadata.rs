@@ -27,12 +27,26 @@ use crate::{
 /// How long a request waits for the quorum about topics that this broker does not know. It then tells the client to retry.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Kafka's internal topics.
+const KAFKA_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+/// The endpoint type of Kafka's controllers.
+const CONTROLLERS: i8 = 2;
+
 async fn brokers(call: &Call) -> Vec<ListenerAddress> {
     call.broker.listeners().listener_addresses(&call.ctx).await
 }
 
 fn rack(broker: &ListenerAddress) -> Option<String> {
     (!broker.zone.is_empty()).then(|| broker.zone.clone())
+}
+
+pub(crate) fn listed_broker(b: &ListenerAddress) -> MetadataBroker {
+    MetadataBroker {
+        id: b.id.cast_signed(),
+        host: b.endpoint.host.clone(),
+        port: b.endpoint.port.into(),
+        rack: rack(b),
+    }
 }
 
 /// Every broker serves administrative requests, so the controller is simply the first.
@@ -84,14 +98,8 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
         ),
         ..describe_topic(&call, topic, &ids)
     }));
-    let broker = |b: &ListenerAddress| MetadataBroker {
-        id: b.id.cast_signed(),
-        host: b.endpoint.host.clone(),
-        port: b.endpoint.port.into(),
-        rack: rack(b),
-    };
     MetadataResponse {
-        brokers: brokers.iter().map(broker).collect(),
+        brokers: brokers.iter().map(listed_broker).collect(),
         cluster_id: Some(call.broker.node().cluster_id().to_string()),
         controller: controller(&brokers),
         topics,
@@ -116,6 +124,10 @@ async fn find_topics(
     for name in wanted {
         match TopicName::new(&name) {
             Err(_) => drop(failed.insert(name, Code::INVALID_TOPIC_EXCEPTION)),
+            // A producer would wait for this topic until it times out. Tools ask for Kafka's own topics, and expect no such error.
+            Ok(topic) if topic.is_internal() && create && !KAFKA_TOPICS.contains(&name.as_str()) => {
+                failed.insert(name, Code::INVALID_TOPIC_EXCEPTION);
+            }
             Ok(topic) if topic.is_internal() => drop(failed.insert(name, Code::UNKNOWN_TOPIC_OR_PARTITION)),
             Ok(topic) => {
                 if let Err(refusal) = call.check_topic(Permission::Describe, &name) {
@@ -189,7 +201,10 @@ pub(crate) async fn describe_cluster(call: Call, request: DescribeClusterRequest
         ..Default::default()
     };
     if request.endpoint_type != response.endpoint_type {
-        response.error = Code::UNSUPPORTED_ENDPOINT_TYPE;
+        response.error = match request.endpoint_type {
+            CONTROLLERS => Code::MISMATCHED_ENDPOINT_TYPE,
+            _ => Code::UNSUPPORTED_ENDPOINT_TYPE,
+        };
         return response;
     }
     let brokers = brokers(&call).await;
@@ -229,7 +244,7 @@ pub(crate) async fn find_coordinator(call: Call, request: FindCoordinatorRequest
 async fn coordinator(call: &Call, key_type: i8, key: &str) -> Result<ListenerAddress, Refusal> {
     let found = match key_type {
         0 => {
-            let group = names::group(key)
+            let group = names::group_or_unnamed(key)
                 .map_err(|code| Refusal(code, "expected a group id of 1 to 249 bytes".into()))?;
             call.broker.groups().find_coordinator(&call.ctx, &group).await
         }

@@ -7,12 +7,17 @@ use tidemill_broker_core::{
     api::{FetchedOffset, PartitionRef},
     limits::MAX_GROUP_PARTITIONS,
 };
-use tidemill_group::{Committed, GroupError};
+use tidemill_group::{Committed, GroupError, classic::Identity};
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{Epoch, ErrorCode, PartitionId, user::Permission};
+use tidemill_types::{
+    Epoch, ErrorCode, PartitionId,
+    user::{Permission, ResourceKind},
+};
 
-use super::members::identity;
 use crate::{call::Call, codes, names};
+
+/// The offset that some clients commit to move a group to the start of a partition.
+const EARLIEST: i64 = -2;
 
 pub(super) fn committed(offset: i64, leader_epoch: i32, metadata: Option<&str>) -> Committed {
     let metadata = metadata.unwrap_or_default().to_owned();
@@ -62,15 +67,18 @@ pub(crate) async fn commit(call: Call, request: OffsetCommitRequest) -> OffsetCo
     let offset = |(id, (_, p)): (Option<PartitionId>, &(&String, &CommitPartition))| {
         Some((id?, committed(p.offset, p.leader_epoch, p.metadata.as_deref())))
     };
-    let offsets: Vec<_> = partitions.ids().zip(&all).filter_map(offset).collect();
+    let mut offsets: Vec<_> = partitions.ids().zip(&all).filter_map(offset).collect();
     let result = async {
-        let who = identity(&request.group, &request.member, request.instance.clone())?;
-        call.check_group(Permission::Read, &request.group)?;
+        let group = names::group_or_unnamed(&request.group)?;
+        call.check(Permission::Read, ResourceKind::Group, group.as_str())?;
+        let who =
+            Identity { group, member: request.member.as_str().into(), instance: request.instance.clone() };
         // A consumer that assigns partitions itself, or a tool, has no generation.
         let generation = (request.generation >= 0).then(|| names::generation(request.generation));
         if offsets.is_empty() {
             return Ok(Vec::new());
         }
+        resolve_earliest(&call, &mut offsets).await?;
         let results = codes::flatten(
             call.broker.groups().commit_classic_offsets(&call.ctx, who, generation, offsets).await,
         )?;
@@ -78,6 +86,24 @@ pub(crate) async fn commit(call: Call, request: OffsetCommitRequest) -> OffsetCo
     };
     let result = result.await;
     OffsetCommitResponse { throttle_ms: 0, topics: partitions.respond(result) }
+}
+
+/// Replaces [`EARLIEST`] by the partition's first offset. The core takes any other negative offset to mean that there is none.
+async fn resolve_earliest(call: &Call, offsets: &mut [(PartitionId, Committed)]) -> Result<(), Code> {
+    let ids: Vec<_> = offsets.iter().filter(|(_, c)| c.offset == EARLIEST).map(|(id, _)| *id).collect();
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let starts = call.broker.groups().log_starts(&call.ctx, &ids).await;
+    let starts = starts.map_err(|e| match codes::coordinator(&e) {
+        // It is the partition's owner that has moved.
+        Code::NOT_COORDINATOR => Code::COORDINATOR_LOAD_IN_PROGRESS,
+        code => code,
+    })?;
+    for ((_, committed), start) in offsets.iter_mut().filter(|(_, c)| c.offset == EARLIEST).zip(starts) {
+        committed.offset = start.0;
+    }
+    Ok(())
 }
 
 pub(crate) async fn delete(call: Call, request: OffsetDeleteRequest) -> OffsetDeleteResponse {
@@ -157,7 +183,7 @@ async fn read(
     wanted: Option<&[PartitionRef]>,
     stable: bool,
 ) -> Result<Vec<(String, CommittedPartition)>, Code> {
-    let group = names::group(group)?;
+    let group = names::group_or_unnamed(group)?;
     let chunks: Vec<&[PartitionRef]> = match wanted {
         Some(wanted) => wanted.chunks(MAX_GROUP_PARTITIONS).collect(),
         None => vec![&[][..]],

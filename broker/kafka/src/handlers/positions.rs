@@ -76,6 +76,10 @@ pub(crate) async fn list_offsets(call: Call, request: ListOffsetsRequest) -> Lis
         _ => next_found(),
     };
     let mut listed = |p: &ListOffsetsPartition| match next(p.timestamp) {
+        // These timestamps have a meaning only in later versions.
+        Err(Code::INVALID_REQUEST) if p.timestamp < LARGEST_TIMESTAMP => {
+            ListedPartition { index: p.index, error: Code::UNSUPPORTED_VERSION, ..Default::default() }
+        }
         Ok(FoundOffset { epoch, offset: Some(offset), timestamp_ms }) => ListedPartition {
             index: p.index,
             error: Code::NONE,

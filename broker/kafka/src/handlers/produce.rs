@@ -1,16 +1,19 @@
 //! `Produce`. Every write is synced on the ack quorum, whatever its `acks`.
 
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tidemill_broker_core::{
     PendingWrite, RequestError,
-    api::{self, Payload},
+    api::{self, ExpiredProducer, Flow, Payload},
 };
 use tidemill_kafka_wire::{
     Code,
     messages::{ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic},
 };
+use tidemill_partition_log::producers::Sequenced;
+use tidemill_record::BatchHeader;
 use tidemill_types::{
-    Epoch,
+    Epoch, ErrorCode,
     user::{Permission, ResourceKind},
 };
 
@@ -24,8 +27,15 @@ use crate::{
 /// Partitions of one request that join a transaction at the same time.
 const CONCURRENT_PARTITIONS: usize = 64;
 
+/// A write that its partition has taken.
+pub(crate) struct Write {
+    pending: PendingWrite,
+    /// The connection has refused the producer's batch before this one.
+    follows_refused: bool,
+}
+
 /// The writes of a request, by topic and partition.
-type Submitted = Vec<(String, Vec<(i32, Result<PendingWrite, Refusal>)>)>;
+type Submitted = Vec<(String, Vec<(i32, Result<Write, Refusal>)>)>;
 
 fn refusal(e: &RequestError) -> Refusal {
     Refusal(codes::write(e), e.to_string())
@@ -33,7 +43,7 @@ fn refusal(e: &RequestError) -> Refusal {
 
 /// Hands each write to its partition, where it is ordered after those of earlier requests.
 pub(crate) async fn submit(call: &Call, request: ProduceRequest) -> Submitted {
-    if let Some(id) = &request.transactional_id {
+    if let Some(id) = request.transactional_id.as_ref().filter(|id| !id.is_empty()) {
         if let Err(denied) = call.check(Permission::Write, ResourceKind::Transaction, id) {
             let refused = |p: &ProducePartition| (p.index, Err(call.abridge(denied.clone())));
             return request
@@ -75,25 +85,48 @@ async fn submit_one(
     acks: i16,
     topic: &str,
     partition: ProducePartition,
-) -> Result<PendingWrite, Refusal> {
+) -> Result<Write, Refusal> {
     if !(-1..=1).contains(&acks) {
         let why = format!("invalid acks {acks}: expected -1, 0 or 1");
         return Err(call.abridge(Refusal(Code::INVALID_REQUIRED_ACKS, why)));
     }
+    let records = tidemill_record::normalize(&partition.records).map_or(partition.records, Bytes::from);
+    let (place, header) = ((topic, partition.index), BatchHeader::parse(&records).ok());
+    let batch = header.as_ref().and_then(Sequenced::of);
+    let follows_refused = batch.is_some_and(|batch| call.refused_writes.precede(place, &batch));
+    // Such a transaction begins at sequence 0 in every partition, and Kafka insists on that too.
+    let has_own_epoch =
+        flow(call) == Flow::Implicit && header.is_some_and(|h| h.attributes.is_transactional());
     let write = api::ProduceRequest {
         topic: topic.to_owned(),
         topic_id: None,
         partition: Some(names::index(partition.index)),
         epoch: Epoch(0),
-        payload: Payload::Batches(partition.records),
-        // Kafka accepts a producer that has expired, and some of its clients cannot recover from a refusal.
-        expired_producer: api::ExpiredProducer::Resume,
+        payload: Payload::Batches(records),
+        // Kafka accepts a producer that it has forgotten, and some of its clients cannot recover from a refusal.
+        expired_producer: if follows_refused || has_own_epoch {
+            ExpiredProducer::Resume
+        } else {
+            ExpiredProducer::Adopt
+        },
     };
-    call.broker
-        .writes()
-        .submit_produce(&call.ctx, write, flow(call))
-        .await
-        .map_err(|e| call.abridge(refusal(&e)))
+    let submitted = call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await;
+    if let Some(batch) = batch.filter(|_| follows_refused || submitted.is_err()) {
+        call.refused_writes.insert(place, &batch);
+    }
+    submitted.map(|pending| Write { pending, follows_refused }).map_err(|e| call.abridge(refusal(&e)))
+}
+
+async fn outcome(call: &Call, write: Write) -> Result<api::Produced, Refusal> {
+    let Write { pending, follows_refused } = write;
+    call.broker.writes().finish_produce(pending).await.map_err(|e| match e.code() {
+        // Every client retries this code, and sends the earlier batch first.
+        ErrorCode::UnknownProducer if follows_refused => Refusal(
+            Code::NOT_ENOUGH_REPLICAS,
+            "the producer's previous batch was refused, and must be written first".to_owned(),
+        ),
+        _ => refusal(&e),
+    })
 }
 
 /// Waits for the outcome of each write.
@@ -102,9 +135,9 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
     for (name, writes) in submitted {
         let mut partitions = Vec::with_capacity(writes.len());
         for (index, write) in writes {
-            let stamped_ms = write.as_ref().ok().and_then(|write| write.stamped_ms);
+            let stamped_ms = write.as_ref().ok().and_then(|write| write.pending.stamped_ms);
             let result = match write {
-                Ok(write) => call.broker.writes().finish_produce(write).await.map_err(|e| refusal(&e)),
+                Ok(write) => outcome(call, write).await,
                 Err(refused) => Err(refused),
             };
             let base_offset = result.as_ref().map_or(-1, |produced| produced.outcome.base_offset.0);

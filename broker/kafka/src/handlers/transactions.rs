@@ -31,12 +31,21 @@ pub(super) fn flow(call: &Call) -> Flow {
     }
 }
 
+/// Lets the coordinator recognise a late request to end a transaction, which only the explicit flow needs.
+fn with_connection(mut call: Call) -> Call {
+    call.ctx.connection = (flow(&call) == Flow::Explicit).then_some(call.connection);
+    call
+}
+
 /// `fenced_from` is the first version of the API whose clients know `PRODUCER_FENCED`.
 fn code(call: &Call, fenced_from: i16, e: &RequestError) -> Code {
     match (e.code(), e.violation()) {
         (ErrorCode::ProducerFenced, _) if call.header.version >= fenced_from => Code::PRODUCER_FENCED,
         (ErrorCode::InvalidArgument, Some(("timeout_ms", _))) => Code::INVALID_TRANSACTION_TIMEOUT,
         (ErrorCode::InvalidArgument, Some(("metadata", _))) => Code::OFFSET_METADATA_TOO_LARGE,
+        (ErrorCode::InvalidArgument, Some(("offset", _))) => Code::INVALID_COMMIT_OFFSET_SIZE,
+        // Ids expire only after days, so a retry would not help.
+        (ErrorCode::Overloaded, Some(("transactional_ids", _))) => Code::POLICY_VIOLATION,
         (ErrorCode::UnknownGroup, _) => Code::UNKNOWN_MEMBER_ID,
         _ => codes::transaction(e),
     }
@@ -98,6 +107,7 @@ pub(crate) async fn add_partitions(
     call: Call,
     request: AddPartitionsToTxnRequest,
 ) -> AddPartitionsToTxnResponse {
+    let call = with_connection(call);
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let all: Vec<_> = request
         .topics
@@ -118,6 +128,7 @@ pub(crate) async fn add_partitions(
 }
 
 pub(crate) async fn add_group(call: Call, request: AddOffsetsToTxnRequest) -> AddOffsetsToTxnResponse {
+    let call = with_connection(call);
     let producer = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let result = async {
         let (id, group) = (own_id(&call, &request.transactional_id)?, names::group(&request.group)?);
@@ -154,6 +165,7 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
             member: is_member
                 .then(|| (request.member.as_str().into(), names::generation(request.generation))),
             member_optional: true,
+            beyond_end: true,
             offsets,
             flow: flow(&call),
         };
@@ -167,6 +179,7 @@ pub(crate) async fn commit_offsets(call: Call, request: TxnOffsetCommitRequest) 
 }
 
 pub(crate) async fn end(call: Call, request: EndTxnRequest) -> EndTxnResponse {
+    let call = with_connection(call);
     let result = async {
         let end = EndTransaction {
             id: transactional_id(&request.transactional_id)?,

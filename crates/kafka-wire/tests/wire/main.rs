@@ -79,7 +79,7 @@ fn counts_and_lengths_are_bounded() {
     assert_eq!(groups(0, b"\xff\xff\xff\xfe"), Err(DecodeError::Length));
     assert_eq!(groups(2, b"\xff\xff\xff\xff\x0f"), Err(DecodeError::Truncated));
     assert_eq!(groups(2, b"\xff\xff\xff\xff\xff\x01"), Err(DecodeError::Length));
-    assert_eq!(groups(0, b"\0\0\0\x01\0\x01\xff"), Err(DecodeError::Utf8));
+    assert_eq!(groups(0, b"\0\0\0\x01\0\x02a\xff").unwrap().groups, ["a?"]);
 
     // The limit is on the sum over all arrays.
     let topic = TopicPartitions { name: "t".into(), partitions: vec![0; MAX_ELEMENTS / 2] };
