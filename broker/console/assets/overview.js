@@ -19,11 +19,14 @@ function health(cluster) {
     [bookies.filter((b) => !b.live).length, "bookie", "down"],
     [bookies.filter((b) => b.live && b.state === "ro").length, "bookie", "read-only"],
     [cluster.underReplicated, "ledger", "under-replicated"],
+    [cluster.divergent, "ledger", "with replicas that differ"],
   ].filter(([n]) => n > 0).map(([n, noun, state]) => `${some(n, noun)} ${state}`);
-  if (cluster.offload?.healthy === false) problems.push("requests to the bucket fail");
-  return problems.length > 0
-    ? h("p", { class: "health bad" }, `Needs attention: ${problems.join(", ")}.`)
-    : h("p", { class: "health good" }, "Healthy: every partition has an owner, and every ledger has all its replicas.");
+  if (problems.length + cluster.problems.length === 0) {
+    return h("p", { class: "health good" }, "Healthy: nothing keeps failing, every partition has an owner, and every ledger has all its replicas.");
+  }
+  return h("div", {},
+    h("p", { class: "health bad" }, problems.length > 0 ? `Needs attention: ${problems.join(", ")}.` : "Needs attention:"),
+    cluster.problems.length > 0 && h("ul", { class: "bad" }, cluster.problems.map((message) => h("li", {}, message))));
 }
 
 /** A bookie's disk use, or the free space in the metadata if the bookie has not reported its `disk`. */

@@ -31,6 +31,8 @@ pub enum AdminCommand {
     /// Back up the metadata quorum, or restore it.
     #[command(subcommand)]
     Metadata(crate::metadata::MetadataCommand),
+    /// Make the cluster forget a bucket that its brokers no longer use. Fails while records are stored in it.
+    ForgetBucket,
 }
 
 /// Below `tidemill admin bookie`.
@@ -98,6 +100,10 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
                     .help("`tidemill cluster status` shows the progress of repairs"))
             })
         }
+        AdminCommand::ForgetBucket => connect::run(global, |client| async move {
+            client.admin().forget_bucket().await.map_err(|e| failed(&e))?;
+            output::print("the cluster no longer expects a bucket\n")
+        }),
         AdminCommand::Metadata(command) => crate::metadata::run(global, command),
         AdminCommand::FeatureLevel(command) => feature_level::run(global, command),
         AdminCommand::Ledger(LedgerCommand::ForceClose { id, execute, sure, .. }) => {

@@ -41,7 +41,10 @@ pub enum ClusterCommand {
 /// Runs it.
 pub fn run(global: &Global, command: ClusterCommand) -> Result<(), CliError> {
     match command {
-        ClusterCommand::Status { output } => asked(global, |s| print_status(output, s)),
+        ClusterCommand::Status { output } => connect::run(global, |client| async move {
+            let (status, problems) = crate::health::ask(&client).await?;
+            print_status(output, &status, &problems)
+        }),
         ClusterCommand::Members { output } => asked(global, |s| print_members(output, s)),
         ClusterCommand::Health { output } => crate::health::health(global, output),
         ClusterCommand::Init(args) => cluster_init::run(global, &args),
@@ -57,7 +60,11 @@ fn asked(
     })
 }
 
-fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliError> {
+fn print_status(
+    form: Output,
+    s: &v1::ClusterStatusResponse,
+    problems: &[v1::HealthProblem],
+) -> Result<(), CliError> {
     let count = |role: &str| {
         let all = s.members.iter().filter(|m| m.role == role);
         (all.clone().filter(|m| m.live).count(), all.count())
@@ -82,7 +89,8 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
         s.under_replicated,
     ) + &quorum_text(s)
         + &s.offload.as_ref().map(offload_text).unwrap_or_default()
-        + &repairs_text(s);
+        + &repairs_text(s)
+        + &problems_text(problems);
     let value = json!({
         "cluster": s.cluster,
         "topics": s.topics,
@@ -101,12 +109,22 @@ fn print_status(form: Output, s: &v1::ClusterStatusResponse) -> Result<(), CliEr
             "recoveryPointMs": o.recovery_point_ms, "recoveryPointStalled": o.recovery_point_stalled,
             "recoveryPointHeldBackBy": o.recovery_point_held_back_by, "excludedTopics": o.excluded_topics,
         })),
+        "problems": problems.iter().map(|p| json!({ "reason": p.reason, "message": p.message, "offload": p.offload })).collect::<Vec<_>>(),
         "quorum": s.quorum.iter().map(|q| json!({
             "address": q.address, "role": q.role, "term": q.term, "applied": q.applied, "reachable": q.reachable, "voter": q.voter,
         })).collect::<Vec<_>>(),
         "members": s.members.iter().map(member_json).collect::<Vec<_>>(),
     });
     table::object(form, &s.cluster, &text, &value)
+}
+
+fn problems_text(problems: &[v1::HealthProblem]) -> String {
+    if problems.is_empty() {
+        return String::new();
+    }
+    let lines: String =
+        problems.iter().map(|p| format!("  {}: {}\n", p.reason, escape(&p.message))).collect();
+    format!("problems:\n{lines}")
 }
 
 fn offload_text(o: &v1::OffloadStatus) -> String {

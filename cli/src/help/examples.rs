@@ -76,6 +76,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("admin ledger force-close", "42"),
     ("admin feature-level show", ""),
     ("admin feature-level raise", "--yes"),
+    ("admin forget-bucket", ""),
     ("admin metadata export", "metadata.backup"),
     ("admin metadata restore", "s3://my-bucket/prod --meta meta-0:7450,meta-1:7450,meta-2:7450"),
     ("bench produce", "--duration 30s --record-bytes 1KiB"),

@@ -15,7 +15,11 @@ const SHOWN: [&str; 4] =
 const LATENCY: &str = "produce_latency_seconds_bucket";
 
 pub(super) async fn status(call: &Call<'_>) -> Reply {
-    let status = call.broker.admin().cluster_status(&call.ctx).await?;
+    let (status, problems) = tokio::join!(
+        call.broker.admin().cluster_status(&call.ctx),
+        call.broker.diagnostics().problems(&call.ctx)
+    );
+    let (status, problems) = (status?, problems?);
     let members = |role| -> Vec<Value> {
         let mut members: Vec<_> = status.members.iter().filter(|(m, _)| m.role == role).collect();
         members.sort_by_key(|(m, _)| &m.name);
@@ -41,6 +45,8 @@ pub(super) async fn status(call: &Call<'_>) -> Reply {
         "partitions": status.partitions,
         "withoutOwner": status.partitions_without_owner,
         "underReplicated": status.under_replicated,
+        "divergent": status.repair.map_or(0, |r| r.divergent),
+        "problems": problems.iter().map(|p| &p.message).collect::<Vec<_>>(),
         "brokers": members(MemberRole::Broker),
         "bookies": members(MemberRole::Bookie),
         "quorum": status.quorum.iter().map(voter).collect::<Vec<_>>(),
