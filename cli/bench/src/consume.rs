@@ -117,8 +117,9 @@ async fn read(client: Client, all: Vec<TopicPartition>, shared: Arc<Shared>) -> 
         };
         let Step::Events(events) = step else { break };
         if events.is_empty() && got.last.elapsed() > *patience {
+            let last_error = source.last_error().map(|e| format!("; last error: {e}")).unwrap_or_default();
             let why = format!(
-                "no records arrived for {} s, and the end of the topic was not reached",
+                "no records arrived for {} s, and the end of the topic was not reached{last_error}",
                 patience.as_secs()
             );
             return Err(CliError::new("bench consume", why, ErrorCode::DeadlineExceeded));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_cli_common::{connect::failed, error::CliError, partitions::offsets};
-use tidemill_client::{At, Client, Consumer, ConsumerConfig, Event, Start, TopicPartition};
+use tidemill_client::{At, Client, ClientError, Consumer, ConsumerConfig, Event, Start, TopicPartition};
 
 use crate::ends::{Ends, refuse_recreated};
 
@@ -102,6 +102,12 @@ impl Source {
     pub fn left(&self) -> Vec<(TopicPartition, i64)> {
         let ends = self.ends.iter();
         ends.flat_map(|e| e.left().filter_map(|p| Some((p.clone(), e.end(p)?)))).collect()
+    }
+
+    /// Why a partition is not being read, if one fails.
+    #[must_use]
+    pub fn last_error(&self) -> Option<ClientError> {
+        self.consumer.last_error()
     }
 
     /// What comes within `wait`.

@@ -230,6 +230,10 @@ impl Driver {
             part.attempt += 1;
             part.not_before = Some(now + pause);
             part.failing_since.get_or_insert(now);
+            if same_topic(part.topic_id, route.topic_id) {
+                let why = format!("fetch {source}: the partition has no owner");
+                part.last_error = Some(Box::new(ClientError::new(ErrorCode::NoOwner, why)));
+            }
             plan.wake_by(now + pause);
             return;
         };
@@ -422,6 +426,7 @@ impl Driver {
                     part.busy = false;
                     part.attempt = 0;
                     part.failing_since = None;
+                    part.last_error = None;
                     part.fetch_at = decoded.next;
                     part.stopped = decoded.stop;
                     if !decoded.events.is_empty() {
@@ -449,6 +454,7 @@ impl Driver {
         let source = &asked.source;
         let Some(part) = state.current(source, asked.generation) else { return };
         part.busy = false;
+        part.last_error = Some(Box::new(e.clone()));
         if !e.retryable {
             part.stopped = true;
         } else {

@@ -204,6 +204,15 @@ impl Consumer {
         self.shared.state.lock().partitions.get(&source)?.position
     }
 
+    /// Why a partition is not being read: the last error of the first partition whose latest attempt failed. Paused partitions
+    /// do not count. It tells a failure from a quiet topic before [`Event::Failed`] does.
+    #[must_use]
+    pub fn last_error(&self) -> Option<ClientError> {
+        let state = self.shared.state.lock();
+        let failing = state.partitions.iter().filter(|(_, part)| !part.paused && part.last_error.is_some());
+        failing.min_by_key(|(source, _)| *source).and_then(|(_, part)| part.last_error.as_deref().cloned())
+    }
+
     /// Goes on elsewhere; what was buffered of the partition is dropped.
     ///
     /// # Errors

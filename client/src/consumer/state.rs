@@ -86,6 +86,8 @@ pub(super) struct Part {
     pub(super) attempt: u32,
     /// Since when it has failed.
     pub(super) failing_since: Option<Instant>,
+    /// Why its last attempt failed, until one succeeds.
+    pub(super) last_error: Option<Box<ClientError>>,
     /// Knowledge of the owner up to this generation proved wrong.
     pub(super) stale: Option<u64>,
     pub(super) turn: u64,
@@ -106,6 +108,7 @@ impl Part {
             not_before: None,
             attempt: 0,
             failing_since: None,
+            last_error: None,
             stale: None,
             turn: 0,
         };
@@ -128,6 +131,7 @@ impl Part {
         self.not_before = None;
         self.attempt = 0;
         self.failing_since = None;
+        self.last_error = None;
     }
 
     /// Whether it can be asked for now.

@@ -229,6 +229,12 @@ impl GroupConsumer {
         self.consumer.position(topic, partition)
     }
 
+    /// As [`Consumer::last_error`], for the partitions of this member.
+    #[must_use]
+    pub fn last_error(&self) -> Option<ClientError> {
+        self.consumer.last_error()
+    }
+
     /// Goes on elsewhere; the committed offset follows with the next commit.
     ///
     /// # Errors

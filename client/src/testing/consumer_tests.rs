@@ -248,3 +248,29 @@ async fn an_unknown_topic_is_an_event() {
     codes.sort_unstable();
     assert_eq!(codes, ["UNKNOWN_PARTITION", "UNKNOWN_TOPIC"]);
 }
+
+#[tokio::test]
+async fn the_last_error_tells_a_failure_from_a_quiet_topic_until_reading_continues() {
+    let cluster = Cluster::start(1, 1, 1).await;
+    let client = cluster.client().await;
+    let mut c = consumer(&client);
+    c.assign([("t", 0, Start::Earliest)]).unwrap();
+    found(&mut c, &[0]).await;
+    assert_eq!(c.last_error(), None);
+    cluster.world.lock().partition("t", 0).unwrap().owner = None;
+    fill(&cluster, 0, 1);
+    within("the error", async {
+        while c.last_error().is_none() {
+            assert_eq!(c.poll(Duration::from_millis(5)).await.unwrap(), []);
+        }
+    })
+    .await;
+    assert!(matches!(c.last_error().unwrap().code, Some(ErrorCode::NotOwner | ErrorCode::NoOwner)));
+    {
+        let mut world = cluster.world.lock();
+        let log = world.partition("t", 0).unwrap();
+        (log.owner, log.epoch) = (Some(0), 2);
+    }
+    assert_eq!(read(&mut c, 10).await, ((0..10).collect(), vec![]));
+    assert_eq!(c.last_error(), None);
+}

@@ -10,7 +10,6 @@ use tidemill_cli_common::{
     error::CliError,
     output,
     partitions::{offsets, partitions},
-    progress::span,
 };
 use tidemill_client::{
     At, Client, CommitMode, ErrorCode, Event, GroupConsumer, GroupConsumerConfig, GroupEvent, TopicPartition,
@@ -19,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     args::ConsumeArgs,
+    idle,
     printer::Printer,
     stop::{WAIT, interrupted},
 };
@@ -123,7 +123,8 @@ impl Member<'_> {
                 events = self.consumer.poll(wait) => events.map_err(|e| failed(&e))?,
                 () = stop.cancelled() => return Err(interrupted()),
             };
-            if !events.is_empty() {
+            if events.iter().any(|event| !matches!(event, GroupEvent::Read(read) if !idle::is_progress(read)))
+            {
                 last = Instant::now();
             }
             let nothing = events.is_empty();
@@ -144,10 +145,8 @@ impl Member<'_> {
             if let Some(timeout) = args.idle.timeout
                 && last.elapsed() >= timeout
             {
-                let why = format!("no records arrived for {}", span(timeout));
-                return Err(CliError::new(what, why, ErrorCode::DeadlineExceeded).help(
-                    "--timeout sets how long to wait; `tidemill group describe` shows members and lag",
-                ));
+                let help = "--timeout sets how long to wait; `tidemill group describe` shows members and lag";
+                return Err(idle::timed_out(what, timeout, self.consumer.last_error(), help));
             }
         }
     }

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, parser::ValueSource};
+use tidemill_cli_common::{error::CliError, progress::span};
+use tidemill_client::{ClientError, ErrorCode, Event};
 
 const ID: &str = "timeout";
 
@@ -10,6 +12,28 @@ const ID: &str = "timeout";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct IdleArgs {
     pub(super) timeout: Option<Duration>,
+}
+
+/// Whether an event restarts the timeout. Repeated warnings must not keep it from ending.
+pub(super) fn is_progress(event: &Event) -> bool {
+    !matches!(event, Event::Failed { .. })
+}
+
+/// The error after `timeout` without a record. `help` is for a consumer that had no error.
+pub(super) fn timed_out(
+    what: &str,
+    timeout: Duration,
+    last_error: Option<ClientError>,
+    help: &str,
+) -> CliError {
+    let waited = format!("no records arrived for {}", span(timeout));
+    let (why, help) = match last_error {
+        Some(error) => {
+            (format!("{waited}; last error: {error}"), "`tidemill cluster health` shows what keeps failing")
+        }
+        None => (waited, help),
+    };
+    CliError::new(what, why, ErrorCode::DeadlineExceeded).help(help)
 }
 
 impl FromArgMatches for IdleArgs {
@@ -70,6 +94,14 @@ mod tests {
             Sub::Consume(idle) => (line.timeout, idle.timeout),
             Sub::Other => (line.timeout, None),
         }
+    }
+
+    #[test]
+    fn a_timeout_shows_the_last_error() {
+        let text = |error| timed_out("consume t", Duration::from_secs(5), error, "wait longer").to_string();
+        let lost = ClientError::new(ErrorCode::NotReady, "object 7 does not exist");
+        assert!(text(Some(lost)).contains("; last error: object 7 does not exist"));
+        assert!(!text(None).contains("last error"));
     }
 
     #[test]

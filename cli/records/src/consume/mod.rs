@@ -125,7 +125,7 @@ async fn read(
         match source.next(wait).await? {
             Step::Done => return Ok(()),
             Step::Events(events) => {
-                if !events.is_empty() {
+                if events.iter().any(idle::is_progress) {
                     last = Instant::now();
                 }
                 for event in events {
@@ -139,9 +139,8 @@ async fn read(
         if let Some(timeout) = args.idle.timeout
             && last.elapsed() >= timeout
         {
-            let why = format!("no records arrived for {}", span(timeout));
-            return Err(CliError::new(what, why, ErrorCode::DeadlineExceeded)
-                .help("--timeout sets how long to wait; `tidemill partition describe` shows whether the partition has an owner"));
+            let help = "--timeout sets how long to wait; `tidemill partition describe` shows whether the partition has an owner";
+            return Err(idle::timed_out(what, timeout, source.last_error(), help));
         }
     }
 }
