@@ -16,13 +16,26 @@ use tidemill_types::role::Role;
 use crate::{
     epoch::{Epoch, EpochError},
     names::Names,
-    observe::{Observed, OffloadView, Peers},
+    observe::{HealthView, Observed, OffloadView, Peers, ProblemView},
 };
 
 /// Deadline of one operation through a broker: a Cluster that does not answer must not slow others down.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// One try.
 const ATTEMPT: Duration = Duration::from_secs(3);
+
+/// How long an answer about the Cluster's health is reused. A rolling update reconciles far more often.
+const HEALTH_MAX_AGE: Duration = Duration::from_secs(8);
+/// For this long, brokers that do not respond leave the Cluster's health as it was.
+const HEALTH_PATIENCE: Duration = Duration::from_secs(30);
+
+/// The last request for the Cluster's health.
+#[derive(Clone, Debug)]
+struct HealthCheck {
+    at: Instant,
+    failing_since: Option<Instant>,
+    view: Option<HealthView>,
+}
 
 /// A connection to a Cluster.
 #[derive(Debug)]
@@ -33,6 +46,7 @@ pub struct Link {
     client: tokio::sync::Mutex<Option<Client>>,
     clean_since: Mutex<Option<Instant>>,
     waiting_since: Mutex<Option<(String, Instant)>>,
+    health: Mutex<Option<HealthCheck>>,
     identity: String,
     epoch: Epoch,
 }
@@ -59,6 +73,7 @@ impl Link {
             client: tokio::sync::Mutex::new(None),
             clean_since: Mutex::new(None),
             waiting_since: Mutex::new(None),
+            health: Mutex::new(None),
             identity: identity.to_owned(),
         }
     }
@@ -206,6 +221,42 @@ impl Link {
             restored_from: status.restored_from,
             offsets_moved: status.offsets_moved,
         })
+    }
+
+    /// What the brokers report as failing; `None` if their version does not report it.
+    pub async fn health(&self) -> Option<HealthView> {
+        let last = self.health.lock().clone();
+        if let Some(last) = last.as_ref().filter(|last| last.at.elapsed() < HEALTH_MAX_AGE) {
+            return last.view.clone();
+        }
+        let asking = async { Some(self.client().await.ok()?.admin().health_problems().await) };
+        let mut failing_since = None;
+        let view = match tokio::time::timeout(ATTEMPT, asking).await {
+            Ok(Some(Ok(problems))) => {
+                let view = |p: v1::HealthProblem| ProblemView {
+                    reason: p.reason,
+                    message: p.message,
+                    offload: p.offload,
+                };
+                let mut problems: Vec<_> = problems.into_iter().map(view).collect();
+                // The order depends on the broker that responds.
+                problems.sort();
+                Some(HealthView::Reported(problems))
+            }
+            Ok(Some(Err(e))) if e.code == Some(ErrorCode::Unsupported) => None,
+            result => {
+                tracing::debug!(?result, "cannot read the cluster's health");
+                let since = last.and_then(|last| last.failing_since).unwrap_or_else(Instant::now);
+                failing_since = Some(since);
+                Some(if since.elapsed() < HEALTH_PATIENCE {
+                    HealthView::Pending
+                } else {
+                    HealthView::NoBroker
+                })
+            }
+        };
+        *self.health.lock() = Some(HealthCheck { at: Instant::now(), failing_since, view: view.clone() });
+        view
     }
 
     /// Records which pod is waiting to be replaced. The time restarts when the pod changes.

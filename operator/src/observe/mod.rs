@@ -8,6 +8,7 @@ mod views;
 pub use kubernetes::{KINDS, Kind, observe_kubernetes, protection_of};
 pub use quorum::{Peers, observe_quorum};
 pub use views::{
-    BookieView, CaProblem, CertificatesView, ChildKey, ClaimView, Known, MemberView, MetaView, Observed,
-    OffloadView, PodView, PublicCertificate, QuorumView, RotationView, SetView, VoterView,
+    BookieView, CaProblem, CertificatesView, ChildKey, ClaimView, HealthView, Known, MemberView, MetaView,
+    Observed, OffloadView, PodView, ProblemView, PublicCertificate, QuorumView, RotationView, SetView,
+    VoterView,
 };

@@ -44,6 +44,8 @@ pub struct Observed {
     pub refused_expansions: BTreeMap<String, String>,
     /// The bucket as a broker sees it; `None` if no broker responded or it has no bucket.
     pub offload: Option<OffloadView>,
+    /// What the brokers report as failing; `None` if their version does not report it.
+    pub health: Option<HealthView>,
     /// The certificates; `None` without TLS, or if they could not be written.
     pub certificates: Option<CertificatesView>,
 }
@@ -114,6 +116,28 @@ pub enum PublicCertificate {
     },
     /// It has to come from cert-manager, which is not installed.
     NoCertManager,
+}
+
+/// The result of asking the brokers what keeps failing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HealthView {
+    /// Their problems, in order of reason and message. Empty if the cluster is healthy.
+    Reported(Vec<ProblemView>),
+    /// The request failed, but not for long enough to mean anything.
+    Pending,
+    /// No broker is ready, or none has responded for a while.
+    NoBroker,
+}
+
+/// A reason why requests keep failing, or why the bucket falls behind.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProblemView {
+    /// Machine-readable reason, such as ReadsFailing.
+    pub reason: String,
+    /// What fails, and after a colon why.
+    pub message: String,
+    /// Whether it concerns offloading.
+    pub offload: bool,
 }
 
 /// The state of the bucket.

@@ -10,6 +10,7 @@ mod action;
 mod bootstrap;
 mod consent;
 mod delete;
+mod health;
 mod kept;
 mod listeners;
 mod offload;
@@ -173,6 +174,7 @@ pub fn plan(input: &Input<'_>) -> Plan {
     quorum.add(input, &mut draft);
     ready(input, &wishes, &mut draft);
     draft.conditions.push(zones::condition(input));
+    draft.conditions.push(health::condition(input));
     offload::report(input, &mut draft);
     rolling::plan(input, &consent, &quorum, &kept, &mut draft);
     security::report(input, wishes.protection, &mut draft);
@@ -309,6 +311,7 @@ fn finish(
             Outcome::Done if input.cluster.spec.offload.is_some() && offload::url_in_use(input).is_none() => {
                 Some(10)
             }
+            Outcome::Done if health::is_unsettled(input) => Some(10),
             Outcome::Done if !wishes.bookies_evictable => Some(15),
             Outcome::Done | Outcome::Paused => None,
         },

@@ -2,7 +2,7 @@
 
 use tidemill_crd::{ClusterSpec, ConditionChange, cluster::OffloadProvider, find};
 
-use super::{Draft, Input};
+use super::{Draft, Input, health};
 
 const CONDITION: &str = "OffloadReady";
 const PLAIN: &str = "must consist of letters, digits, '.', '_', '-' and '=', and must not be '.' or '..'";
@@ -75,6 +75,11 @@ pub(super) fn url_in_use(input: &Input<'_>) -> Option<String> {
 pub(super) fn report(input: &Input<'_>, draft: &mut Draft) {
     if input.cluster.spec.offload.is_none() {
         draft.conditions.push(ConditionChange::absent(CONDITION));
+        return;
+    }
+    // Any broker's problem counts, while `seen` is only the last check of one of them.
+    if let Some(problem) = health::problems(input).iter().find(|problem| problem.offload) {
+        draft.conditions.push(health::of_problem(input, CONDITION, problem));
         return;
     }
     let old = input.cluster.status.as_ref().and_then(|status| find(&status.conditions, CONDITION));

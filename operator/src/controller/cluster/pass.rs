@@ -16,7 +16,7 @@ use crate::{
     controller::{DENIED, PassError, jittered},
     metrics::KindLabel,
     names::{Names, Role},
-    observe::{CertificatesView, Observed, observe_kubernetes, observe_quorum},
+    observe::{CertificatesView, HealthView, Observed, observe_kubernetes, observe_quorum},
     plan::{self, Input, Plan},
 };
 
@@ -150,6 +150,7 @@ async fn decide(
     if cluster.spec.offload.is_some() && serving {
         observed.offload = link.offload().await;
     }
+    observed.health = if serving { Box::pin(link.health()).await } else { Some(HealthView::NoBroker) };
     let planned = |observed: &Observed| with_input(cluster, context, names, observed, plan::plan);
     let mut plan = planned(observed);
     observed.refused_expansions = refused_expansions(&context.client, &names.namespace, &plan.actions).await;

@@ -4,6 +4,7 @@ mod bootstrap;
 mod children;
 mod consent;
 mod deletion;
+mod health;
 mod listeners;
 mod offload;
 mod pools;

@@ -1,0 +1,53 @@
+//! Reports what keeps failing in the cluster. The condition affects neither Ready nor any step of the plan: replacing pods cures
+//! few of these failures, and may be the remedy for others.
+
+use tidemill_crd::{ConditionChange, find};
+
+use super::Input;
+use crate::observe::{HealthView, ProblemView};
+
+const CONDITION: &str = "Healthy";
+
+/// The problems that the brokers have reported.
+pub(super) fn problems<'a>(input: &Input<'a>) -> &'a [ProblemView] {
+    match &input.observed.health {
+        Some(HealthView::Reported(problems)) => problems,
+        _ => &[],
+    }
+}
+
+/// Whether the condition may change soon, without an event from the API server.
+pub(super) fn is_unsettled(input: &Input<'_>) -> bool {
+    input.observed.health.as_ref().is_some_and(|health| *health != HealthView::Reported(Vec::new()))
+}
+
+pub(super) fn condition(input: &Input<'_>) -> ConditionChange {
+    let old = input.cluster.status.as_ref().and_then(|status| find(&status.conditions, CONDITION));
+    match (&input.observed.health, old) {
+        (None, _) | (Some(HealthView::Pending), None) => ConditionChange::absent(CONDITION),
+        (Some(HealthView::Pending), Some(old)) => {
+            ConditionChange::new(CONDITION, old.status == "True", &old.reason, old.message.clone())
+        }
+        (Some(HealthView::NoBroker), _) => {
+            ConditionChange::new(CONDITION, false, "NoBroker", "no broker is responding")
+        }
+        (Some(HealthView::Reported(problems)), _) => match problems.first() {
+            Some(problem) => of_problem(input, CONDITION, problem),
+            None => ConditionChange::new(CONDITION, true, "NoFailures", "nothing keeps failing"),
+        },
+    }
+}
+
+/// Errors contain request IDs and times, so the first one stays as long as the same thing fails (rule 3).
+pub(super) fn of_problem(
+    input: &Input<'_>,
+    condition: &'static str,
+    problem: &ProblemView,
+) -> ConditionChange {
+    let old = input.cluster.status.as_ref().and_then(|status| find(&status.conditions, condition));
+    let same = old.filter(|old| {
+        old.reason == problem.reason && old.message.split(": ").next() == problem.message.split(": ").next()
+    });
+    let message = same.map_or(&problem.message, |old| &old.message);
+    ConditionChange::new(condition, false, &problem.reason, message.clone())
+}
