@@ -53,6 +53,8 @@ pub struct ConsumeRequest {
     pub offsets: Vec<(String, u32, Offset)>,
     /// Which records of transactions to return.
     pub isolation: Isolation,
+    /// Whether to fill [`Consumed::failures`].
+    pub report_failures: bool,
 }
 
 /// One response of a stream of records.
@@ -64,6 +66,8 @@ pub struct Consumed {
     pub token: Bytes,
     /// Topics that were deleted and created again, and whose first records this response has.
     pub recreated: Vec<Arc<str>>,
+    /// Partitions that have been unreadable for a while, as topic, partition and last error.
+    pub failures: Vec<(String, u32, RequestError)>,
 }
 
 /// Consecutive records of one partition.

@@ -178,6 +178,14 @@ pub struct Received {
     pub lease: Duration,
     /// There are no messages because too many are in flight.
     pub in_flight_limit: bool,
+    /// Why the queue's last read of one of its partitions failed, so that messages may be missing here.
+    // Older brokers neither send nor expect it, and ignore bytes at the end of a response. It must stay the last field.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "absent_at_the_end")]
+    pub read_error: Option<String>,
+}
+
+fn absent_at_the_end<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
+    Ok(Option::<String>::deserialize(input).unwrap_or_default())
 }
 
 /// A leased message.

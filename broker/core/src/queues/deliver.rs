@@ -75,8 +75,7 @@ impl Queues {
             queue.topic(receive.topic).ok_or_else(|| unknown_queue(&activity.name))?;
             Ok::<_, RequestError>(queue)
         };
-        // A partition that does not respond must not keep the others from being served.
-        let _ends = self.catch_up(ctx, activity, &current()?, FAR_BEHIND).await;
+        let wait = self.catch_up_to_deliver(ctx, activity, &current()?, wait).await;
         loop {
             let queue = current()?;
             let lease_ms = receive.lease_ms.unwrap_or(queue.options.lease_ms);
@@ -121,13 +120,18 @@ impl Queues {
                     .await;
             }
             let messages = self.read_messages(ctx, &queue, leases, receive.max_bytes as usize).await?;
+            // An empty response would hide that messages are waiting. The caller retries.
+            if gives_up && let Some(error) = activity.bucket_error() {
+                return Err(error);
+            }
             if !messages.is_empty() || gives_up {
                 let in_flight_limit = full && messages.is_empty();
                 let lease = Duration::from_millis(lease_ms);
-                return Ok(Received { messages, lease, in_flight_limit });
+                let read_error = activity.feeds.lock().last_error();
+                return Ok(Received { messages, lease, in_flight_limit, read_error });
             }
             if found {
-                // Their records no longer exist.
+                // Their records no longer exist, or they are withheld.
                 continue;
             }
             self.follow(activity, &queue);
@@ -162,7 +166,7 @@ impl Queues {
 
     /// Reads the records of leased messages, and undoes the leases of those that do not fit or cannot be read.
     async fn read_messages(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
         queue: &Definition,
         mut leases: Undelivered,
@@ -179,7 +183,9 @@ impl Queues {
                 continue;
             }
             let read = match queue.topic(id.topic) {
-                Some(topic) => self.body(ctx, &activity, (topic, id), grant.offset).await.map(|r| (topic, r)),
+                Some(topic) => {
+                    self.body_or_withhold(ctx, &activity, (topic, id), grant.offset).await.map(|r| (topic, r))
+                }
                 None => {
                     Err(RequestError::not_ready(&format!("partition {id} of the queue is being deleted")))
                 }
@@ -203,7 +209,9 @@ impl Queues {
                 Err(e) => {
                     failed.insert(id);
                     rest.push((id, grant));
-                    error = Some(e);
+                    if !activity.passes_over(id, &grant) {
+                        error = Some(e);
+                    }
                 }
             }
         }

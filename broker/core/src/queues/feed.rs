@@ -15,10 +15,14 @@ use super::{
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
+    offloaded,
     selection::{Selection, Selector},
     start,
 };
-use crate::{access::RequestContext, api::Isolation, budget::Charge, error::RequestError, routing::BACKOFF};
+use crate::{
+    access::RequestContext, api::Isolation, budget::Charge, deadline::Deadline, error::RequestError,
+    routing::BACKOFF,
+};
 
 /// Bytes in a read that has reserved its memory.
 const LARGE_READ_BYTES: u32 = 1 << 20;
@@ -53,10 +57,31 @@ pub(super) struct Feeds {
     cursors: BTreeMap<PartitionId, watch::Receiver<Progress>>,
     /// The log start that the queue was last trimmed to.
     log_starts: BTreeMap<PartitionId, u64>,
+    /// The errors of the feeds whose last step failed.
+    errors: BTreeMap<PartitionId, RequestError>,
     wanted_until: Option<Instant>,
+    /// Where a receive last found a feed waiting for the bucket. `None` stands for the search for its first offset.
+    stalled: BTreeMap<PartitionId, Option<u64>>,
 }
 
 impl Feeds {
+    fn note_stall(&mut self, id: PartitionId, stalled: Option<Option<u64>>) {
+        match stalled {
+            Some(at) => self.stalled.insert(id, at),
+            None => self.stalled.remove(&id),
+        };
+    }
+
+    /// Why a running feed cannot read its partition.
+    pub(super) fn last_error(&self) -> Option<String> {
+        self.errors.iter().find(|(id, _)| self.cursors.contains_key(*id)).map(|(_, error)| error.to_string())
+    }
+
+    fn note(&mut self, id: PartitionId, error: Option<&RequestError>) {
+        self.errors.remove(&id);
+        self.errors.extend(error.map(|error| (id, error.clone())));
+    }
+
     fn is_wanted(&self) -> bool {
         self.wanted_until.is_some_and(|until| Instant::now() < until)
     }
@@ -136,29 +161,103 @@ impl Queues {
         queue: &Definition,
         max_lag: u64,
     ) -> Vec<Result<(PartitionId, u64), RequestError>> {
+        self.wait_for_feeds(ctx, activity, queue, max_lag, None).await
+    }
+
+    /// [`Self::catch_up`] before a delivery, which does not wait for feeds that are waiting for the bucket. If there are any, it
+    /// extends `wait`, so that they get their time unless other messages arrive. Returns how long to wait for messages.
+    pub(super) async fn catch_up_to_deliver(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        wait: Deadline,
+    ) -> Deadline {
+        let patience = ctx.deadline.at_most(offloaded::PATIENCE);
+        // A partition that does not respond must not keep the others from being served.
+        let _ends = self.wait_for_feeds(ctx, activity, queue, FAR_BEHIND, Some(patience)).await;
+        let mut feeds = activity.feeds.lock();
+        feeds.stalled.retain(|id, _| queue.topic(id.topic).is_some());
+        if feeds.stalled.is_empty() {
+            return wait;
+        }
+        let extended = catch_up_deadline(ctx);
+        if wait.remaining() < extended.remaining() { extended } else { wait }
+    }
+
+    /// From `bucket_patience` on, it does not wait for feeds that are waiting for the bucket.
+    async fn wait_for_feeds(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        queue: &Definition,
+        max_lag: u64,
+        bucket_patience: Option<Deadline>,
+    ) -> Vec<Result<(PartitionId, u64), RequestError>> {
         let cursors = self.follow(activity, queue);
         let extents = self.extents(ctx, queue).await;
-        let deadline =
-            ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)));
+        let deadline = catch_up_deadline(ctx);
         let mut results = Vec::with_capacity(extents.len());
         for (extent, mut cursor) in extents.into_iter().zip(cursors) {
             let end =
                 extent.and_then(|(id, offsets)| activity.trim(id, offsets.start).map(|()| (id, offsets.end)));
-            if let Ok((_, end)) = end {
+            if let Ok((id, end)) = end {
                 // A feed that is far behind is awaited only for its next read.
                 let mut first = None;
-                let done = move |progress: &Progress| {
+                let mut done = move |progress: &Progress| {
                     progress.paused
                         || progress.cursor.is_some_and(|at| {
                             at >= end || (*first.get_or_insert(at) != at && end - at > max_lag)
                         })
                 };
-                let _reached = deadline.bound(async { cursor.wait_for(done).await.is_ok() }).await;
+                let mut stalled = None;
+                if !done(&cursor.borrow()) {
+                    let feed = cursor.clone();
+                    let stall = Box::pin(self.find_stall(activity, queue, (id, feed), bucket_patience));
+                    tokio::select! {
+                        biased;
+                        _ = async { cursor.wait_for(done).await.is_ok() } => {}
+                        at = stall => stalled = Some(at),
+                        () = deadline.wait() => {}
+                    }
+                }
+                if bucket_patience.is_some() {
+                    activity.feeds.lock().note_stall(id, stalled);
+                }
             }
             results.push(end);
         }
         results
     }
+
+    /// Resolves with the feed's cursor once it is found waiting for the bucket, and never without `patience`.
+    async fn find_stall(
+        &self,
+        activity: &Activity,
+        queue: &Definition,
+        (id, feed): (PartitionId, watch::Receiver<Progress>),
+        patience: Option<Deadline>,
+    ) -> Option<u64> {
+        let Some(patience) = patience else { return std::future::pending().await };
+        let cursor = || feed.borrow().cursor;
+        let at = cursor();
+        if activity.feeds.lock().stalled.get(&id) == Some(&at) {
+            return at;
+        }
+        patience.wait().await;
+        let searches = matches!(queue.record.config.start_at, Some(StartAt::Timestamp(_)));
+        loop {
+            let at = cursor();
+            if (at.is_some() || searches) && self.bucket_only_end(id, at.unwrap_or(0)).await.is_some() {
+                return at;
+            }
+            tokio::time::sleep(offloaded::PATIENCE).await;
+        }
+    }
+}
+
+fn catch_up_deadline(ctx: &RequestContext) -> Deadline {
+    ctx.deadline.at_most(ctx.deadline.remaining().map_or(CATCH_UP, |left| CATCH_UP.min(left / 2)))
 }
 
 /// What a feed does before its next read.
@@ -170,6 +269,8 @@ enum Next {
     Read,
     /// It waits for room in the index.
     Pause,
+    /// Its last read failed. The next one may wait long for the bucket, so it takes no memory from other feeds.
+    Retry,
 }
 
 /// One part of a read, for the coordinator.
@@ -231,6 +332,7 @@ impl Feed {
                 None => Box::pin(self.open(&queue)).await.map(|at| (at, Next::Wait)),
                 Some(from) => Box::pin(self.read(&queue, from, wait, next)).await,
             };
+            self.activity.feeds.lock().note(self.id, step.as_ref().err());
             next = Next::Wait;
             match step {
                 Ok((at, then)) if at != cursor || then == Next::Pause => {
@@ -241,6 +343,7 @@ impl Feed {
                 }
                 Ok(_) => {}
                 Err(error) => {
+                    next = Next::Retry;
                     let (queue, partition) = (&self.activity.name, self.id);
                     if error.code().retryable() {
                         tracing::debug!(%queue, %partition, %error, "a queue cannot read its partition; retrying");
@@ -281,7 +384,7 @@ impl Feed {
                 let mut charge = Charge::default();
                 budget.try_resize(&mut charge, bytes).then_some(charge)
             }
-            Next::Wait | Next::Pause => None,
+            Next::Wait | Next::Pause | Next::Retry => None,
         }
     }
 

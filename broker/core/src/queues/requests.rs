@@ -223,6 +223,23 @@ mod tests {
     }
 
     #[test]
+    fn a_read_error_only_adds_bytes_to_the_end_of_a_released_response() {
+        let released = [1, 1, 0, 0, 0, 0];
+        let bytes = |read_error: Option<&str>| {
+            let received = Received { read_error: read_error.map(str::to_owned), ..Received::default() };
+            encode(&Response::Received(received)).unwrap().to_vec()
+        };
+        let read_error = |bytes: &[u8]| match decode::<Response>(bytes).unwrap() {
+            Response::Received(received) => received.read_error,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(bytes(None), released);
+        assert_eq!(read_error(&released), None);
+        assert_eq!(bytes(Some("x")), [&released[..], &[1, 1, b'x']].concat());
+        assert_eq!(read_error(&bytes(Some("x"))).as_deref(), Some("x"));
+    }
+
+    #[test]
     fn a_request_accepts_only_its_own_variant_of_the_response() {
         let count = || decode::<Response>(&[1, 4, 9]).unwrap();
         assert_eq!(ToQueue::<Purge>::read_response(count()), Some(9));

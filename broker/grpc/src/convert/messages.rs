@@ -55,12 +55,16 @@ pub(crate) fn consume_request(r: v1::ConsumeRequest) -> Result<ConsumeRequest, R
         instance: optional(r.instance),
         offsets: r.offsets.into_iter().map(|o| (o.topic, o.partition, Offset(o.offset))).collect(),
         isolation: fetch::isolation(r.isolation)?,
+        report_failures: r.report_failures,
     })
 }
 
 pub(crate) fn consumed(c: Consumed) -> v1::ConsumeResponse {
     let recreated_topics = c.recreated.iter().map(ToString::to_string).collect();
     let mut response = v1::ConsumeResponse { token: c.token.into(), recreated_topics, ..Default::default() };
+    for (topic, partition, why) in c.failures {
+        response.failures.push(v1::ConsumeFailure { topic, partition, error: Some(error::item(&why)) });
+    }
     for p in c.partitions {
         let (topic, partition) = (p.topic, p.partition);
         if let Some(gap) = p.gap.map(fetch::gap) {

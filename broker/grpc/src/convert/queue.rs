@@ -126,6 +126,7 @@ pub(crate) fn received(r: Received) -> v1::ReceiveResponse {
         messages: r.messages.into_iter().map(message).collect(),
         lease_ms: count(r.lease.as_millis()),
         in_flight_limit: r.in_flight_limit,
+        read_error: r.read_error.unwrap_or_default(),
     }
 }
 

@@ -57,6 +57,10 @@ pub(super) async fn run(queues: &Queues, args: ReceiveArgs) -> Result<(), CliErr
         ..v1::ReceiveRequest::default()
     };
     let received = queues.receive_with(request).await.map_err(|e| failed(&e))?;
+    if !received.read_error.is_empty() {
+        let why = tidemill_types::text::escape(&received.read_error);
+        output::note(&format!("warning: the queue cannot read all of its messages: {why}"));
+    }
     if received.messages.is_empty() {
         output::note(if received.in_flight_limit {
             "no messages: too many are in flight"

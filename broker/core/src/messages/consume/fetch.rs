@@ -33,7 +33,7 @@ pub(super) struct Fetched {
     /// Covers `chunks` and the responses that are made from them.
     pub(super) charge: Arc<Charge>,
     /// Partitions to try again later.
-    pub(super) failed: Vec<PartitionId>,
+    pub(super) failed: Vec<(PartitionId, RequestError)>,
 }
 
 /// # Errors
@@ -102,7 +102,7 @@ async fn read(
     target: &Target,
     wanted: &[Wanted],
     isolation: Isolation,
-) -> Result<(Parts, Vec<PartitionId>), RequestError> {
+) -> Result<(Parts, Vec<(PartitionId, RequestError)>), RequestError> {
     let partition = |(id, topic, offset): &Wanted| FetchPartition {
         topic: topic.to_string(),
         topic_id: Some(id.topic),
@@ -122,7 +122,9 @@ async fn read(
     // This needs no guard against a change of owner: the stream fetches from the new one regardless.
     let found = match messages.router.call(&ctx, target, request, &messages.reads).await {
         Ok(found) => found,
-        Err(e) if e.code().retryable() => return Ok((Vec::new(), wanted.iter().map(|w| w.0).collect())),
+        Err(e) if e.code().retryable() => {
+            return Ok((Vec::new(), wanted.iter().map(|w| (w.0, e.clone())).collect()));
+        }
         Err(e) => return Err(e),
     };
     let (mut parts, mut failed) = (Vec::new(), Vec::new());
@@ -138,7 +140,7 @@ async fn read(
                 parts.push((chunk(log_start, Some(gap)), Vec::new()));
             }
             Some(e) if is_permanent(messages, &ctx, *id, &e).await => return Err(e),
-            Some(_) => failed.push(*id),
+            Some(e) => failed.push((*id, e)),
         }
     }
     Ok((parts, failed))

@@ -1,6 +1,7 @@
 //! Consuming: one task per stream runs the group membership, fetches from the owners and builds responses on demand.
 
 mod chunk;
+mod failures;
 mod fetch;
 mod member;
 mod options;

@@ -16,6 +16,7 @@ use tokio::{
 
 use super::{
     chunk::{Chunk, Room, Stop},
+    failures::Failures,
     fetch::{Fetched, Wanted, fetch},
     member::{Held, Membership},
     options::{Options, check_partitions},
@@ -50,7 +51,7 @@ const STALL_UNDER_PRESSURE: Duration = Duration::from_secs(10);
 pub(super) type Demand = oneshot::Sender<Consumed>;
 
 enum Event {
-    Fetched(Target, Result<Fetched, RequestError>),
+    Fetched(Target, Vec<Wanted>, Result<Fetched, RequestError>),
     Started(u64, Vec<(Grant, Offset)>),
     Committed(u64, Vec<(PartitionId, Offset)>),
 }
@@ -80,6 +81,8 @@ pub(super) struct Reader {
     fetches: usize,
     /// Partitions that are not fetched again before the next tick.
     failed: BTreeSet<PartitionId>,
+    /// It stays empty unless the client has asked for reports.
+    failures: Failures,
     starting: bool,
     polling: bool,
     polled_at: Instant,
@@ -114,6 +117,7 @@ impl Reader {
             fetching: BTreeSet::new(),
             fetches: 0,
             failed: BTreeSet::new(),
+            failures: Failures::default(),
             starting: false,
             polling: false,
             polled_at: Instant::now(),
@@ -178,6 +182,9 @@ impl Reader {
 
     fn on_tick(&mut self) -> Result<(), RequestError> {
         self.failed.clear();
+        if self.options.report_failures {
+            self.note_missing_owners();
+        }
         if self.options.join.is_none() {
             self.follow_topics()?;
         }
@@ -202,13 +209,36 @@ impl Reader {
         Ok(())
     }
 
+    /// A partition without an owner is not fetched, so no fetch fails.
+    fn note_missing_owners(&mut self) {
+        self.failures.retain(|id| self.positions.next(id).is_some());
+        for (id, _) in
+            self.positions.readable().filter(|(id, _)| self.messages.router.owner_of(*id).is_none())
+        {
+            if let Some(topic) = self.messages.metadata.live_topic_name(id.topic) {
+                self.failures.failed(
+                    id,
+                    RequestError::no_owner(&format!("{topic}/{}", id.index)),
+                    Instant::now(),
+                );
+            }
+        }
+    }
+
     fn on_event(&mut self, event: Event) -> Result<(), RequestError> {
         match event {
-            Event::Fetched(target, fetched) => {
+            Event::Fetched(target, wanted, fetched) => {
                 self.fetching.remove(&target);
                 let Fetched { chunks, charge, failed } = fetched?;
                 self.chunks.extend(chunks.into_iter().map(|chunk| (chunk, charge.clone())));
-                self.failed.extend(failed);
+                self.failed.extend(failed.iter().map(|(id, _)| *id));
+                if self.options.report_failures {
+                    let asked: BTreeSet<PartitionId> = wanted.iter().map(|(id, ..)| *id).collect();
+                    self.failures.retain(|id| !asked.contains(&id) || self.failed.contains(&id));
+                    for (id, error) in failed {
+                        self.failures.failed(id, error, Instant::now());
+                    }
+                }
             }
             Event::Started(generation, starts) => {
                 self.starting = false;
@@ -314,14 +344,15 @@ impl Reader {
             let isolation = self.options.isolation;
             self.requests.push(Box::pin(async move {
                 let fetched = fetch(&messages, &ctx, &target, &wanted, isolation).await;
-                Event::Fetched(target, fetched)
+                Event::Fetched(target, wanted, fetched)
             }));
         }
     }
 
     /// Answers the pending demand if there is anything to deliver.
     fn respond(&mut self) -> Result<(), RequestError> {
-        if self.chunks.is_empty() || !self.wants_records() {
+        let has_reports = self.failures.has_reports();
+        if (self.chunks.is_empty() && !has_reports) || !self.wants_records() {
             return Ok(());
         }
         // Not the room that is left below the limit: that would cut ever smaller responses, each of which costs a commit.
@@ -348,7 +379,11 @@ impl Reader {
             }
             break;
         }
-        let Some(demand) = self.demand.take_if(|_| !room.is_empty) else { return Ok(()) };
+        let Some(demand) = self.demand.take_if(|_| !room.is_empty || has_reports) else { return Ok(()) };
+        for (id, error) in self.failures.take_reports() {
+            let topic = self.messages.metadata.topic_name_of(id.topic).unwrap_or_default();
+            response.failures.push((topic, id.index, error));
+        }
         self.responses += 1;
         if let Some(a) = &self.membership.assignment {
             let (group, member, offsets) =

@@ -1,0 +1,68 @@
+//! Decides when a stream tells its client about partitions that it cannot read.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use tidemill_types::PartitionId;
+use tokio::time::Instant;
+
+use crate::error::RequestError;
+
+/// A partition is reported after it has failed for this long, and again at this interval. A failover takes less.
+const REPORT_EVERY: Duration = Duration::from_secs(10);
+/// The most reports in one response.
+const MAX_REPORTS: usize = 100;
+
+#[derive(Default)]
+pub(super) struct Failures {
+    /// When each failing partition is reported next.
+    due: BTreeMap<PartitionId, Instant>,
+    reports: BTreeMap<PartitionId, RequestError>,
+}
+
+impl Failures {
+    pub(super) fn failed(&mut self, id: PartitionId, error: RequestError, now: Instant) {
+        let due = self.due.entry(id).or_insert(now + REPORT_EVERY);
+        if now >= *due && self.reports.len() < MAX_REPORTS {
+            *due = now + REPORT_EVERY;
+            self.reports.insert(id, error);
+        }
+    }
+
+    /// Forgets the partitions that were read, or are no longer needed.
+    pub(super) fn retain(&mut self, still_fails: impl Fn(PartitionId) -> bool) {
+        self.due.retain(|id, _| still_fails(*id));
+        self.reports.retain(|id, _| still_fails(*id));
+    }
+
+    pub(super) fn has_reports(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
+    pub(super) fn take_reports(&mut self) -> BTreeMap<PartitionId, RequestError> {
+        std::mem::take(&mut self.reports)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn the_last_error_is_reported_every_ten_seconds_until_a_read_succeeds() {
+        let (id, start) = (PartitionId { topic: TopicId(1), index: 0 }, Instant::now());
+        let reported = |failures: &mut Failures, seconds: u64| {
+            let error = RequestError::not_ready(&seconds.to_string());
+            failures.failed(id, error.clone(), start + Duration::from_secs(seconds));
+            failures.take_reports().remove(&id) == Some(error)
+        };
+        let mut failures = Failures::default();
+        assert_eq!(
+            [0, 9, 10, 19, 20].map(|at| reported(&mut failures, at)),
+            [false, false, true, false, true]
+        );
+        failures.retain(|_| false);
+        assert_eq!([30, 40].map(|at| reported(&mut failures, at)), [false, true]);
+    }
+}
