@@ -35,7 +35,12 @@ impl Diagnostics {
         Box::pin(async move {
             authorize(ctx, Permission::Describe, Resource::Cluster)?;
             let (mut problems, others) = tokio::join!(self.own_problems(ctx), self.problems_of_others(ctx));
-            problems.extend(others);
+            for problem in others {
+                // Several brokers can report the same recovery point.
+                if !problems.contains(&problem) {
+                    problems.push(problem);
+                }
+            }
             let mut counts: BTreeMap<String, usize> = BTreeMap::new();
             problems.retain(|problem| {
                 let count = counts.entry(problem.reason.clone()).or_default();

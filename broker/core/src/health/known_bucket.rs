@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     access::{Permission, RequestContext, Resource},
-    api::OffloadStatus,
+    api::{OffloadStatus, RecoveryStatus},
     deadline::Deadline,
     error::RequestError,
 };
@@ -122,9 +122,18 @@ impl Diagnostics {
             let failing = status.as_ref().filter(|status| !status.error.is_empty())?;
             Some((failing.reason, format!("cannot use the bucket: {}", failing.error)))
         });
-        let finding = |(reason, text)| Finding::new(reason, Subject::ThisBroker, text).of_offload();
-        problem.into_iter().map(finding).collect()
+        let finding = problem.map(|(reason, text)| Finding::new(reason, Subject::ThisBroker, text));
+        // A broker that cannot use the bucket knows nothing about the recovery point.
+        let finding = finding.or_else(|| stalled(&status.as_ref()?.recovery));
+        finding.into_iter().map(Finding::of_offload).collect()
     }
+}
+
+fn stalled(recovery: &RecoveryStatus) -> Option<Finding> {
+    recovery.stalled.then(|| {
+        let text = format!("cannot advance its recovery point: {}", recovery.held_back_by);
+        Finding::new("RecoveryPointStalled", Subject::Cluster, text)
+    })
 }
 
 /// The reason and the text, if a broker with the bucket `own` does not fit the cluster.
@@ -171,6 +180,14 @@ mod tests {
             remedy(Some("s3://a"), false),
             "start it with --offload s3://a, or run `tidemill admin forget-bucket`"
         );
+    }
+
+    #[test]
+    fn a_recovery_point_that_waits_is_a_problem_only_once_it_has_stalled() {
+        let waiting = RecoveryStatus { held_back_by: "orders/0".to_owned(), ..RecoveryStatus::default() };
+        assert_eq!(stalled(&waiting), None);
+        let finding = stalled(&RecoveryStatus { stalled: true, ..waiting }).unwrap();
+        assert_eq!(finding.message("b", |_| None), "the cluster cannot advance its recovery point: orders/0");
     }
 
     #[test]
