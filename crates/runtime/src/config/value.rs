@@ -35,7 +35,9 @@ pub(super) fn type_reason(error: &serde_json::Error) -> String {
 /// The keys and values of a configuration file.
 pub(super) fn parse_file(bytes: &[u8]) -> Result<Map<String, Value>, String> {
     let text = text::decode(bytes).map_err(|e| e.to_string())?;
-    match serde_saphyr::from_str(&text).map_err(|e| yaml_reason(&e))? {
+    // Words such as `off` stay text, because only their key tells whether they are booleans.
+    let options = serde_saphyr::options! { strict_booleans: true };
+    match serde_saphyr::from_str_with_options(&text, options).map_err(|e| yaml_reason(&e))? {
         Value::Object(map) => Ok(map),
         Value::Null => Ok(Map::new()),
         _ => Err("expected lines of the form `key: value`".to_owned()),
@@ -64,9 +66,9 @@ fn from_text(key: &str, default: &Value, text: &str) -> Result<Value, String> {
     }
     match default {
         Value::Number(_) => text.trim().parse().map(Value::Number).map_err(|_| "not a number".to_owned()),
-        Value::Bool(_) => match text.trim() {
-            "true" | "1" => Ok(Value::Bool(true)),
-            "false" | "0" => Ok(Value::Bool(false)),
+        Value::Bool(_) => match text.trim().to_ascii_lowercase().as_str() {
+            "true" | "1" | "on" | "yes" | "y" => Ok(Value::Bool(true)),
+            "false" | "0" | "off" | "no" | "n" => Ok(Value::Bool(false)),
             _ => Err("expected true or false".to_owned()),
         },
         Value::Array(_) => Ok(text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()),
@@ -97,6 +99,21 @@ mod tests {
         }
         assert!(convert("zone", &json!(""), json!(false)).unwrap_err().contains("quotes"));
         assert!(convert("name", &json!("a"), Value::Null).unwrap_err().contains("no value"));
+    }
+
+    #[test]
+    fn an_unquoted_word_is_a_boolean_only_for_a_boolean_key() {
+        let file = parse_file(b"auth: off\nzone: no\nconsole: off\na: Yes\nb: true\nc: FALSE\n").unwrap();
+        for (key, default, expected) in [
+            ("auth", json!("required"), json!("off")),
+            ("zone", json!(""), json!("no")),
+            ("console", json!(true), json!(false)),
+            ("a", json!(false), json!(true)),
+            ("b", json!(false), json!(true)),
+            ("c", json!(true), json!(false)),
+        ] {
+            assert_eq!(convert(key, &default, file[key].clone()), Ok(expected), "{key}");
+        }
     }
 
     #[test]
