@@ -18,7 +18,7 @@ use rustls::{
 };
 use tidemill_types::role::Role;
 use tokio::{
-    io::{AsyncReadExt, BufReader},
+    io::{AsyncReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
 };
 use tokio_rustls::LazyConfigAcceptor;
@@ -35,6 +35,11 @@ const HANDSHAKE: u8 = 0x16;
 /// How long, and for how many bytes, a refused connection is still read.
 const LINGER: std::time::Duration = std::time::Duration::from_secs(1);
 const LINGER_BYTES: u64 = 64 << 10;
+/// The response to plain HTTP on a port that requires TLS. It is not a redirect, which health checks would count as a success.
+const HTTPS_REQUIRED: &str = concat!(
+    "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n",
+    "This port requires TLS. Use https:// instead of http:// in the address.\n",
+);
 
 static PROCESS: OnceLock<Arc<ServerTls>> = OnceLock::new();
 
@@ -189,12 +194,17 @@ impl Acceptor {
         }
     }
 
-    pub(super) fn plaintext(&self, stream: TcpStream) -> io::Result<Socket> {
+    pub(super) async fn plaintext(&self, mut stream: TcpStream) -> io::Result<Socket> {
         if self.allows_plaintext {
-            Ok(Socket::Kernel(stream))
-        } else {
-            Err(refused("this port requires TLS"))
+            return Ok(Socket::Kernel(stream));
         }
+        if self.protocol == Protocol::Monitoring {
+            // The response fits into the socket's empty buffer, so the client cannot make this wait.
+            stream.write_all(HTTPS_REQUIRED.as_bytes()).await?;
+            stream.shutdown().await?;
+            linger(BufReader::new(stream)).await;
+        }
+        Err(refused("this port requires TLS"))
     }
 
     /// Handles a client that has sent nothing in time. A Kafka client may stay silent until its first request.
@@ -203,7 +213,7 @@ impl Acceptor {
     /// that the server does not use TLS.
     pub(super) fn silent(&self, stream: TcpStream) -> io::Result<Socket> {
         match self.protocol {
-            Protocol::Kafka { plaintext: true } => self.plaintext(stream),
+            Protocol::Kafka { plaintext: true } => Ok(Socket::Kernel(stream)),
             _ => Err(io::Error::new(io::ErrorKind::TimedOut, "the client sent nothing")),
         }
     }
@@ -252,7 +262,7 @@ impl Acceptor {
     }
 }
 
-/// Lets the client read the alert of a failed handshake. Closing a socket with unread bytes would reset the connection.
+/// Lets the client read why it is refused. Closing a socket with unread bytes would reset the connection.
 async fn linger(io: BufReader<TcpStream>) {
     let (mut rest, mut nowhere) = (io.take(LINGER_BYTES), tokio::io::sink());
     if let Ok(Err(error)) = tokio::time::timeout(LINGER, tokio::io::copy_buf(&mut rest, &mut nowhere)).await {

@@ -79,7 +79,7 @@ async fn accept(acceptor: &Acceptor, stream: TcpStream) -> io::Result<Socket> {
         return acceptor.silent(stream);
     };
     if !is_tls? {
-        return acceptor.plaintext(stream);
+        return acceptor.plaintext(stream).await;
     }
     let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
     timeout(TIMEOUT, Box::pin(acceptor.handshake(stream))).await.map_err(timed_out)?

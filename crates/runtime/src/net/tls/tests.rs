@@ -169,6 +169,19 @@ async fn a_name_that_only_the_roles_certificate_has_gets_that_certificate() {
 }
 
 #[tokio::test]
+async fn plain_http_to_a_secure_http_port_is_explained() {
+    let (ca, dir) = (authority(), TempDir::new().unwrap());
+    write(dir.path(), &ca.0.certificate, &issue(&ca, Role::Broker));
+    let tls = ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Required).unwrap();
+    let address = listen(tls.with_http(Mode::Required), Protocol::Monitoring).await;
+    let mut client = tokio::net::TcpStream::connect(address).await.unwrap();
+    client.write_all(b"GET /console/ HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
+    let mut response = String::new();
+    client.read_to_string(&mut response).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 400 ") && response.contains("Use https://"), "{response}");
+}
+
+#[tokio::test]
 async fn only_the_optional_mode_falls_back_to_plain_text() {
     let ca = authority();
     let (address, _dir) = serve(&ca, Role::Bookie, Protocol::Internal, Mode::Off).await;
