@@ -1,5 +1,7 @@
 //! The names of the actions.
 
+use tidemill_types::user::Permission;
+
 macro_rules! actions {
     ($($name:ident)*) => {
         /// An action of the SQS API, version 2012-11-05.
@@ -32,5 +34,33 @@ impl Action {
     /// Whether the quota of bytes out holds it back. A consumer over that quota must still be able to settle what it received.
     pub(crate) fn returns_data(self) -> bool {
         ["Receive", "Get", "List"].into_iter().any(|verb| self.name().starts_with(verb))
+    }
+
+    /// The permission that it needs on its queue. The core checks it; the front only names it when the queue's lookup is denied.
+    pub(crate) fn permission(self) -> Permission {
+        match self {
+            Self::SendMessage | Self::SendMessageBatch => Permission::Write,
+            Self::ReceiveMessage
+            | Self::DeleteMessage
+            | Self::DeleteMessageBatch
+            | Self::ChangeMessageVisibility
+            | Self::ChangeMessageVisibilityBatch => Permission::Read,
+            Self::GetQueueUrl
+            | Self::ListQueues
+            | Self::GetQueueAttributes
+            | Self::ListDeadLetterSourceQueues
+            | Self::ListMessageMoveTasks
+            | Self::ListQueueTags => Permission::Describe,
+            Self::CreateQueue
+            | Self::DeleteQueue
+            | Self::PurgeQueue
+            | Self::SetQueueAttributes
+            | Self::StartMessageMoveTask
+            | Self::CancelMessageMoveTask
+            | Self::TagQueue
+            | Self::UntagQueue
+            | Self::AddPermission
+            | Self::RemovePermission => Permission::Manage,
+        }
     }
 }

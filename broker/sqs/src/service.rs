@@ -138,6 +138,7 @@ impl Service {
         let call = Call {
             broker: broker.clone(),
             ctx,
+            permission: action.permission(),
             endpoint: Endpoint::of(head, is_encrypted, self.public_url.as_deref(), &self.listen),
             tokens: self.context.tokens.clone(),
             trace: head.headers.get("x-amzn-trace-id").cloned(),

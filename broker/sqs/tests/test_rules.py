@@ -91,6 +91,10 @@ def test_every_action_needs_exactly_its_grants(secure, root, user_with, protocol
         method = xform_name(action)
         with fails("MissingAuthenticationToken"):
             getattr(unsigned, method)(**parameters)
+        if action != "ListQueues":
+            # A user without any grant on the queue learns the one that allows the whole action.
+            with fails("AccessDenied", f"lacks the grant {grants[0]}"):
+                getattr(client("read:queue:other"), method)(**parameters)
         for grant in grants:
             denied = getattr(client(*all_but(grant, grants)), method)
             if action == "ListQueues":

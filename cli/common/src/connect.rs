@@ -196,6 +196,20 @@ pub fn failed(e: &ClientError) -> CliError {
     error
 }
 
+/// As [`failed`], for a lookup of a group or user before the command's own request. A denial names what the command needs, such as
+/// `write:queue` or `manage:cluster`, instead of the grant for the lookup.
+pub fn lookup_failed(e: &ClientError, needed: &str) -> CliError {
+    let mut error = failed(e);
+    for checked in ["describe:group", "describe:cluster"] {
+        error.why = error.why.replacen(
+            &format!("lacks the grant {checked}"),
+            &format!("lacks the grant {needed}"),
+            1,
+        );
+    }
+    error
+}
+
 /// Several causes share one code, so the reason selects the help.
 fn security_help(why: &str) -> Option<&'static str> {
     const HELP: [(&str, &str); 8] = [

@@ -101,7 +101,7 @@ pub fn run(global: &Global, args: SendArgs) -> Result<(), CliError> {
 impl Sender<'_> {
     async fn send_lines(&mut self, input: Box<dyn Read + Send>) -> Result<(), CliError> {
         // A wrong name is reported before anybody types.
-        self.queues.describe(&self.args.name).await.map_err(|e| failed(&e))?;
+        self.queues.describe(&self.args.name).await.map_err(|e| connect::lookup_failed(&e, "write:queue"))?;
         let (mut blocks, mut number) = (lines::start(input)?, 0);
         while let Some(block) = blocks.recv().await {
             let block = block.map_err(|error| match error {

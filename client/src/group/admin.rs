@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use tidemill_proto::v1::{self, reset_offsets_request::To};
+use tidemill_types::user::Permission;
 
 use super::{CommittedPosition, offsets};
 use crate::{Client, ClientError, TopicPartition, epoch::Epoch};
@@ -92,7 +93,7 @@ impl Groups {
     ) -> BoxFuture<'a, Result<v1::DescribeGroupResponse, ClientError>> {
         Box::pin(async move {
             self.client
-                .call_coordinator(group, &format!("describe group {group}"), |call| {
+                .call_coordinator(group, Permission::Describe, &format!("describe group {group}"), |call| {
                     let request = call.request(v1::DescribeGroupRequest { group: group.to_owned() });
                     async move { call.groups().describe_group(request).await }
                 })
@@ -175,7 +176,7 @@ impl Groups {
     ) -> Result<v1::ResetOffsetsResponse, ClientError> {
         let group = request.group.clone();
         self.client
-            .call_coordinator(&group, &format!("reset group {group}"), |call| {
+            .call_coordinator(&group, Permission::Read, &format!("reset group {group}"), |call| {
                 let request = self.epoch.request(&call, request.clone());
                 async move { call.groups().reset_offsets(request).await }
             })
@@ -193,7 +194,7 @@ impl Groups {
         Box::pin(async move {
             let group = request.group.clone();
             self.client
-                .call_coordinator(&group, &format!("declare group {group}"), |call| {
+                .call_coordinator(&group, Permission::Manage, &format!("declare group {group}"), |call| {
                     let request = self.epoch.request(&call, request.clone());
                     async move { call.groups().declare_group(request).await }
                 })
@@ -215,7 +216,7 @@ impl Groups {
             let request =
                 v1::ReleaseGroupRequest { group: group.to_owned(), claim_uid: claim_uid.to_owned(), delete };
             self.client
-                .call_coordinator(group, &format!("release group {group}"), |call| {
+                .call_coordinator(group, Permission::Manage, &format!("release group {group}"), |call| {
                     let request = self.epoch.request(&call, request.clone());
                     async move { call.groups().release_group(request).await }
                 })
@@ -230,7 +231,7 @@ impl Groups {
     pub fn delete<'a>(&'a self, group: &'a str) -> BoxFuture<'a, Result<(), ClientError>> {
         Box::pin(async move {
             self.client
-                .call_coordinator(group, &format!("delete group {group}"), |call| {
+                .call_coordinator(group, Permission::Manage, &format!("delete group {group}"), |call| {
                     let request =
                         self.epoch.request(&call, v1::DeleteGroupRequest { group: group.to_owned() });
                     async move { call.groups().delete_group(request).await }

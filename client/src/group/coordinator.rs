@@ -4,7 +4,7 @@ use std::{collections::HashMap, future::Future, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_proto::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::Permission};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Response, Status};
 
@@ -46,8 +46,12 @@ impl Coordinators {
 }
 
 impl Client {
-    /// The address of a group's coordinator.
-    pub(super) async fn coordinator(&self, group: &str) -> Result<Arc<str>, ClientError> {
+    /// The address of a group's coordinator, for a request that needs `permission` on the group.
+    pub(super) async fn coordinator(
+        &self,
+        group: &str,
+        permission: Permission,
+    ) -> Result<Arc<str>, ClientError> {
         if let Some(known) = self.inner.coordinators.get(group) {
             return Ok(known);
         }
@@ -56,7 +60,15 @@ impl Client {
                 let request = call.request(v1::FindCoordinatorRequest { group: group.to_owned() });
                 async move { call.groups().find_coordinator(request).await }
             })
-            .await?;
+            .await
+            .map_err(|error| {
+                // The lookup needs only `describe`, but that grant would not allow the request.
+                let needed = format!("lacks the grant {}:", permission.as_str());
+                ClientError {
+                    message: error.message.replacen("lacks the grant describe:", &needed, 1),
+                    ..error
+                }
+            })?;
         Ok(self.inner.coordinators.put(group, &found.address))
     }
 
@@ -64,6 +76,7 @@ impl Client {
     pub(super) async fn call_coordinator<T, F, A>(
         &self,
         group: &str,
+        permission: Permission,
         what: &str,
         make: F,
     ) -> Result<T, ClientError>
@@ -79,7 +92,7 @@ impl Client {
             if left.is_zero() {
                 return Err(ClientError::deadline(what, last.as_ref()));
             }
-            let address = self.coordinator(group).await?;
+            let address = self.coordinator(group, permission).await?;
             let timeout = left.min(self.inner.config.attempt_timeout);
             let call = self.call_to(&address, timeout)?;
             let error = match timeout_at(Instant::now() + timeout, make(call)).await {

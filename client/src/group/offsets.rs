@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tidemill_proto::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::Permission};
 
 use crate::{Client, ClientError, TopicPartition};
 
@@ -82,7 +82,7 @@ pub(super) async fn commit(
                 number: by.number,
             };
             let answer = client
-                .call_coordinator(group, &what, |call| {
+                .call_coordinator(group, Permission::Read, &what, |call| {
                     let request = call.request(request.clone());
                     async move { call.groups().commit_offsets(request).await }
                 })
@@ -148,7 +148,7 @@ pub(super) async fn fetch(
             require_stable: false,
         };
         let answer = client
-            .call_coordinator(group, &what, |call| {
+            .call_coordinator(group, Permission::Describe, &what, |call| {
                 let request = call.request(request.clone());
                 async move { call.groups().fetch_offsets(request).await }
             })

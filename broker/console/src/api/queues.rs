@@ -78,7 +78,9 @@ pub(super) async fn purge(call: &Call<'_>) -> Reply {
 
 /// Moves at most the messages that are there now, because they may fail again and come back.
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
-    let (_, stats) = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await?;
+    let described = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await;
+    let (_, stats) =
+        described.map_err(|e| call.ctx.queue_denial(Permission::Manage, call.text("name"), e))?;
     let moved = match stats.available + stats.unread + stats.delayed {
         0 => 0,
         waiting => {

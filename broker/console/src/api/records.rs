@@ -12,7 +12,11 @@ use tidemill_broker_core::{
     api::{Header, OffsetSpec, Record},
     quoted,
 };
-use tidemill_types::{Offset, units::parse_time};
+use tidemill_types::{
+    Offset,
+    units::parse_time,
+    user::{Permission, ResourceKind},
+};
 
 use super::{Call, Reply, topics};
 
@@ -127,6 +131,7 @@ fn matches(record: &Record, key: &str, text: &str) -> bool {
 }
 
 pub(super) async fn browse(call: &Call<'_>) -> Reply {
+    call.ctx.require(Permission::Read, ResourceKind::Topic, call.text("name"))?;
     let count = topics::find(call)?.topic.partitions;
     let (partitions, omitted): (Vec<u32>, u32) = match call.number("partition")? {
         Some(partition) => (vec![partition], 0),

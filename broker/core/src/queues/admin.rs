@@ -63,7 +63,7 @@ impl Queues {
         spec: QueueSpec,
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(&spec.name)).await?;
+            self.admit_queue_admin(ctx, &spec.name).await?;
             let name = group_name(&spec.name)?;
             let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
             let (settings, start_at) = (spec.settings.clone(), spec.start_at);
@@ -181,7 +181,7 @@ impl Queues {
         changes: &'a [(String, Option<String>)],
     ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.admit_queue_admin(ctx, name).await?;
             RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
             let (name, mut attempts) = (group_name(name)?, 0);
             loop {
@@ -220,6 +220,11 @@ impl Queues {
             self.fix_start(ctx, &queue).await?;
             Ok(queue.info_for(ctx, self))
         })
+    }
+
+    async fn admit_queue_admin(&self, ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
+        let admitted = self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await;
+        admitted.map_err(|error| ctx.queue_denial(Permission::Manage, name, error))
     }
 
     /// A queue's definition from this broker's view of the metadata, which may lag by a moment.
@@ -300,7 +305,7 @@ impl Queues {
         name: &'a str,
     ) -> BoxFuture<'a, Result<u64, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.admit_queue_admin(ctx, name).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             let purged = self.call_queue(ctx, queue.name(), Purge).await?;
@@ -324,7 +329,7 @@ impl Queues {
         max: Option<u64>,
     ) -> BoxFuture<'a, Result<u64, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.admit_queue_admin(ctx, name).await?;
             let queue = self.find_queue(ctx, name).await?;
             authorize_sources(ctx, queue.name(), &queue.record.config)?;
             let mut redrive_to = None;
@@ -332,7 +337,7 @@ impl Queues {
                 if destination == name {
                     return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
                 }
-                authorize(ctx, Permission::Describe, Resource::Group(destination))?;
+                ctx.require_queue(Permission::Write, destination)?;
                 let destination = self.find_queue(ctx, destination).await?;
                 let topic = self.first_topic(&destination)?;
                 check_visible(ctx, destination.name(), Permission::Write, &topic.name)?;
@@ -357,7 +362,7 @@ impl Queues {
         name: &'a str,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await?;
+            self.admit_queue_admin(ctx, name).await?;
             let name = group_name(name)?;
             self.metadata.refresh_metadata(ctx).await?;
             let queue = self.definition(&name)?;

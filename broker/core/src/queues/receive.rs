@@ -120,7 +120,7 @@ impl Queues {
         request: ReceiveRequest,
     ) -> BoxFuture<'a, Result<Received, RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+            ctx.require_queue(Permission::Read, &request.queue)?;
             for (field, value, max) in [
                 ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
                 ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
@@ -205,7 +205,7 @@ impl Queues {
         request: SettleRequest,
     ) -> BoxFuture<'a, Result<Vec<Result<(), RequestError>>, RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Read, Resource::Group(&request.queue))?;
+            ctx.require_queue(Permission::Read, &request.queue)?;
             RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
             let queue = self.find_queue(ctx, &request.queue).await?;
             authorize_reader(ctx, &queue)?;
@@ -255,7 +255,7 @@ impl Queues {
         max: u32,
     ) -> BoxFuture<'a, Result<Vec<ReceivedMessage>, RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Read, Resource::Group(queue))?;
+            ctx.require_queue(Permission::Read, queue)?;
             if !(1..=MAX_PEEK).contains(&max) {
                 return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
             }

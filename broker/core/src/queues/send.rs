@@ -158,7 +158,7 @@ impl Queues {
         messages: Vec<OutgoingMessage>,
     ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Describe, Resource::Group(queue))?;
+            ctx.require_queue(Permission::Write, queue)?;
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
             let queue = self.find_queue(ctx, queue).await?;
             authorize_sender(ctx, &queue)?;

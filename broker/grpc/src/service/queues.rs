@@ -19,7 +19,7 @@ use tidemill_proto::{
         queues_server::{Queues, QueuesServer, SERVICE_NAME},
     },
 };
-use tidemill_types::user::{Permission, ResourceKind};
+use tidemill_types::user::Permission;
 use tonic::{
     Request, Response, Status, Streaming,
     body::Body,
@@ -185,7 +185,7 @@ impl Queues for QueuesService {
     ) -> Reply<Self::ReceiveStreamStream> {
         let (broker, ctx, mut requests) = self.begin(request)?;
         let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
-        ctx.require(Permission::Read, ResourceKind::Group, &first.queue).map_err(status)?;
+        ctx.require_queue(Permission::Read, &first.queue).map_err(status)?;
         let options = broker.queues().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
         let request = ReceiveRequest {
             queue: first.queue,

@@ -16,7 +16,7 @@ use axum::http::HeaderValue;
 use serde_json::Value;
 use tidemill_broker_core::{Broker, Pause, RequestCharge, RequestContext, StopTokens, api::QueueInfo};
 use tidemill_runtime::{Clock, SystemClock};
-use tidemill_types::TopicName;
+use tidemill_types::{TopicName, user::Permission};
 
 use crate::{
     action::Action,
@@ -31,6 +31,8 @@ use crate::{
 pub(crate) struct Call {
     pub(crate) broker: Arc<Broker>,
     pub(crate) ctx: RequestContext,
+    /// What the action needs on the queues that it looks up.
+    pub(crate) permission: Permission,
     pub(crate) endpoint: Endpoint,
     pub(crate) tokens: StopTokens,
     /// The request's header `X-Amzn-Trace-Id`.
@@ -96,7 +98,13 @@ impl Call {
         if !is_addressable(name) {
             return Err(SqsError::no_queue());
         }
-        Ok(self.broker.queues().queue_info(&self.ctx, name).await?)
+        let found = self.broker.queues().queue_info(&self.ctx, name).await;
+        Ok(found.map_err(|error| self.ctx.queue_denial(self.permission, name, error))?)
+    }
+
+    /// The same request, for looking up a queue that messages are moved to.
+    fn for_destination(&self) -> Self {
+        Self { permission: Permission::Write, ..self.clone() }
     }
 
     /// The queue that `arn` names, or `None` if there is no such queue.

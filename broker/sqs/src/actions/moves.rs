@@ -26,7 +26,7 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
     let from = queues.redrive_source(&call.ctx, &source).await.map_err(translate)?;
     let mut to = None;
     if let Some(arn) = &destination {
-        let target = queue(call, "DestinationArn", arn).await?;
+        let target = queue(&call.for_destination(), "DestinationArn", arn).await?;
         to = Some(RedriveDestination { queue: target, label: arn.clone() });
     }
     let task =

@@ -140,7 +140,7 @@ async fn changes(
 async fn dead_letter_topic(call: &Call, source: &str, fifo: bool, arn: &str) -> Result<String> {
     let invalid = |reason: &str| SqsError::invalid("RedrivePolicy", quoted(arn), reason);
     let missing = || invalid("Dead letter target does not exist");
-    let target = call.queue_at(arn).await?.ok_or_else(missing)?;
+    let target = call.for_destination().queue_at(arn).await?.ok_or_else(missing)?;
     if target.fifo != fifo {
         return Err(invalid("Dead-letter queue must be same type of queue as the source"));
     }

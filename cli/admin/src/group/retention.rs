@@ -1,6 +1,10 @@
 //! `group alter`, and the retention of offsets in `group describe`.
 
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{
+    connect::{failed, lookup_failed},
+    error::CliError,
+    output,
+};
 use tidemill_client::{ErrorCode, Groups, v1};
 use tidemill_types::{
     group::{UNLIMITED_OFFSETS_RETENTION_MS, offsets_retention_limit},
@@ -32,7 +36,7 @@ fn is_queue(config: &v1::GroupConfig) -> bool {
 
 /// Sets the retention of an existing group's offsets, and keeps the rest of its configuration.
 pub(super) async fn alter(groups: &Groups, name: &str, ms: u64) -> Result<(), CliError> {
-    let stored = groups.config(name).await.map_err(|e| failed(&e))?;
+    let stored = groups.config(name).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
     let claim = match groups.describe(name).await {
         Ok(described) => described.declaration.and_then(|declaration| declaration.claim),
         // A group can be configured before its first member joins.

@@ -190,7 +190,11 @@ impl Confirmed {
         if self.yes || !confirm::is_interactive() {
             return Ok(());
         }
-        let queue = client.queues().describe(&self.name).await.map_err(|e| failed(&e))?;
+        let queue = client
+            .queues()
+            .describe(&self.name)
+            .await
+            .map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
         let messages = total(&queue.counts.unwrap_or_default());
         confirm::ask_async(format!("this {verb} queue {}, which holds {messages} messages", self.name)).await
     }

@@ -1,6 +1,10 @@
 //! `tidemill queue redrive`.
 
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{
+    connect::{failed, lookup_failed},
+    error::CliError,
+    output,
+};
 use tidemill_client::{ErrorCode, Queues, v1};
 
 /// The messages that a redrive moves: all that are neither leased nor moving already.
@@ -9,7 +13,7 @@ fn waiting(counts: &v1::QueueCounts) -> u64 {
 }
 
 async fn counts(queues: &Queues, name: &str) -> Result<v1::QueueCounts, CliError> {
-    Ok(queues.describe(name).await.map_err(|e| failed(&e))?.counts.unwrap_or_default())
+    Ok(queues.describe(name).await.map_err(|e| lookup_failed(&e, "manage:queue"))?.counts.unwrap_or_default())
 }
 
 /// Fails if it leaves messages behind that it was asked to move.

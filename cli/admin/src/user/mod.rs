@@ -122,7 +122,9 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
             v1::ApplyUserRequest { user, credential, create_only, update_only: !create_only, expected };
         users.apply(request).await.map_err(|e| failed(&e))
     };
-    let describe = async |name: &str| users.describe(name).await.map_err(|e| failed(&e));
+    let describe = async |name: &str| {
+        users.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
+    };
     match command {
         UserCommand::Create { name, additions, output } => {
             let mut user = v1::User { name, ..v1::User::default() };
@@ -146,7 +148,9 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
             show::with_secrets(applied, output, quiet)
         }
         UserCommand::List { output } => show::all(&users.list().await.map_err(|e| failed(&e))?, output),
-        UserCommand::Describe { name, output } => show::one(&describe(&name).await?, output),
+        UserCommand::Describe { name, output } => {
+            show::one(&users.describe(&name).await.map_err(|e| failed(&e))?, output)
+        }
         UserCommand::Delete { name, yes } => {
             if !yes && confirm::is_interactive() {
                 describe(&name).await?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemill_proto::v1::{self, subscribe_request::Request};
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::Permission};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep_until, timeout},
@@ -37,7 +37,7 @@ impl Member {
 
     async fn stream(&self) -> Result<Ended, ClientError> {
         let what = format!("member {} of group {}", self.id, self.config.group);
-        let address = self.client.coordinator(&self.config.group).await?;
+        let address = self.client.coordinator(&self.config.group, Permission::Read).await?;
         let call = self.client.call_to(&address, OPEN)?;
         let (tx, rx) = mpsc::channel(8);
         let mut sent = Instant::now();

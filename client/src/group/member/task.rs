@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidemill_proto::v1;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::Permission};
 use tokio::time::{sleep, timeout};
 
 use super::{FAREWELL, Member, stream::Ended};
@@ -80,10 +80,11 @@ impl Member {
             epoch,
             comes_back: self.config.instance.is_some(),
         };
-        let leave = self.client.call_coordinator(&self.config.group, "leave a group", |call| {
-            let request = call.request(request.clone());
-            async move { call.groups().leave_group(request).await }
-        });
+        let leave =
+            self.client.call_coordinator(&self.config.group, Permission::Read, "leave a group", |call| {
+                let request = call.request(request.clone());
+                async move { call.groups().leave_group(request).await }
+            });
         // The session ends it otherwise.
         drop(timeout(FAREWELL, leave).await);
     }

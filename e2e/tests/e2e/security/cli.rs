@@ -45,6 +45,18 @@ fn a_user_is_created_used_changed_and_deleted() -> Result<()> {
     let consume = "consume orders --from earliest --until-end";
     assert_refused(&cli(token, consume)?, &["PERMISSION_DENIED", "read:topic:orders", "auth whoami"]);
     assert_refused(&cli(token, "user list")?, &["PERMISSION_DENIED"]);
+    for (line, grant) in [
+        ("queue send jobs one", "write:queue:jobs"),
+        ("queue send jobs", "write:queue:jobs"),
+        ("queue receive jobs", "read:queue:jobs"),
+        ("queue purge jobs --yes", "manage:queue:jobs"),
+        ("queue redrive jobs", "manage:queue:jobs"),
+        ("consume orders --group billing --until-end", "read:group:billing"),
+        ("group delete billing --yes", "manage:group:billing"),
+        ("user rotate app", "manage:cluster"),
+    ] {
+        assert_refused(&cli(token, line)?, &[&format!("lacks the grant {grant}")]);
+    }
     admin("user update app --allow read:topic:orders --revoke write:topic:orders --quota-bytes-in 1MiB")?
         .ok()?;
     assert_eq!(cli(token, consume)?.ok()?.stdout, "one\n");

@@ -5,7 +5,11 @@ mod queue;
 mod show;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use tidemill_cli_common::{connect::failed, error::CliError, output, table};
+use tidemill_cli_common::{
+    connect::{failed, lookup_failed},
+    error::CliError,
+    output, table,
+};
 use tidemill_client::{Client, ClientError, ErrorCode, Groups, ResetTo, v1};
 use tidemill_crd::{
     ConsumerGroup, Outcome,
@@ -89,7 +93,8 @@ async fn applied(
         && spec.reset.is_none();
     let mut done = Done::Unchanged;
     for _ in 0..ROUNDS {
-        let (plan, declared) = planned(groups, m, group, false).await.map_err(|e| failed(&e))?;
+        let (plan, declared) =
+            planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
         let same = if declared { plan.differences.is_empty() && spec.reset.is_none() } else { bare };
         if m.unmanaged_export && same && done == Done::Unchanged && exists(groups, group).await? {
             return Ok(done);
@@ -157,7 +162,8 @@ pub(super) async fn delete<'a>(
     let groups = client.groups();
     let mut out = Vec::new();
     for (m, group) in groups_of(manifests) {
-        let (plan, _) = planned(&groups, m, group, true).await.map_err(|e| failed(&e))?;
+        let (plan, _) =
+            planned(&groups, m, group, true).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
         let Some(action) = plan.actions.into_iter().next() else {
             if plan.verdict.outcome == Outcome::Done {
                 output::note(&format!("note: {}: {}", m.full_name(), plan.verdict.message));
