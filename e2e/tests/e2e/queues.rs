@@ -186,6 +186,18 @@ fn a_declared_queue_gets_every_later_record_and_reads_back_as_declared() -> Resu
     }
     assert!(read[0]["spec"]["assignment"].is_null(), "{read}");
 
+    // A queue that no manifest declares is found too, and applying its export does not claim it.
+    run(&["queue", "create", "plain", "--max-deliveries", "3"], "")?;
+    let names = run(&["get", "consumergroups", "-o", "name"], "")?.stdout;
+    assert_eq!(names.replace("consumergroup.tidemill.dev/", ""), "all\njobs\nplain\n");
+    let export = run(&["get", "consumergroup", "plain", "-o", "json"], "")?.stdout;
+    let read: Value = serde_json::from_str(&export)?;
+    assert!(
+        read[0]["spec"]["mode"] == "Queue" && read[0]["spec"]["delivery"]["maxDeliveries"] == 3,
+        "{read}"
+    );
+    assert_eq!(run(&["apply", "-f", "-"], &export)?.stdout, "consumergroup.tidemill.dev/plain unchanged\n");
+
     stdout(&cluster, "send all poison --key k --header a.b=1")?;
     stdout(&cluster, "work all --max 1 -- false")?;
     assert!(stdout(&cluster, "describe all")?.contains("waiting to be moved: 1\n"));

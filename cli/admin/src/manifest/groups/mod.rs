@@ -31,13 +31,21 @@ const AT_ONCE: usize = 16;
 /// Looks and changes of one group; the second look finds nothing to do.
 const ROUNDS: usize = 3;
 
-async fn observe(groups: &Groups, name: &str) -> Result<Option<Shown>, ClientError> {
-    let described = match groups.describe(name).await {
+/// With `as_exported`, a queue that no object declares has its settings too, as `get` prints it.
+async fn observe(groups: &Groups, name: &str, as_exported: bool) -> Result<Option<Shown>, ClientError> {
+    let mut described = match groups.describe(name).await {
         Ok(described) => described,
         Err(e) if e.code == Some(ErrorCode::UnknownGroup) => return Ok(None),
         Err(e) => return Err(e),
     };
     let config = groups.config(name).await?.map(|(config, _)| config);
+    if let Some(queue) =
+        config.as_ref().filter(|c| as_exported && matches!(c.mode.as_str(), "queue" | "fifo-queue"))
+    {
+        let topics = queue.settings.get("queue.topics").into_iter().flat_map(|list| list.split(','));
+        let topics = topics.map(str::to_owned).collect();
+        described.declaration.get_or_insert(v1::GroupDeclaration { topics, ..Default::default() });
+    }
     Ok(Some(Shown { seen: wire::group::seen(&described, config.as_ref()), described }))
 }
 
@@ -53,7 +61,7 @@ async fn planned(
     group: &ConsumerGroup,
     deleted: bool,
 ) -> Result<(GroupPlan, bool), ClientError> {
-    let seen = observe(groups, group.group_name()).await?.map(|s| s.seen);
+    let seen = observe(groups, group.group_name(), m.unmanaged_export).await?.map(|s| s.seen);
     let declared = seen.as_ref().is_some_and(|s| s.config.is_some());
     let (uid, owner) = (m.uid(), m.owner());
     let object = GroupObject { group, uid: &uid, owner: &owner, deleted };
@@ -125,7 +133,7 @@ async fn applied(
 }
 
 async fn exists(groups: &Groups, group: &ConsumerGroup) -> Result<bool, CliError> {
-    Ok(observe(groups, group.group_name()).await.map_err(|e| failed(&e))?.is_some())
+    Ok(observe(groups, group.group_name(), false).await.map_err(|e| failed(&e))?.is_some())
 }
 
 fn refused(e: &ClientError) -> Done {
@@ -225,13 +233,25 @@ pub(super) async fn let_go(
     Ok(())
 }
 
-/// The groups that are named, or all.
+/// The groups and queues that are named, or all.
 async fn listed(
     client: &Client,
     names: &[String],
     namespace: &str,
 ) -> Result<Vec<v1::GroupSummary>, CliError> {
-    let all = client.groups().list().await.map_err(|e| failed(&e))?;
+    let mut all = client.groups().list().await.map_err(|e| failed(&e))?;
+    // The coordinators of groups know only the queues that an object declares.
+    let queues = match client.queues().list().await {
+        Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => {
+            Vec::new()
+        }
+        listed => listed.map_err(|e| failed(&e))?,
+    };
+    all.groups
+        .extend(queues.into_iter().map(|queue| v1::GroupSummary { name: queue.name, ..Default::default() }));
+    // The sort is stable, so the summary with a claim is the one that stays.
+    all.groups.sort_by(|a, b| a.name.cmp(&b.name));
+    all.groups.dedup_by(|a, b| a.name == b.name);
     if !all.missing.is_empty() {
         let n = all.missing.len();
         output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
@@ -250,7 +270,7 @@ async fn shown(client: &Client, names: &[String], namespace: &str) -> Result<Vec
     let groups = client.groups();
     let one = |s: v1::GroupSummary| {
         let groups = groups.clone();
-        async move { observe(&groups, &s.name).await }
+        async move { observe(&groups, &s.name, true).await }
     };
     let all = listed(client, names, namespace).await?;
     let found: Vec<Option<Shown>> =
