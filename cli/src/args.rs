@@ -141,13 +141,13 @@ pub(crate) struct CompletionArgs {
 /// Commands that talk to a cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Create or update topics and consumer groups from manifests.
+    /// Create or update topics, consumer groups and users from manifests.
     Apply(manifest::ApplyArgs),
     /// List topics or consumer groups, or print them as manifests.
     Get(manifest::GetArgs),
     /// Show the owner, configuration and state of a topic or consumer group.
     Describe(manifest::DescribeArgs),
-    /// Delete topics or consumer group objects. A deleted topic can be restored with `apply` until it is purged.
+    /// Delete topics, consumer group objects, or the users in manifests. A deleted topic can be restored with `apply` until it is purged.
     Delete(manifest::DeleteArgs),
     /// Show what `apply` would change, and exit with code 1 if there are changes.
     Diff(manifest::DiffArgs),

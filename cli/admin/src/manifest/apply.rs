@@ -18,6 +18,7 @@ use super::{
     observe,
     read::{self, Manifest},
     topics::{self, Done},
+    users,
 };
 
 /// Applies everything that can be; what was refused is told at the end.
@@ -40,6 +41,7 @@ pub(super) async fn apply(
     let mut done: Vec<(&Manifest, Done)> = clusters.collect();
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
     done.extend(groups::apply(client, manifests, dry_run).await?);
+    done.extend(users::apply(client, manifests, dry_run).await?);
     print(&done, dry_run, form)?;
     note_paused(&done);
     refusals(&done, dry_run)
@@ -127,6 +129,8 @@ pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), 
         "Unsupported" => ErrorCode::Unsupported,
         "Tombstoned" => ErrorCode::TopicTombstoned,
         "Conflict" if kind == Kind::ConsumerGroup => ErrorCode::GroupClaimed,
+        "Conflict" if kind == Kind::User => ErrorCode::UserClaimed,
+        "PermissionDenied" => ErrorCode::PermissionDenied,
         "WaitingForEmptyGroup" => ErrorCode::GroupNotEmpty,
         "WaitingForTopic" => ErrorCode::UnknownTopic,
         "Conflict" | "Exists" => ErrorCode::TopicClaimed,

@@ -6,9 +6,8 @@ use tidemill_crd::cluster::TopicDefaults;
 
 use super::read::{Manifest, Object};
 
-/// Names in a warning what is ignored of each Cluster, and each User, which is skipped.
+/// Names in a warning what is ignored of each Cluster.
 pub(super) fn warn(manifests: &[Manifest]) {
-    warn_of_users(manifests);
     for m in manifests {
         let Object::Cluster(_, raw) = &m.object else { continue };
         let ignored = ignored(raw);
@@ -20,14 +19,6 @@ pub(super) fn warn(manifests: &[Manifest]) {
                 ignored.join(", ")
             ));
         }
-    }
-}
-
-/// Only the operator applies and deletes Users.
-pub(super) fn warn_of_users(manifests: &[Manifest]) {
-    for m in manifests.iter().filter(|m| matches!(m.object, Object::User)) {
-        let why = "skipped without Kubernetes; `tidemill user` manages the users of this cluster";
-        output::note(&format!("warning: {}: {}: {why}", m.at, m.full_name()));
     }
 }
 

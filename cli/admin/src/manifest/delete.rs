@@ -17,6 +17,7 @@ use super::{
     read::Manifest,
     show,
     topics::{self, Done},
+    users,
 };
 
 /// Deletions of one call.
@@ -24,7 +25,6 @@ const BATCH: usize = 1_000;
 
 /// What stands in manifests, by their own policies.
 pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) -> Result<(), CliError> {
-    super::cluster::warn_of_users(all);
     let seen = observe::named(client, topics::names(all)).await?;
     let mut deletions = Vec::new();
     let mut releases = Vec::new();
@@ -66,6 +66,7 @@ pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) 
         );
     }
     done.extend(groups::delete(client, all, dry_run).await?);
+    done.extend(users::delete(client, all, dry_run).await?);
     apply::refusals(&done, dry_run)
 }
 

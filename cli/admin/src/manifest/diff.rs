@@ -12,6 +12,7 @@ use super::{
     apply, cluster, groups, observe,
     read::Manifest,
     topics::{self, Done},
+    users,
 };
 
 /// Exit code 1 when something would change, as kubectl's.
@@ -23,6 +24,7 @@ pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), 
     let plans = topics::plans(manifests, &seen, false);
     let mut done = topics::apply(client, plans, true, Duration::ZERO).await.map_err(of_diff)?;
     done.extend(groups::apply(client, manifests, true).await.map_err(of_diff)?);
+    done.extend(users::apply(client, manifests, true).await.map_err(of_diff)?);
     apply::note_paused(&done);
     let mut text = String::new();
     for (m, d) in &done {

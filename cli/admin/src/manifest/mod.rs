@@ -16,6 +16,7 @@ mod observe;
 mod read;
 mod show;
 mod topics;
+mod users;
 mod watch;
 
 use std::path::PathBuf;

@@ -12,7 +12,7 @@ use crate::topic::config::plain_value;
 type Rewrite = fn(&str) -> Result<String, String>;
 
 /// The fields below `spec` that take effect without Kubernetes and hold a typed value.
-const FIELDS: [(&str, Rewrite); 19] = [
+const FIELDS: [(&str, Rewrite); 21] = [
     ("retention.time", |text| or_unlimited(text, duration)),
     ("retention.bytes", |text| or_unlimited(text, size)),
     ("maxMessageBytes", size),
@@ -30,6 +30,8 @@ const FIELDS: [(&str, Rewrite); 19] = [
     ("topicDefaults.retentionTime", duration),
     ("topicDefaults.retentionBytes", size),
     ("offsetsRetention", |text| or_unlimited(text, duration)),
+    ("quotas.bytesInPerSecond", size),
+    ("quotas.bytesOutPerSecond", size),
     ("startAt", position),
     ("reset.to", position),
 ];

@@ -18,7 +18,7 @@ use tidemill_crd::{
     topic::{self, Violation},
 };
 
-use super::{documents, folders, kind::Kind, normalise::normalise};
+use super::{documents, folders, kind::Kind, normalise::normalise, users};
 
 /// Largest file, bytes.
 const MAX_FILE: u64 = 16 << 20;
@@ -47,8 +47,7 @@ pub(crate) enum Object {
     Cluster(Box<Cluster>, Value),
     Topic(Box<Topic>),
     Group(Box<ConsumerGroup>),
-    /// Only the operator applies a User.
-    User,
+    User(Box<users::Desired>),
 }
 
 impl Manifest {
@@ -57,7 +56,7 @@ impl Manifest {
             Object::Cluster(..) => Kind::Cluster,
             Object::Topic(_) => Kind::Topic,
             Object::Group(_) => Kind::ConsumerGroup,
-            Object::User => Kind::User,
+            Object::User(_) => Kind::User,
         }
     }
 
@@ -252,7 +251,10 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
             violations(group::validate(&group, None))?;
             Object::Group(Box::new(group))
         }
-        Kind::User => Object::User,
+        Kind::User => {
+            let user = serde_json::from_value(value).map_err(malformed)?;
+            Object::User(Box::new(users::Desired::of(user, &namespace, &name).map_err(|why| vec![why])?))
+        }
     };
     Ok(Manifest { at, name, namespace, object, unmanaged_export })
 }

@@ -1,7 +1,7 @@
 //! `tidemill user` and `tidemill auth`.
 
 mod settings;
-mod show;
+pub(crate) mod show;
 
 use clap::Subcommand;
 use tidemill_cli_common::{
@@ -11,7 +11,7 @@ use tidemill_cli_common::{
     output,
     table::Output,
 };
-use tidemill_client::{Client, v1};
+use tidemill_client::{Client, ErrorCode, v1};
 
 use self::{
     settings::{Additions, Removals},
@@ -111,11 +111,18 @@ pub fn run_auth(global: &Global, command: &AuthCommand) -> Result<(), CliError> 
     })
 }
 
+/// Whether `tidemill apply` holds the claim. No operator then generates the user's token, or restores the user.
+fn is_manifest(claim: &v1::UserClaim) -> bool {
+    tidemill_crd::plan::is_manifest_uid(&claim.uid)
+}
+
 async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<(), CliError> {
     let users = client.users();
     let apply = async |user: v1::User, credential: v1::CredentialAction, expected: Option<v1::User>| {
-        // Without its claim, the broker refuses to change a user that a Kubernetes object manages.
-        let user = Some(v1::User { claim: None, ..user });
+        // Without its claim, the broker refuses to change a user that an object manages. A manifest's user gets its token here.
+        let claim =
+            user.claim.filter(|claim| credential == v1::CredentialAction::Generate && is_manifest(claim));
+        let user = Some(v1::User { claim, ..user });
         let credential = credential.into();
         let create_only = expected.is_none();
         let request =
@@ -156,7 +163,13 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
                 describe(&name).await?;
                 confirm::ask_async(format!("this deletes user {name} and disconnects its clients")).await?;
             }
-            users.delete(&name, None).await.map_err(|e| failed(&e))?;
+            let mut deleted = users.delete(&name, None).await;
+            if deleted.as_ref().is_err_and(|e| e.code == Some(ErrorCode::UserClaimed))
+                && let Some(claim) = describe(&name).await?.claim.filter(is_manifest)
+            {
+                deleted = users.delete(&name, Some(claim.owner.as_str())).await;
+            }
+            deleted.map_err(|e| failed(&e))?;
             output::print(&format!("user {name} deleted\n"))
         }
     }

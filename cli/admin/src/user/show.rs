@@ -122,7 +122,7 @@ fn identities(user: &v1::User) -> Vec<String> {
     token.into_iter().chain(user.identities.iter().map(identity)).collect()
 }
 
-pub(super) fn identity(identity: &v1::UserIdentity) -> String {
+pub(crate) fn identity(identity: &v1::UserIdentity) -> String {
     match &identity.kind {
         Some(Kind::ServiceAccount(name)) => format!("service-account:{name}"),
         Some(Kind::Oidc(oidc)) => format!("oidc:{}#{}", oidc.issuer, oidc.subject),
@@ -131,7 +131,7 @@ pub(super) fn identity(identity: &v1::UserIdentity) -> String {
     }
 }
 
-fn quotas(quotas: Option<v1::UserQuotas>) -> Vec<String> {
+pub(crate) fn quotas(quotas: Option<v1::UserQuotas>) -> Vec<String> {
     let q = quotas.unwrap_or_default();
     let rate = |bytes| format!("{}B/s", units::format_size(bytes));
     let all = [

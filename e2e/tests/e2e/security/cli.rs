@@ -78,6 +78,34 @@ fn a_user_is_created_used_changed_and_deleted() -> Result<()> {
     assert_refused(&cli(token, "auth whoami")?, &["UNAUTHENTICATED", "TIDEMILL_TOKEN"]);
     admin("user delete app --yes")?.ok()?;
     assert_refused(&admin("user describe app")?, &["UNKNOWN_USER"]);
+
+    let with_manifest = |verb: &str, name: &str, grant: &str| {
+        let manifest = json!({
+            "apiVersion": "tidemill.dev/v1alpha1", "kind": "User", "metadata": {"name": name},
+            "spec": {"clusterRef": {"name": "main"}, "grants": [grant]},
+        });
+        secure.cli(&secure.admin, &[verb, "-f", "-"], manifest.to_string().as_bytes())
+    };
+    let created = with_manifest("apply", "app", "read:topic:orders")?.ok()?;
+    assert!(
+        created.stdout == "user.tidemill.dev/app created\n" && created.stderr.contains("user rotate app")
+    );
+    let token = admin("user rotate app -o token")?.ok()?.stdout;
+    let diff = with_manifest("diff", "app", "write:topic:orders")?;
+    assert!(diff.code == Some(1) && diff.stdout.contains("grants: read:topic:orders -> write:topic:orders"));
+    for result in ["configured", "unchanged"] {
+        let applied = with_manifest("apply", "app", "write:topic:orders")?.ok()?;
+        assert_eq!(applied.stdout, format!("user.tidemill.dev/app {result}\n"));
+    }
+    cli(token.trim_end(), "produce orders")?.ok()?;
+    assert_refused(&admin("user update app --allow manage:cluster")?, &["USER_CLAIMED"]);
+    for verb in ["apply", "delete"] {
+        assert_refused(&with_manifest(verb, "cart", "read:topic:orders")?, &["USER_CLAIMED"]);
+    }
+    with_manifest("delete", "app", "write:topic:orders")?.ok()?;
+    with_manifest("apply", "other", "read:topic:orders")?.ok()?;
+    admin("user delete other --yes")?.ok()?;
+    assert_eq!(admin("user ls -o name")?.ok()?.stdout, "cart\n");
     Ok(())
 }
 
