@@ -40,6 +40,8 @@ pub(crate) struct Backlog {
     pub(crate) ages: BTreeMap<u64, (i64, i64)>,
     /// Only in a FIFO queue.
     pub(crate) groups: Option<Groups>,
+    /// Messages before this offset are not delivered for now. It is not stored.
+    pub(crate) withheld_before: u64,
     /// What can be delivered, by priority. A FIFO queue lists only the heads of unlocked groups, so that no group hides
     /// another.
     ready: BTreeMap<u8, RoaringTreemap>,
@@ -273,8 +275,11 @@ impl Backlog {
 
     /// The highest priority that can be delivered. With `retries_only`, messages that were never leased do not count.
     pub(crate) fn top_priority(&self, retries_only: bool) -> Option<u8> {
-        let has_next = |set: &RoaringTreemap| {
-            if retries_only { !set.is_disjoint(&self.delivered) } else { !set.is_empty() }
+        let has_next = |set: &RoaringTreemap| match (self.withheld_before, retries_only) {
+            (0, false) => !set.is_empty(),
+            (0, true) => !set.is_disjoint(&self.delivered),
+            (first, false) => set.max() >= Some(first),
+            (first, true) => (set & &self.delivered).max() >= Some(first),
         };
         self.ready.iter().rev().find(|(_, set)| has_next(set)).map(|(priority, _)| *priority)
     }
@@ -286,16 +291,16 @@ impl Backlog {
             return Vec::new();
         };
         let retries = (max_new == 0).then(|| ready & &self.delivered);
-        let ready = retries.as_ref().unwrap_or(ready);
+        let ready = within(retries.as_ref().unwrap_or(ready), self.withheld_before..u64::MAX);
         let mut new = 0;
         let fits = |(offset, _): &(u64, u64)| {
             new += usize::from(max_new < max && !self.delivered.contains(*offset));
             new <= max_new
         };
         let Some(groups) = &self.groups else {
-            return ready.iter().take(max).map(|o| (o, 0)).take_while(fits).collect();
+            return ready.take(max).map(|o| (o, 0)).take_while(fits).collect();
         };
-        let of_group = ready.iter().filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
+        let of_group = ready.filter_map(|head| groups.of_head(head)).flat_map(|(id, offsets)| {
             let live = offsets.iter().filter(|offset| self.live.contains(*offset));
             live.take_while(|o| !self.held.contains(*o) && !self.delayed.contains(*o)).map(move |o| (o, id))
         });

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_types::{Offset, PartitionId};
 
-use super::Reads;
+use super::{Reads, slow_reads::SlowRead};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{FetchPartition, FetchedPartition, Isolation},
@@ -21,6 +21,8 @@ pub(super) struct Item {
     /// Whether batches of redriven messages are skipped.
     pub(super) hides_redriven: bool,
     pub(super) state: Result<Reading, RequestError>,
+    /// Its read, while that waits for the bucket in the background.
+    pub(super) slow: Option<SlowRead>,
 }
 
 /// A partition that this broker serves.
@@ -41,7 +43,7 @@ impl Item {
     ) -> Self {
         let state = open(reads, ctx, &request);
         let hides_redriven = for_client && state.as_ref().is_ok_and(|reading| !reading.topic.compacted);
-        Self { request, isolation, hides_redriven, state }
+        Self { request, isolation, hides_redriven, state, slow: None }
     }
 
     /// The most bytes that this partition may return.
@@ -95,7 +97,7 @@ impl Item {
                 (out.log_start, out.high_watermark) = error.details().log.unwrap_or_default();
                 out.error = Some(error);
             }
-            // Other partitions used up the limit before this one was read.
+            // Other partitions used up the limit before this one was read, or its read is waiting for the bucket.
             Ok(Reading { log, found: None, .. }) => {
                 (out.epoch, out.log_start, out.high_watermark) =
                     (log.epoch(), log.log_start(), log.high_watermark());

@@ -3,7 +3,7 @@
 use futures::{StreamExt, future::BoxFuture, stream};
 use tidemill_partition_log::OffsetSpec;
 
-use super::Reads;
+use super::{Reads, lookups::Lookups};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     api::{FoundOffset, OffsetQuery},
@@ -28,8 +28,9 @@ impl Reads {
             RequestError::check_count("partitions", queries.len(), 1, limits::MAX_LIST_OFFSETS)?;
             let searches = queries.iter().filter(|q| matches!(q.spec, OffsetSpec::Timestamp(_))).count();
             ctx.principal.charge_work(Work::Lookups(searches));
-            let found =
-                stream::iter(queries).map(|q| self.find_offset(ctx, q)).buffered(CONCURRENCY).collect();
+            let lookups = &Lookups::new(self, ctx.deadline, queries.len());
+            let found = stream::iter(queries).map(|q| self.find_offset(ctx, lookups, q));
+            let found = found.buffered(CONCURRENCY).collect();
             ctx.deadline.bound(found).await.map_err(|_| RequestError::deadline())
         })
     }
@@ -37,6 +38,7 @@ impl Reads {
     async fn find_offset(
         &self,
         ctx: &RequestContext,
+        lookups: &Lookups<'_>,
         query: OffsetQuery,
     ) -> Result<FoundOffset, RequestError> {
         authorize(ctx, Permission::Describe, Resource::Topic(&query.topic))?;
@@ -50,8 +52,8 @@ impl Reads {
             ));
         }
         let log = self.ownership.log(&topic, id, query.epoch)?;
-        let found = log
-            .list_offset_with(query.spec, query.isolation)
+        let found = lookups
+            .find(&log, query.spec, query.isolation)
             .await
             .map_err(|e| self.ownership.read_error(&topic, id, &e))?;
         Ok(FoundOffset {

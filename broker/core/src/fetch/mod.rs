@@ -5,6 +5,7 @@ mod items;
 mod known_ends;
 mod largest_timestamp;
 mod list_offsets;
+mod lookups;
 mod open_transactions;
 mod partition_offsets;
 mod poll;
@@ -13,11 +14,12 @@ mod records;
 mod redriven;
 mod room;
 mod share;
+mod slow_reads;
 mod stream;
 
 use std::sync::Arc;
 
-use self::known_ends::KnownEnds;
+use self::{known_ends::KnownEnds, slow_reads::SlowReads};
 use crate::{memory::Memory, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Reads records and looks up offsets.
@@ -28,6 +30,7 @@ pub struct Reads {
     ownership: Arc<Ownership>,
     router: Arc<Router>,
     known_ends: KnownEnds,
+    slow: Arc<SlowReads>,
 }
 
 impl Reads {
@@ -38,6 +41,7 @@ impl Reads {
         ownership: Arc<Ownership>,
         router: Arc<Router>,
     ) -> Self {
-        Self { known_ends: KnownEnds::default(), node, memory, metadata, ownership, router }
+        let slow = SlowReads::new(node.config().memory_bytes);
+        Self { known_ends: KnownEnds::default(), slow, node, memory, metadata, ownership, router }
     }
 }

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use tidemill_partition_log::{OffsetSpec, PartitionLog};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId};
 
-use super::Reads;
+use super::{Reads, lookups::Lookups};
 use crate::{
     access::{RequestContext, Work},
     api::{FoundOffset, Isolation, OffsetQuery},
@@ -87,9 +87,10 @@ impl Reads {
     ) -> Vec<Found> {
         let mut out: Vec<Found> = vec![Ok(None); queries.len()];
         let mut remote: BTreeMap<String, Vec<(usize, OffsetQuery)>> = BTreeMap::new();
+        let lookups = Lookups::new(self, ctx.deadline, queries.len());
         for (i, &(id, spec)) in queries.iter().enumerate() {
             if let Some(log) = self.ownership.owned().log(id) {
-                out[i] = local(ctx, &log, spec, isolation).await;
+                out[i] = local(ctx, &lookups, &log, spec, isolation).await;
                 continue;
             }
             match (self.metadata.live_topic_name(id.topic), self.metadata.remote_owner(id)) {
@@ -144,11 +145,12 @@ impl Reads {
 
 async fn local(
     ctx: &RequestContext,
+    lookups: &Lookups<'_>,
     log: &Arc<PartitionLog>,
     spec: OffsetSpec,
     isolation: Isolation,
 ) -> Found {
-    let found = ctx.deadline.bound(log.list_offset_with(spec, isolation)).await;
+    let found = ctx.deadline.bound(lookups.find(log, spec, isolation)).await;
     let found = found.map_err(|_| RequestError::not_ready("the partition's log did not respond in time"))?;
     found
         .map(|f| f.map(|f| f.offset))

@@ -23,6 +23,17 @@ use crate::{
 
 /// How often a long poll that already holds data checks whether others need its memory.
 const PRESSURE_CHECK: Duration = Duration::from_millis(500);
+/// An empty fetch waits at least this long for the bucket, so that a client with a short `max_wait_ms` does not spin.
+const MIN_BUCKET_WAIT: Duration = Duration::from_secs(1);
+
+/// When a fetch returns.
+#[derive(Clone, Copy)]
+struct Until {
+    min_bytes: usize,
+    wait: Deadline,
+    /// Replaces `wait` while the fetch has nothing to return and one of its reads is waiting for the bucket.
+    bucket_wait: Deadline,
+}
 
 impl Reads {
     /// Reads partitions that this broker owns, and returns one result for each in the request's order. It waits for
@@ -67,7 +78,12 @@ impl Reads {
             max_bytes = max_bytes.min(ctx.principal.read_limit(u32::MAX) as usize);
             min_bytes = min_bytes.min(max_bytes);
         }
-        let wait = ctx.deadline.at_most(Duration::from_millis(request.max_wait_ms.into()));
+        let max_wait = Duration::from_millis(request.max_wait_ms.into());
+        // A single read waits for its result. A consumer gets an empty response, because it may have other partitions to add.
+        let is_single = request.partitions.len() == 1 && max_wait.is_zero();
+        let bucket_wait =
+            if is_single { ctx.deadline } else { ctx.deadline.at_most(max_wait.max(MIN_BUCKET_WAIT)) };
+        let until = Until { min_bytes, wait: ctx.deadline.at_most(max_wait), bucket_wait };
         let start = TURN.fetch_add(1, Ordering::Relaxed) % request.partitions.len();
         let isolation = request.isolation;
         let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
@@ -76,7 +92,7 @@ impl Reads {
         let (partitions, room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
             let mut room = Room::new(max_bytes, workspace);
-            self.fill(ctx, &mut items, start, &mut room, (min_bytes, wait), pacing).await?;
+            self.fill(ctx, &mut items, start, &mut room, until, pacing).await?;
             if !request.decode {
                 break (items.into_iter().map(Item::into_response).collect(), room);
             }
@@ -113,7 +129,7 @@ impl Reads {
         items: &mut [Item],
         start: usize,
         room: &mut Room,
-        (min_bytes, wait): (usize, Deadline),
+        Until { min_bytes, wait, bucket_wait }: Until,
         pacing: Option<Patience>,
     ) -> Result<(), RequestError> {
         loop {
@@ -137,6 +153,11 @@ impl Reads {
                 room.prepay(charge.map_err(|_| RequestError::overloaded(why))?);
                 continue;
             }
+            let needs_bucket = room.used == 0 && items.iter().any(|item| item.slow.is_some());
+            if needs_bucket && ctx.deadline.passed() {
+                return Err(RequestError::deadline());
+            }
+            let wait = if needs_bucket { bucket_wait } else { wait };
             if room.used >= min_bytes
                 || room.full
                 || items.iter().any(Item::is_urgent)
@@ -152,26 +173,30 @@ impl Reads {
                 room.release();
             }
             let until = if room.used == 0 { wait } else { wait.at_most(PRESSURE_CHECK) };
-            if !self.wait_for_data(items, until).await || wait.passed() {
+            if !self.wait_for_data(items, until).await || (wait.passed() && !needs_bucket) {
                 return Ok(());
             }
         }
     }
 
-    /// Waits until a partition changes or `wait` passes. Returns false if there is nothing to wait for, or the broker stops.
+    /// Waits until a partition changes, a read from the bucket finishes, or `wait` passes. Returns false if there is nothing to
+    /// wait for, or the broker stops.
     async fn wait_for_data(&self, items: &[Item], wait: Deadline) -> bool {
         let changes: FuturesUnordered<_> = items
             .iter()
-            .filter(|i| i.is_waiting())
+            .filter(|i| i.is_waiting() && i.slow.is_none())
             .filter_map(|i| Some(i.state.as_ref().ok()?.log.wait_for_visible(i.request.offset, i.isolation)))
             .collect();
-        if changes.is_empty() {
+        let mut slow: FuturesUnordered<_> =
+            items.iter().filter_map(|i| Some(i.slow.as_ref()?.finished())).collect();
+        if changes.is_empty() && slow.is_empty() {
             // Every partition has returned data, and none is read twice.
             return false;
         }
         tokio::pin!(changes);
         tokio::select! {
-            _ = changes.next() => true,
+            Some(()) = changes.next() => true,
+            Some(()) = slow.next() => true,
             () = wait.wait() => true,
             () = self.node.stopping().cancelled() => false,
         }

@@ -17,6 +17,7 @@ use super::{
     full::disk_full,
     machine::{Changes, Opening, QueueMachine, queue_time},
     mover::Producer,
+    offloaded::Withheld,
     state_topic,
 };
 use crate::{
@@ -38,6 +39,7 @@ pub(super) struct Activity {
     pub(super) queue_id: u64,
     pub(super) handle: Handle<QueueMachine>,
     pub(super) feeds: Mutex<Feeds>,
+    pub(super) withheld: Mutex<Withheld>,
     /// Only the holder parks at the coordinator, so that a message does not wake every waiting request.
     pub(super) waiting: tokio::sync::Mutex<()>,
     /// Only the holder fetches bodies, because others probably need the same records.
@@ -174,6 +176,7 @@ impl Queues {
             queue_id,
             handle: handle.clone(),
             feeds: Mutex::default(),
+            withheld: Mutex::default(),
             waiting: tokio::sync::Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             mover: Arc::default(),

@@ -21,6 +21,8 @@ use crate::{
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 112;
+/// How long the other reads of a queue wait for one that may bring their records too. It may be waiting for the bucket.
+const SHARED_READ: Duration = Duration::from_millis(100);
 
 /// The result of a read.
 pub(super) struct Read {
@@ -135,13 +137,19 @@ impl Queues {
         if let Some(record) = self.bodies.get(id, offset) {
             return Ok(Some(record));
         }
-        let _reading =
+        let reading =
             ctx.deadline.bound(activity.reading.lock()).await.map_err(|_| RequestError::deadline())?;
         if let Some(record) = self.bodies.get(id, offset) {
             return Ok(Some(record));
         }
         let max_bytes = self.bodies.read_bytes(id, offset);
-        let read = self.read_records(ctx, (topic, id), offset, max_bytes, Duration::ZERO).await?;
+        let mut fetch = Box::pin(self.read_records(ctx, (topic, id), offset, max_bytes, Duration::ZERO));
+        let early = tokio::time::timeout(SHARED_READ, &mut fetch).await;
+        drop(reading);
+        let read = match early {
+            Ok(read) => read?,
+            Err(_) => fetch.await?,
+        };
         if read.next <= offset {
             return Err(RequestError::not_ready(&format!(
                 "cannot read {} at offset {offset}",

@@ -32,6 +32,7 @@ mod machine;
 mod maintain;
 mod move_wait;
 mod mover;
+mod offloaded;
 mod pool;
 mod read_only;
 mod receipt;

@@ -46,6 +46,10 @@ impl Queues {
             return;
         }
         self.start_mover(activity);
+        if activity.bucket_error().is_some() {
+            // The moves may be waiting for the bucket.
+            return;
+        }
         let deadline =
             ctx.deadline.at_most(ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2)));
         let (name, mut blocked) = (activity.name.clone(), activity.moves_blocked.subscribe());

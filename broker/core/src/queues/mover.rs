@@ -67,8 +67,8 @@ impl Queues {
 
 /// The moves of one partition.
 struct Mover<'a> {
-    queues: &'a Queues,
-    activity: &'a Activity,
+    queues: &'a Arc<Queues>,
+    activity: &'a Arc<Activity>,
     queue: &'a Definition,
     topic: &'a Topic,
     id: PartitionId,
@@ -112,6 +112,15 @@ impl Mover<'_> {
         }
     }
 
+    /// It does not wait long for the bucket, because the moves of other partitions come after these.
+    async fn body(
+        &self,
+        ctx: &RequestContext,
+        message: &Pending,
+    ) -> Result<Option<tidemill_record::Record>, RequestError> {
+        self.queues.body_or_withhold(ctx, self.activity, (self.topic, self.id), message.offset).await
+    }
+
     fn moved(&self, record: &tidemill_record::Record, pending: &Pending) -> Record {
         let (cluster, queue) = (self.queues.node.cluster_id(), self.queue.name().as_str());
         headers::moved(
@@ -125,7 +134,7 @@ impl Mover<'_> {
     async fn reread(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Vec<Record>, RequestError> {
         let mut records = Vec::new();
         for message in pending {
-            let record = self.queues.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
+            let record = self.body(ctx, message).await?;
             let timestamp = self.queues.node.clock().realtime_ms();
             let empty = tidemill_record::Record {
                 offset_delta: 0,
@@ -160,8 +169,7 @@ impl Mover<'_> {
         for message in pending {
             let routed = match self.target_topic(message.reason) {
                 Ok(Some(topic)) => {
-                    let record =
-                        self.queues.body(ctx, self.activity, (self.topic, self.id), message.offset).await?;
+                    let record = self.body(ctx, message).await?;
                     record.map(|record| self.route(topic, self.moved(&record, message))).transpose()
                 }
                 Ok(None) => {

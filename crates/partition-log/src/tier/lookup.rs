@@ -81,6 +81,7 @@ impl Tier {
             Ok(manifest::decode(&body).map_err(|e| TierError::Manifest(id, e.to_string()))?.into())
         };
         let slot = self.manifests.slot(id, of.manifest.map_or(0, |m| m.ledgers as usize));
+        let _wait = self.waits.begin(partition);
         slot.get_or_try_init(load).await.cloned()
     }
 

@@ -9,6 +9,7 @@ pub mod plan;
 mod source;
 mod space;
 mod status;
+mod waits;
 
 use std::sync::{
     Arc,
@@ -31,7 +32,7 @@ pub use self::{
     config::{LocalTime, Policy, TierConfig, is_enabled},
     status::{OffloadError, TierCounters, TierStatus},
 };
-use self::{lookup::Manifests, space::Space};
+use self::{lookup::Manifests, space::Space, waits::Waits};
 use crate::{FetchError, PartitionMeta};
 
 /// Partitions whose offloader reads the metadata at the same time.
@@ -96,6 +97,7 @@ pub struct Tier {
     supported: AtomicBool,
     compaction_held: AtomicBool,
     manifests: Manifests,
+    waits: Waits,
     space: Mutex<Space>,
     counters: TierCounters,
     pub(crate) checks: Semaphore,
@@ -114,6 +116,7 @@ impl Tier {
             bucket,
             supported: AtomicBool::new(false),
             manifests: Manifests::default(),
+            waits: Waits::default(),
             space: Mutex::default(),
             counters: TierCounters::default(),
             checks: Semaphore::new(CHECKS),

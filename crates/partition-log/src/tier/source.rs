@@ -79,6 +79,7 @@ impl Handle {
                 Err(error) => bookie_error = Some(error),
             }
         }
+        let _wait = self.tier.waits.begin(self.partition);
         let known = self.object.lock().clone();
         let failed = match known {
             Some(object) => match from_object(object).await {

@@ -17,6 +17,12 @@ impl PartitionQueue {
         self.backlog.top_priority(retries_only).filter(|_| self.room(options) > 0 && !self.expiry_is_behind)
     }
 
+    /// Passes over the messages before `offset`, whose records cannot be read for now; 0 ends that. In a FIFO queue they still
+    /// block their groups. It is not stored, and the messages count as available.
+    pub fn withhold_before(&mut self, offset: u64) {
+        self.backlog.withheld_before = offset;
+    }
+
     /// Whether the limit on leases is reached, or that on the memory of delivered messages.
     #[must_use]
     pub fn is_full(&self, options: &Options) -> bool {

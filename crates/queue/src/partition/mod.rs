@@ -114,6 +114,20 @@ impl PartitionQueue {
         }
     }
 
+    /// This state in a restored cluster, whose partition ends at `end`.
+    pub(crate) fn restored(mut self, end: u64) -> Self {
+        // Revisions start again. An unfinished move is made again, because its target may be far ahead of its sequence number.
+        self.header.revision = 0;
+        self.header.current_move = None;
+        if self.header.cursor <= end {
+            return self;
+        }
+        // The topic was not offloaded. New records reuse the offsets after its end, so the rest is read again.
+        let cursor = self.first().map_or(end, |first| first.min(end));
+        let header = Header { fifo: self.header.fifo, cursor, next_token: self.header.next_token, ..Header::default() };
+        Self { queue_id: self.queue_id, stores_tally: self.stores_tally, ..Self::new(header, self.backlog.rules) }
+    }
+
     /// The next offset to read from the partition.
     #[must_use]
     pub fn cursor(&self) -> u64 {
@@ -185,6 +199,6 @@ impl PartitionQueue {
 #[cfg(feature = "test-util")]
 impl std::hash::Hash for PartitionQueue {
     fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-        (self.snapshot(), &self.leases, &self.journal).hash(state);
+        (self.snapshot(), &self.leases, &self.journal, self.backlog.withheld_before).hash(state);
     }
 }

@@ -146,3 +146,20 @@ fn the_state_does_not_grow_with_what_passes_a_stuck_message() {
     assert!(w.log[at..].concat().len() < 1_000);
     assert_eq!((w.queue().counts().oldest_ms, w.queue().counts().available), (Some(1), 1_000_000));
 }
+
+#[test]
+fn withheld_messages_are_passed_over_and_still_block_their_groups() {
+    let mut w = World::new(false, &[]);
+    w.send_plain(4);
+    w.queue().withhold_before(2);
+    assert_eq!((offsets(&w.receive(9)), w.receive(9).len()), (vec![2, 3], 0));
+    w.fail_over();
+    assert_eq!(offsets(&w.receive(9)), [0, 1]);
+
+    let mut fifo = World::new(true, &[]);
+    fifo.send(&[in_group(1), in_group(1), in_group(2)]);
+    fifo.queue().withhold_before(1);
+    assert_eq!((offsets(&fifo.receive(9)), fifo.receive(9).len()), (vec![2], 0));
+    fifo.queue().withhold_before(0);
+    assert_eq!(offsets(&fifo.receive(9)), [0, 1]);
+}

@@ -198,7 +198,7 @@ impl Queues {
 
     /// Reads leased records, and undoes the leases of those that do not fit or cannot be read.
     async fn read_leased(
-        &self,
+        self: &Arc<Self>,
         ctx: &RequestContext,
         queue: &Definition,
         mut leases: Undelivered,
@@ -211,7 +211,7 @@ impl Queues {
             let Some(topic) = queue.topic(partition.topic).filter(|_| !failed.contains(&partition)) else {
                 continue;
             };
-            match self.body(ctx, &activity, (topic, partition), grant.offset).await {
+            match self.body_or_withhold(ctx, &activity, (topic, partition), grant.offset).await {
                 Ok(Some(record)) if !leased.is_empty() && bytes + bodies::size(&record) > max_bytes => break,
                 Ok(Some(record)) => {
                     bytes += bodies::size(&record);
@@ -226,7 +226,9 @@ impl Queues {
                 }
                 Err(e) => {
                     failed.insert(partition);
-                    error = Some(e);
+                    if !activity.passes_over(partition, &grant) {
+                        error = Some(e);
+                    }
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod admin;
+mod bucket;
 mod changes;
 mod dedup;
 mod delivery;
@@ -64,10 +65,14 @@ struct Node {
 
 impl Node {
     async fn start(cluster: &Cluster, name: &str) -> Self {
+        Self::start_with(cluster.config(name)).await
+    }
+
+    async fn start_with(config: BrokerConfig) -> Self {
         let (sup, metrics) = (Supervisor::new(Health::new()), Metrics::new());
         let (tx, context) = tokio::sync::oneshot::channel();
         let front = Front::new("test", move |context| async move { drop(tx.send(context)) });
-        let config = BrokerConfig { internal_partitions: 1, ..cluster.config(name) };
+        let config = BrokerConfig { internal_partitions: 1, ..config };
         let started =
             tidemill_broker::start_with_fronts(Arc::new(SystemClock), config, vec![front], &sup, &metrics);
         let handle = started.await.unwrap();
