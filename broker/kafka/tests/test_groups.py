@@ -4,6 +4,10 @@ import pytest
 from cluster import wait_until
 from confluent_kafka import ConsumerGroupTopicPartitions, KafkaError, KafkaException, TopicPartition
 from helpers import WAIT, error_of, poll_until, read, retried
+from wire import coordinator
+
+OFFSET_COMMIT = (8, 8, ("str", "i", "str", "str", [("str", [("i", "q", "i", "str")])]), ("i", [("str", [("i", "h")])]))
+OFFSET_FETCH = (9, 7, ("str", [("str", ["i"])], "?"), ("i", [("str", [("i", "q", "i", "str", "h")])], "h"))
 
 
 def assigned(consumer):
@@ -76,6 +80,23 @@ def test_any_group_id_and_an_offset_beyond_the_end_are_accepted(cluster, name):
     assert group in [g.group_id for g in cluster.admin.list_consumer_groups().result().valid]
     cluster.admin.delete_consumer_groups([group])[group].result()
     assert committed(cluster, group) == {}
+
+
+@pytest.mark.parametrize("has_id", [True, False])
+def test_offset_minus_2_moves_a_group_to_the_start_and_minus_1_deletes_its_offset(cluster, name, has_id):
+    cluster.write(name, [b"0", b"1", b"2"])
+    for future in cluster.admin.delete_records([TopicPartition(name, 0, 1)]).values():
+        future.result()
+    group = name if has_id else ""
+    connection = coordinator(cluster, group)
+
+    def commit(offset):
+        topics, done = [(name, [(0, offset, -1, "")])], [(name, [(0, 0)])]
+        wait_until("the commit", lambda: connection.request(OFFSET_COMMIT, group, -1, "", None, topics)[1] == done)
+        _, ((_, ((_, found, _, _, error),)),), _ = connection.request(OFFSET_FETCH, group, [(name, [0])], False)
+        return error, found
+
+    assert [commit(offset) for offset in (3, -2, -1)] == [(0, 3), (0, 1), (0, -1)]
 
 
 def transactional(cluster, name):

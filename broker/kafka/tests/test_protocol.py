@@ -142,7 +142,7 @@ def test_a_retry_is_not_written_twice(partition):
 
 
 def test_a_fetch_returns_whole_batches_with_their_offsets(partition):
-    assert [partition.produce(batch(max_timestamp=t)) for t in (-1, 1000)] == [(0, 0), (0, 1)]
+    assert [partition.produce(batch(max_timestamp=t)) for t in (-1, 0)] == [(0, 0), (0, 1)]
     for offset in (0, 1):
         error, end, _, records = partition.fetch(offset, max_bytes=1)
         assert (error, end, records[:8], records[16:]) == (0, 2, struct.pack(">q", offset), batch()[16:])
@@ -172,8 +172,8 @@ def test_the_epoch_of_an_offset_never_looks_truncated(partition):
 
 
 def test_fetch_sessions_are_declined(partition):
-    for session, error in [(0, 0), (5, 70)]:
-        limits = struct.pack(">iiiibii", -1, 0, 1, 1, 0, session, 0)
+    for session, epoch, error in [(0, 0, 0), (-1, -1, 0), (5, -1, 0), (5, 0, 0), (5, 1, 70)]:
+        limits = struct.pack(">iiiibii", -1, 0, 1, 1, 0, session, epoch)
         body = limits + one_partition(partition.topic) + struct.pack(">qqii", 0, -1, 1, 0)
         assert struct.unpack_from(">hi", partition.call(FETCH, 7, body), 4) == (error, 0)
 

@@ -38,6 +38,7 @@ from test_protocol import (
 )
 
 SASL_AUTHENTICATE, SASL_AUTHENTICATION_FAILED = 36, 58
+FIND_COORDINATOR, THROTTLING_QUOTA_EXCEEDED = 10, 89
 SHARE_GROUP_HEARTBEAT, COORDINATOR_ERRORS = 76, (14, 15, 16)
 ALL_TOPICS = struct.pack(">i?", -1, False)
 
@@ -95,10 +96,12 @@ def token(cluster, name):
 
 
 class Secure(Connection):
-    def __init__(self, cluster):
+    def __init__(self, cluster, *certificate):
         super().__init__(cluster.kafka)
         self.input.close()
         context = ssl.create_default_context(cafile=cluster.ca)
+        if certificate:
+            context.load_cert_chain(*certificate)
         self.socket = context.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.input = self.socket.makefile("rb")
 
@@ -153,6 +156,12 @@ def test_a_certificate_is_enough_and_sasl_takes_precedence(cluster, name, token,
     # No user has this certificate yet.
     with cluster.consumer(name, **credentials(name, token), **files) as consumer:
         assert list(consumer.list_topics(timeout=WAIT).topics) == [name]
+    unknown = Secure(cluster, certificate, key)
+    response = unknown.call(FIND_COORDINATOR, 1, string(name) + b"\0")
+    assert struct.unpack_from(">h", response, 4) == (KafkaError.GROUP_AUTHORIZATION_FAILED,)
+    assert b"no user has the identity" in response and unknown.is_closed()
+    response = Secure(cluster, certificate, key).call(METADATA, 4, struct.pack(">i", 1) + string(name) + b"\0")
+    assert struct.pack(">h", KafkaError.TOPIC_AUTHORIZATION_FAILED) + string(name) in response
     cluster.cli("user", "update", name, "--certificate", name)
     round_trip(cluster, name, {**dict.fromkeys(cluster.login), "security_protocol": "SSL", **cluster.trust, **files})
 
@@ -329,8 +338,9 @@ def test_request_and_connection_quotas(cluster, name):
     for _ in range(20):
         connection.call(API_VERSIONS, 1, b"")
     assert time.monotonic() - began > 0.8
-    second, message = Secure(cluster).start("PLAIN"), f"\0{name}\0{token}".encode()
-    second.send(SASL_AUTHENTICATE, 1, struct.pack(">i", len(message)) + message)
+    second = Secure(cluster).start("PLAIN")
+    error, message, _ = second.step(f"\0{name}\0{token}")
+    assert error == THROTTLING_QUOTA_EXCEEDED and "quota of 1 connections" in message
     assert second.is_closed()
 
 

@@ -7,15 +7,15 @@ from cluster import free_addresses, wait_until
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import OffsetSpec
 from helpers import WAIT, read, start
-from test_groups import transactional
+from test_groups import OFFSET_FETCH, transactional
 from test_protocol import Partition, batch
 from wire import Flexible, coordinator, describe_topic
 
-UNKNOWN_TOPIC_ID, UNKNOWN_PRODUCER_ID, UNSTABLE_OFFSET_COMMIT = 100, 59, 88
+UNKNOWN_TOPIC_ID, UNSTABLE_OFFSET_COMMIT = 100, 88
+CORRUPT_MESSAGE, NOT_ENOUGH_REPLICAS, OUT_OF_ORDER = 2, 19, 45
 LIST_TRANSACTIONS = (66, 1, (["str"], ["q"], "q"), ("i", "h", ["str"], [("str", "q", "str")]))
 DESCRIBE_TRANSACTIONS = (65, 0, (["str"],), ("i", [("h", "str", "str", "i", "q", "q", "h", [("str", ["i"])])]))
 DESCRIBE_PRODUCERS = (61, 0, ([("str", ["i"])],), ("i", [("str", [("i", "h", "str", [tuple("qiiqiq")])])]))
-OFFSET_FETCH = (9, 7, ("str", [("str", ["i"])], "?"), ("i", [("str", [("i", "q", "i", "str", "h")])], "h"))
 
 
 @pytest.mark.parametrize(
@@ -43,12 +43,20 @@ def test_a_topic_that_is_created_again_has_a_new_id(cluster, name):
     assert describe_topic(cluster, name)[2] not in (old, bytes(16))
 
 
-def test_a_producer_that_a_partition_does_not_know_starts_at_sequence_0(cluster, name):
+def test_a_producer_that_a_partition_does_not_know_continues_with_any_sequence(cluster, name):
     cluster.create(name)
     partition = Partition(cluster, name)
-    # If sequence 1 were accepted first, the retry of sequence 0 would be reported as a duplicate and never written.
-    results = [partition.produce(batch(7_000_001, sequence)) for sequence in (1, 0, 1)]
-    assert results == [(UNKNOWN_PRODUCER_ID, -1), (0, 0), (0, 1)]
+    # Sequence 4 was never written, so it must not be reported as a duplicate.
+    results = [partition.produce(batch(7_000_001, sequence)) for sequence in (5, 5, 6, 8, 4)]
+    assert results == [(0, 0), (0, 0), (0, 1), (OUT_OF_ORDER, -1), (OUT_OF_ORDER, -1)]
+
+
+def test_its_batches_do_not_overtake_one_that_was_refused(cluster, name):
+    cluster.create(name)
+    partition, batches = Partition(cluster, name), [batch(7_000_001, sequence) for sequence in (5, 6, 7)]
+    errors = [partition.produce(records)[0] for records in [batches[0][:-2] + b"w\0", *batches[1:]]]
+    assert errors == [CORRUPT_MESSAGE, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS]
+    assert [partition.produce(records) for records in batches] == [(0, 0), (0, 1), (0, 2)]
 
 
 def test_a_size_limit_drops_only_the_last_batches(cluster, name):

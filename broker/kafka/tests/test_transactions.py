@@ -1,12 +1,16 @@
-"""Version 2 of the transaction protocol, which librdkafka does not speak, with requests that are encoded here."""
+"""Version 2 of the transaction protocol, and late requests in version 1, with requests that are encoded here."""
 
 import struct
 
 import pytest
 from cluster import wait_until
 from test_protocol import API_VERSIONS, PRODUCE, Partition, crc32c
+from wire import coordinator, encode
 
 INIT_PRODUCER_ID, END_TXN, TXN_OFFSET_COMMIT = 22, 26, 28
+ADD_PARTITIONS = (24, 3, ("str", "q", "h", [("str", ["i"])]), ("i", [("str", [("i", "h")])]))
+EXPLICIT_END = (END_TXN, 3, ("str", "q", "h", "?"), ("i", "h"))
+INVALID_COMMIT_OFFSET_SIZE = 28
 INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, PRODUCER_FENCED = 47, 48, 90
 # The errors that clients retry.
 TEMPORARY = {6, 7, 14, 15, 16, 19, 51}
@@ -92,3 +96,35 @@ def test_older_versions_do_not_join_a_transaction_by_themselves(producer):
     _, *current = producer.init()
     assert producer.produce(current, b"a", version=11) == INVALID_TXN_STATE
     assert producer.commit_offset(current, 0, version=4) == INVALID_TXN_STATE
+
+
+def test_an_offset_may_be_beyond_the_end_but_not_negative(producer):
+    _, *current = producer.init()
+    assert [producer.commit_offset(current, offset) for offset in (1000, -1)] == [0, INVALID_COMMIT_OFFSET_SIZE]
+
+
+def test_a_late_commit_on_a_replaced_connection_does_not_end_the_next_transaction(cluster, name, producer):
+    _, *current = producer.init()
+
+    def connect():
+        connection = coordinator(cluster, name, kind=1)
+        connection.call(API_VERSIONS, 0, b"")
+        return connection
+
+    def begin(connection):
+        added = [(name, [(0, 0)])]
+        wait_until(
+            "the partition", lambda: connection.request(ADD_PARTITIONS, name, *current, [(name, [0])])[1] == added
+        )
+
+    def end(connection, commit):
+        return connection.request(EXPLICIT_END, name, *current, commit)[1]
+
+    old, new = connect(), connect()
+    begin(old)
+    assert end(new, commit=True) == 0
+    begin(new)
+    old.send(END_TXN, 3, NO_TAGS + encode(EXPLICIT_END[2], (name, *current, True)))
+    # This returns when the broker closes the connection. The abort would fail if the transaction were committed.
+    old.input.read()
+    assert end(new, commit=False) == 0
