@@ -3,13 +3,14 @@
 import json
 import os
 import shutil
+import socket
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster import wait_until
+from cluster import free_addresses, wait_until
 from helpers import WAIT
 
 CACHE = Path(os.environ["TIDEMILL_TEST_CACHE"])
@@ -20,8 +21,8 @@ TOOLS = "org.apache.kafka.tools"
 JVM_FLAGS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
 
 
-def java(pom: Path, main: str, *args: object) -> list[str]:
-    """Return the command that runs a class with the dependencies of a POM."""
+def dependencies(pom: Path) -> Path:
+    """Return the folder with the dependencies of a POM."""
     jars = CACHE / f"{pom.parent.name}-{pom.stem}"
     stamp = jars / "installed"
     if not stamp.exists() or stamp.read_text() != pom.read_text():
@@ -31,13 +32,24 @@ def java(pom: Path, main: str, *args: object) -> list[str]:
         maven = ["mvn", "--quiet", "--batch-mode", "-f", str(pom), goal, f"-DoutputDirectory={jars}"]
         subprocess.run(maven, env={"MAVEN_OPTS": " ".join(JVM_FLAGS), **os.environ}, check=True)
         stamp.write_text(pom.read_text())
+    return jars
+
+
+def java(pom: Path, main: str, *args: object) -> list[str]:
+    """Return the command that runs a class with the dependencies of a POM."""
     logging = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
-    return ["java", *JVM_FLAGS, logging, "-cp", f"{jars}/*", main, *map(str, args)]
+    return ["java", *JVM_FLAGS, logging, "-cp", f"{dependencies(pom)}/*", main, *map(str, args)]
 
 
 def kafka(main: str, *args: object, version: str = "4.4") -> list[str]:
     """Return the command that runs a class of a Kafka release."""
     return java(POMS / f"kafka-{version}.xml", main, *args)
+
+
+def kafka_jar(version: str) -> Path:
+    """Return the client library of a Kafka release."""
+    (jar,) = dependencies(POMS / f"kafka-{version}.xml").glob("kafka-clients-*[0-9].jar")
+    return jar
 
 
 def run(command: list[str], text: str = "") -> str:
@@ -108,3 +120,38 @@ def background(log: Path, command: list[str], **options: object) -> Iterator[Pro
             raise
         finally:
             process.kill()
+
+
+def listens(address: str) -> bool:
+    host, port = address.split(":")
+    with socket.socket() as probe:
+        return probe.connect_ex((host, int(port))) == 0
+
+
+@contextmanager
+def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *listeners: str) -> Iterator[str]:
+    """Run a Kafka of one node until the end of the block, and return the address of its plain-text listener."""
+    clients, controller = free_addresses(2)
+    advertised = [f"PLAINTEXT://{clients}", *listeners]
+    config = {
+        "process.roles": "broker,controller",
+        "node.id": 1,
+        "controller.quorum.voters": f"1@{controller}",
+        "listeners": ",".join([*advertised, f"CONTROLLER://{controller}"]),
+        "advertised.listeners": ",".join(advertised),
+        "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+        "controller.listener.names": "CONTROLLER",
+        "log.dirs": folder / "kafka",
+        "log.cleaner.dedupe.buffer.size": 2 << 20,
+        "offsets.topic.num.partitions": 1,
+        "offsets.topic.replication.factor": 1,
+        "transaction.state.log.num.partitions": 1,
+        "transaction.state.log.replication.factor": 1,
+        "transaction.state.log.min.isr": 1,
+        **overrides,
+    }
+    file = properties(folder / "server.properties", config)
+    run(kafka("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAQACAAAAAAAAAAA", "-c", file, version=version))
+    with background(folder / "kafka", kafka("kafka.Kafka", file, version=version)) as server:
+        server.wait_until("Kafka", lambda: all(listens(listener.partition("://")[2]) for listener in advertised))
+        yield clients

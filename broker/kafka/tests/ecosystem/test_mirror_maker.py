@@ -1,45 +1,18 @@
 """The migration of docs/guides/from-kafka.md: MirrorMaker 2 copies topics and offsets from a real Kafka."""
 
-import socket
-
 import pytest
-from cluster import free_addresses
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from helpers import WAIT, KafkaCluster, poll_until, retried, start
-from programs import EXAMPLES, POMS, background, committed_records, java, kafka, properties, run
+from programs import EXAMPLES, POMS, background, committed_records, java, kafka_broker, properties
 
 PARTITIONS, DELETED = 2, 10
-
-
-def listens(address):
-    host, port = address.split(":")
-    with socket.socket() as probe:
-        return probe.connect_ex((host, int(port))) == 0
 
 
 @pytest.fixture
 def source(tmp_path):
     """A Kafka of one node."""
-    clients, controller = free_addresses(2)
-    config = {
-        "process.roles": "broker,controller",
-        "node.id": 1,
-        "controller.quorum.voters": f"1@{controller}",
-        "listeners": f"PLAINTEXT://{clients},CONTROLLER://{controller}",
-        "controller.listener.names": "CONTROLLER",
-        "log.dirs": tmp_path / "kafka",
-        "log.cleaner.dedupe.buffer.size": 2 << 20,
-        "offsets.topic.num.partitions": 1,
-        "offsets.topic.replication.factor": 1,
-        "transaction.state.log.num.partitions": 1,
-        "transaction.state.log.replication.factor": 1,
-        "transaction.state.log.min.isr": 1,
-    }
-    file = properties(tmp_path / "server.properties", config)
-    run(kafka("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAQACAAAAAAAAAAA", "-c", file))
-    with background(tmp_path / "kafka", kafka("kafka.Kafka", file)) as server:
-        server.wait_until("Kafka", lambda: listens(clients))
+    with kafka_broker(tmp_path, "4.4", {}) as clients:
         cluster = KafkaCluster(None, None, [])
         cluster.connect(clients)
         yield cluster

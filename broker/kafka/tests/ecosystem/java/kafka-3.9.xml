@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The tools of Kafka 3.9. ConfigCommand is in the broker's jar. -->
+<!-- Kafka 3.9: its tools and its broker. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.tidemill</groupId>
