@@ -94,6 +94,16 @@ impl Collector for EngineCollector {
                 "Bytes reserved for fencing, deletion and ledger recovery on full disks",
                 sum(|l| l.reserve_bytes),
             ),
+            (
+                "writable_bytes",
+                "Bytes that can be written before a full disk makes the bookie read-only",
+                crate::space::writable_bytes(&info),
+            ),
+            (
+                "has_headroom",
+                "1 while the bookie has room for commits, acknowledgements and other writes that free space",
+                u64::from(crate::space::has_headroom(&info)),
+            ),
             ("limbo", "1 while the bookie recovers from possible data loss (limbo)", u64::from(info.limbo)),
             ("read_only", "1 while the bookie is read-only", u64::from(crate::space::is_read_only(&info))),
         ] {

@@ -8,6 +8,17 @@ pub(crate) fn is_read_only(info: &EngineInfo) -> bool {
     info.read_only || info.lanes.iter().any(|l| l.space != SpaceState::ReadWrite)
 }
 
+/// Whether brokers may rely on this bookie for essential adds.
+pub(crate) fn has_headroom(info: &EngineInfo) -> bool {
+    !info.read_only && info.lanes.iter().all(|l| l.has_headroom)
+}
+
+/// Bytes that plain adds can still write, if they spread evenly over the lanes.
+pub(crate) fn writable_bytes(info: &EngineInfo) -> u64 {
+    let least = info.lanes.iter().map(|l| l.writable_bytes).min().unwrap_or(0);
+    least.saturating_mul(info.lanes.len() as u64)
+}
+
 /// Free bytes of the fullest lane times their number: what ledgers that are spread evenly can still get.
 pub(crate) fn free_bytes(info: &EngineInfo) -> u64 {
     let least = info.lanes.iter().map(|l| l.free_bytes).min().unwrap_or(0);
@@ -19,7 +30,9 @@ pub(crate) fn total_bytes(info: &EngineInfo) -> u64 {
     info.lanes.iter().map(|l| l.total_bytes).sum()
 }
 
-/// Less than a quarter is free. Brokers then drop offloaded ledgers, whose space should return before writes are refused.
+/// Less than a quarter is free, or less than a fifth can be written. Brokers then drop offloaded ledgers, whose space should return before writes are refused.
 pub(crate) fn is_short_of_space(info: &EngineInfo) -> bool {
-    is_read_only(info) || free_bytes(info) < total_bytes(info) / 4
+    is_read_only(info)
+        || free_bytes(info) < total_bytes(info) / 4
+        || writable_bytes(info) < total_bytes(info) / 5
 }

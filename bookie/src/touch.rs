@@ -40,6 +40,8 @@ pub(crate) struct Waiting {
     pub(crate) request: u64,
     /// The encoded entry.
     pub(crate) entry: Bytes,
+    /// Normal or essential.
+    pub(crate) kind: AddKind,
     /// Where the answer goes.
     pub(crate) sink: Arc<dyn AckSink>,
 }
@@ -200,7 +202,7 @@ impl Touches {
             let Some(first) = group.first() else { continue };
             let adds = group
                 .iter()
-                .map(|w| AddRequest { request: w.request, entry: w.entry.clone(), kind: AddKind::Normal })
+                .map(|w| AddRequest { request: w.request, entry: w.entry.clone(), kind: w.kind })
                 .collect();
             self.inner.engine.add_batch(adds, &first.sink);
         }

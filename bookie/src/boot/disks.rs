@@ -53,7 +53,8 @@ fn engine_config(core: &Core, clock: Arc<dyn Clock>, fatal: Supervisor) -> Resul
         clock,
         on_fatal: Arc::new(move |poison| fatal.fatal(&poison.to_string())),
         ..EngineConfig::new(lanes)
-    })
+    }
+    .with_fitting_headroom())
 }
 
 /// Step 2.

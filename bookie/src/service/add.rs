@@ -164,12 +164,16 @@ impl Reader {
         let ask_always = serving.touches.ask_always();
         let mut direct = Vec::with_capacity(adds.len());
         for add in adds {
-            let kind = if add.recovery { AddKind::Recovery } else { AddKind::Normal };
+            let kind = match (add.recovery, add.essential) {
+                (true, _) => AddKind::Recovery,
+                (false, true) => AddKind::Essential,
+                (false, false) => AddKind::Normal,
+            };
             if ask_always
-                && kind == AddKind::Normal
+                && kind != AddKind::Recovery
                 && let Some(ledger) = ledger_of(&add).filter(|&l| serving.touches.must_ask(l))
             {
-                let waiting = Waiting { request: add.request_id, entry: add.entry, sink: sink.clone() };
+                let waiting = Waiting { request: add.request_id, entry: add.entry, kind, sink: sink.clone() };
                 serving.touches.ask(ledger, waiting);
                 continue;
             }

@@ -61,8 +61,8 @@ impl AckSink for MessageSink {
         let mut stored = false;
         for (request, outcome) in acks {
             match outcome {
-                AddOutcome::FirstTouch { ticket, entry } => {
-                    let waiting = Waiting { request, entry, sink: self.shared() };
+                AddOutcome::FirstTouch { ticket, entry, kind } => {
+                    let waiting = Waiting { request, entry, kind, sink: self.shared() };
                     self.parts.serving.touches.ask(ticket.ledger, waiting);
                 }
                 outcome => {

@@ -6,18 +6,24 @@ use tidemill_runtime::work;
 use tidemill_storage::Engine;
 use tokio_util::sync::CancellationToken;
 
-use crate::shared::{Core, Serving};
+use crate::{
+    shared::{Core, Serving},
+    space,
+};
 
 /// Between two looks.
 const EVERY: Duration = Duration::from_secs(10);
+/// The same on a full disk, where essential adds soon need the space of the segments that they have filled.
+const EVERY_WHEN_FULL: Duration = Duration::from_secs(1);
 /// The throttle sleeps in pieces of this length, so that a stop is seen.
 const NAP: Duration = Duration::from_millis(50);
 
 /// Runs until the bookie stops; a round that is under way then is cut short by an unthrottled end of its segment.
 pub(crate) async fn run(core: Arc<Core>, serving: Arc<Serving>) {
     let stop = core.sup.token().clone();
-    let every = EVERY.min(core.config.gc_pass());
     loop {
+        let every = if space::is_read_only(&serving.engine.info()) { EVERY_WHEN_FULL } else { EVERY };
+        let every = every.min(core.config.gc_pass());
         tokio::select! {
             () = stop.cancelled() => return,
             () = tokio::time::sleep(every) => {}

@@ -83,8 +83,12 @@ async fn an_entry_that_cannot_be_stored_leaves_the_stream_usable() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_without_hello_is_refused() {
     let (_q, _d, _b, bookie, ledger) = one_ledger().await;
-    let add =
-        tidemill_proto::bookie::AddEntry { request_id: 1, entry: entry(ledger, 0, b"x"), recovery: false };
+    let add = tidemill_proto::bookie::AddEntry {
+        request_id: 1,
+        entry: entry(ledger, 0, b"x"),
+        recovery: false,
+        essential: false,
+    };
     let message = tidemill_proto::bookie::AddRequest { hello: None, adds: vec![add] };
     let mut rx = bookie.data.clone().add(tokio_stream::once(message)).await.unwrap().into_inner();
     let refused = soon("the refusal", rx.message()).await.unwrap_err();

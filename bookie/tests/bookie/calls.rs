@@ -52,7 +52,12 @@ impl Adds {
         let adds = entries
             .into_iter()
             .zip(&ids)
-            .map(|((entry, recovery), &request_id)| AddEntry { request_id, entry, recovery })
+            .map(|((entry, recovery), &request_id)| AddEntry {
+                request_id,
+                entry,
+                recovery,
+                essential: false,
+            })
             .collect();
         self.tx.send(AddRequest { hello: None, adds }).await.unwrap();
         ids

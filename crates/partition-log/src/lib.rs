@@ -20,14 +20,14 @@ mod source;
 pub mod tier;
 mod types;
 
-pub use config::{PartitionLogConfig, roll_bytes, roll_ms};
+pub use config::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, PartitionLogConfig, roll_bytes, roll_ms};
 pub use context::{LogContext, OwnerSession, PartitionMeta};
 pub use error::{FetchError, ProduceError, WriteOutcome};
 pub use failures::{Activity, Failure, Failures};
 pub use partition::entries::stored_batches;
 pub use partition::{
-    ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle, Reservation, force_close,
-    forecast_loss,
+    ForceCloseError, INTERNAL_SETTING, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle,
+    Reservation, force_close, forecast_loss,
 };
 pub use types::{
     BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, ListedOffset, LogCounters,

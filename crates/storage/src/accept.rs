@@ -53,18 +53,20 @@ enum Accepted {
     Again(AckTo),
 }
 
-fn first_touch(shared: &Shared, entry: &Entry, ack: AckTo) -> Accepted {
+fn first_touch(shared: &Shared, entry: &Entry, kind: AddKind, ack: AckTo) -> Accepted {
     add(&shared.counters.first_touches, 1);
     let ledger = entry.header().ledger;
     let ticket = TouchTicket { ledger, generation: shared.ledgers.generation(ledger) };
-    Accepted::Answer(ack, AddOutcome::FirstTouch { ticket, entry: entry.bytes().clone() })
+    Accepted::Answer(ack, AddOutcome::FirstTouch { ticket, entry: entry.bytes().clone(), kind })
 }
 
 fn handle(shared: &Shared, entry: &Entry, kind: AddKind) -> Option<Arc<Ledger>> {
     let id = entry.header().ledger;
     match kind {
-        AddKind::Normal if shared.limbo() => shared.ledgers.get(id),
-        AddKind::Normal => shared.ledgers.get_or_first(id, || shared.new_ledger(id, false)),
+        AddKind::Normal | AddKind::Essential if shared.limbo() => shared.ledgers.get(id),
+        AddKind::Normal | AddKind::Essential => {
+            shared.ledgers.get_or_first(id, || shared.new_ledger(id, false))
+        }
         AddKind::Recovery => {
             let (l, created) = shared.ledgers.get_or_create(id, || shared.new_ledger(id, true));
             if created {
@@ -81,7 +83,7 @@ fn try_accept(shared: &Shared, entry: &Entry, kind: AddKind, ack: AckTo) -> Acce
         let there = (kind == AddKind::Recovery).then(|| held(shared, entry)).flatten();
         return Accepted::Answer(ack, there.unwrap_or(refused));
     }
-    let Some(ledger) = handle(shared, entry, kind) else { return first_touch(shared, entry, ack) };
+    let Some(ledger) = handle(shared, entry, kind) else { return first_touch(shared, entry, kind, ack) };
     let mut state = ledger.state.lock();
     if state.dead {
         return Accepted::Again(ack);
@@ -94,14 +96,14 @@ fn try_accept(shared: &Shared, entry: &Entry, kind: AddKind, ack: AckTo) -> Acce
         parked.push(Parked::Add(entry.bytes().clone(), kind, ack));
         return Accepted::Queued;
     }
-    if kind == AddKind::Normal {
+    if kind != AddKind::Recovery {
         if state.fenced {
             add(&shared.counters.refused_fenced, 1);
             return Accepted::Answer(ack, AddOutcome::Fenced);
         }
         if shared.limbo() && !state.admitted {
             drop(state);
-            return first_touch(shared, entry, ack);
+            return first_touch(shared, entry, kind, ack);
         }
     }
     let id = entry.header().entry;
@@ -197,9 +199,14 @@ fn no_room(shared: &Shared, entry: &Entry, kind: AddKind) -> Option<AddOutcome> 
     } else {
         shared.ledgers.get(ledger).map_or_else(|| shared.new_ledger(ledger, false).lane, |l| l.lane)
     };
-    let space = shared.lanes[usize::from(lane)].space_state();
+    let lane = &shared.lanes[usize::from(lane)];
+    let space = lane.space_state();
     let refused = match kind {
         AddKind::Normal => by_hand || space != SpaceState::ReadWrite,
+        AddKind::Essential => {
+            let room = lane.essential_bytes.load(std::sync::atomic::Ordering::Relaxed);
+            by_hand || (space != SpaceState::ReadWrite && room < entry.bytes().len() as u64)
+        }
         AddKind::Recovery => space == SpaceState::Full,
     };
     refused.then(|| {

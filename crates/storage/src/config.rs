@@ -5,7 +5,10 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use tidemill_runtime::{Clock, SystemClock, defaults};
 use uuid::Uuid;
 
-use crate::error::Poison;
+use crate::{error::Poison, format::BLOCK};
+
+/// The headroom in small segments. Two cannot be freed at any time; the others last until deleted ledgers are collected.
+const HEADROOM_SEGMENTS: u64 = 8;
 
 /// Who runs the lanes.
 #[derive(Clone)]
@@ -71,6 +74,8 @@ pub struct EngineConfig {
     pub max_open_segments: usize,
     /// Bytes per lane that are kept for fences, collections and recovery adds on a full disk; at most a segment.
     pub reserve_bytes: u64,
+    /// Free bytes per lane that plain adds leave to essential adds; at most a quarter of the file system.
+    pub headroom_bytes: u64,
     /// When the disk counts as full.
     pub space: SpaceLimits,
     /// A segment below this live share is rewritten, 0.0 to 1.0.
@@ -101,6 +106,7 @@ impl EngineConfig {
             index_cache_bytes: 64 << 20,
             max_open_segments: 64,
             reserve_bytes: 32 << 20,
+            headroom_bytes: HEADROOM_SEGMENTS * (32 << 20),
             space: SpaceLimits::default(),
             rewrite_below: 0.5,
             driver: Driver::Threads,
@@ -108,6 +114,18 @@ impl EngineConfig {
             new_uuid: Arc::new(Uuid::new_v4),
             on_fatal: Arc::new(|_| {}),
         }
+    }
+
+    /// Sets the headroom that fits the configured segments and reserve.
+    #[must_use]
+    pub fn with_fitting_headroom(mut self) -> Self {
+        self.headroom_bytes = HEADROOM_SEGMENTS * self.small_segment_bytes();
+        self
+    }
+
+    /// The size of a segment in the headroom, in bytes.
+    pub(crate) fn small_segment_bytes(&self) -> u64 {
+        self.reserve_bytes.clamp(self.segment_bytes / 8, self.segment_bytes) / BLOCK * BLOCK
     }
 }
 

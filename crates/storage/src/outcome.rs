@@ -27,6 +27,8 @@ pub enum UnknownReason {
 pub enum AddKind {
     /// By the ledger's writer: refused when the ledger is fenced.
     Normal,
+    /// As `Normal`, but it may use the headroom of a full disk, because it helps to free space.
+    Essential,
     /// By recovery or repair: taken although fenced; an unknown ledger is created fenced (R27).
     Recovery,
 }
@@ -81,6 +83,8 @@ pub enum AddOutcome {
         ticket: TouchTicket,
         /// The entry, given back.
         entry: Bytes,
+        /// How it was to be taken.
+        kind: AddKind,
     },
     /// The queue is full; nothing was written.
     Overloaded {

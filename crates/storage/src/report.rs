@@ -102,7 +102,7 @@ pub struct FinishBoot {
 pub enum SpaceState {
     /// All.
     ReadWrite,
-    /// Recovery adds and fences only.
+    /// Essential adds while there is headroom, recovery adds and fences.
     ReadOnly,
     /// Fences and collections only.
     Full,
@@ -129,6 +129,12 @@ pub struct LaneInfo {
     pub total_bytes: u64,
     /// Bytes kept for fences, collections and recovery adds on a full disk.
     pub reserve_bytes: u64,
+    /// Bytes that plain adds can still write before the lane becomes read-only.
+    pub writable_bytes: u64,
+    /// Bytes that essential adds can still write.
+    pub essential_bytes: u64,
+    /// Whether brokers should begin essential writes. It is false shortly before they are refused, so that those in flight still fit.
+    pub has_headroom: bool,
 }
 
 /// The engine as a whole.

@@ -21,9 +21,14 @@ use crate::{
     format::{BLOCK, control::Control},
     lane::{Lane, reserve::margin},
     ledger::Ledger,
+    report::SpaceState,
     segment::{Extent, Segment},
     shared::Shared,
 };
+
+/// On a full disk a segment below this live share is rewritten, so that ledgers which stay do not pin the space of deleted ones.
+/// It does not apply to rewritten segments: one with many small entries is below it from the start.
+const REWRITE_BELOW_WHEN_FULL: f64 = 0.75;
 
 /// Why a round stopped.
 pub(crate) enum Stop {
@@ -76,14 +81,16 @@ fn round(shared: &Shared, lane: &Lane, throttle: &dyn Fn(u64)) -> Result<bool, S
     let mut live = 0;
     let room = room(shared, lane);
     let mut candidates = candidates;
+    let is_full = lane.space_state() != SpaceState::ReadWrite && shared.config.rewrite_below > 0.0;
     // On a full disk those first that free the most for what they take.
     candidates.sort_by_key(|s| s.live());
     for s in candidates {
         #[expect(clippy::cast_precision_loss, reason = "a ratio that is compared with a percentage")]
         let share = s.live() as f64 / s.len.load(Ordering::Relaxed).max(1) as f64;
         let after = live + s.live();
-        let fits = after <= shared.config.segment_bytes / 2 && after + after / 2 + 16 * BLOCK <= room;
-        if share < shared.config.rewrite_below && fits {
+        let is_thin = share < shared.config.rewrite_below && after <= shared.config.segment_bytes / 2;
+        let is_needed = is_full && !s.rewritten && sources.is_empty() && share < REWRITE_BELOW_WHEN_FULL;
+        if (is_thin || is_needed) && after + after / 2 + 16 * BLOCK <= room {
             live += s.live();
             sources.push(s);
         }

@@ -17,6 +17,7 @@ pub mod member;
 pub mod meta;
 pub mod partition;
 pub mod quorum;
+pub mod recovery;
 pub mod restore;
 pub mod role;
 mod safety_rules;
@@ -42,7 +43,7 @@ pub use ids::{
 };
 pub use ledger::{EntryRange, Fragment, LedgerRecord, LedgerState, Repair};
 pub use listeners::{BrokerListeners, LISTENERS_LEVEL};
-pub use member::{BookieState, Endpoint, LanePosition, Member, MemberRole};
+pub use member::{BookieState, Endpoint, HEADROOM_LEVEL, LanePosition, Member, MemberRole};
 pub use partition::{ChainElement, Owner, PartitionRecord};
 pub use quorum::{Coverage, Replication};
 pub use settings::{QUEUE_ID_LEVEL, SETTINGS_LEVEL, Settings};

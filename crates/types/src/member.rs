@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Incarnation, MemberId, SessionId, meta::BookieSpec};
 
+/// The feature level from which a writer may put a ledger on read-only bookies, to use their headroom.
+pub const HEADROOM_LEVEL: u32 = 12;
+
 /// The role of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum MemberRole {
@@ -20,7 +23,7 @@ pub enum MemberRole {
 pub enum BookieState {
     /// Eligible for new fragments and repairs. Serves all requests.
     Rw,
-    /// Not eligible for new fragments and repairs. Serves reads and recovery adds.
+    /// Not eligible for repairs, and for new fragments only if too few bookies are `Rw`. Serves reads, essential adds and recovery adds.
     Ro,
     /// Has lost part of its data, so a missing entry is reported as unknown (R15).
     Limbo,

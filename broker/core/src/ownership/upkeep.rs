@@ -59,6 +59,9 @@ impl LogConfigs {
             return config.clone();
         }
         let mut config = record.config.clone();
+        // Coordinators must be able to write while the disks are full.
+        let internal = record.name.is_internal().then(|| true.to_string());
+        config.settings.set(tidemill_partition_log::INTERNAL_SETTING, internal);
         if record.name.is_internal() {
             // The default retention of user topics does not apply to internal topics.
             config.retention_ms = config.retention_ms.or(Some(i64::MAX));

@@ -17,6 +17,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const MAX_PAUSE: Duration = Duration::from_secs(16);
 /// How often the last ledger is included. Emptying it costs a new one, so this is rare.
 const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
+/// The same while the disks are full. No new record will then close the last ledger.
+const WHOLE_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(4);
 /// Partitions that are checked at once.
 const CONCURRENCY: usize = 4;
 
@@ -36,18 +38,19 @@ struct Schedule {
     last_ledger: Offset,
     pause: Duration,
     closed_at: Instant,
+    /// When the last ledger was last included.
     whole_at: Instant,
 }
 
 impl Schedule {
     fn new(now: Instant) -> Self {
-        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now + WHOLE_INTERVAL }
+        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now }
     }
 
     /// The offset before which records may be deleted now, if a check is due.
-    fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset) -> Option<Offset> {
-        if now >= self.whole_at {
-            self.whole_at = now + WHOLE_INTERVAL;
+    fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset, is_full: bool) -> Option<Offset> {
+        if now >= self.whole_at + if is_full { WHOLE_INTERVAL_WHEN_FULL } else { WHOLE_INTERVAL } {
+            self.whole_at = now;
             return Some(Offset(i64::MAX));
         }
         let rolled = last_ledger != self.last_ledger;
@@ -71,7 +74,9 @@ pub(super) async fn run(queues: &Arc<Queues>) {
         let (now, mut checks) = (Instant::now(), Vec::new());
         for log in logs.into_iter().filter(|log| log.state() == LogState::Serving) {
             let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
-            if let Some(limit) = schedule.due(now, log.log_start(), log.last_ledger_start()) {
+            if let Some(limit) =
+                schedule.due(now, log.log_start(), log.last_ledger_start(), log.disks_are_full())
+            {
                 checks.push(check(queues, log, limit));
             }
         }
@@ -129,10 +134,20 @@ mod tests {
         let mut schedule = Schedule::new(start);
         let mut due = |seconds, last_ledger| {
             schedule
-                .due(start + Duration::from_secs(seconds), Offset(5), Offset(last_ledger))
+                .due(start + Duration::from_secs(seconds), Offset(5), Offset(last_ledger), false)
                 .map(|limit| limit.0)
         };
         assert_eq!([due(0, 5), due(100, 5), due(102, 9), due(104, 9)], [None, None, Some(9), Some(9)]);
         assert_eq!([due(106, 9), due(107, 12), due(300, 12)], [None, Some(12), Some(i64::MAX)]);
+    }
+
+    #[test]
+    fn on_full_disks_the_last_ledger_is_checked_soon() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(start);
+        let due = [2, 4, 6, 8].map(|seconds| {
+            schedule.due(start + Duration::from_secs(seconds), Offset(5), Offset(5), true).is_some()
+        });
+        assert_eq!(due, [false, true, false, true]);
     }
 }

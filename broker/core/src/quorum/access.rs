@@ -1,6 +1,9 @@
 //! Records, commands and the table of bookies.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
 
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_ledger::{BookieTable, LedgerMeta, MetaError};
@@ -16,6 +19,7 @@ use tokio::sync::watch;
 use super::{
     batch::{Batches, Recoveries, TakeOvers},
     errors::{of_command, of_read},
+    headroom::follow_level,
     views::Views,
 };
 
@@ -24,6 +28,7 @@ use super::{
 pub(crate) struct QuorumAccess {
     client: MetaClient,
     bookies: watch::Receiver<Arc<BookieTable>>,
+    allows_read_only_bookies: Arc<AtomicBool>,
     take_overs: Batches<TakeOvers>,
     recoveries: Batches<Recoveries>,
     views: Views,
@@ -35,11 +40,15 @@ impl QuorumAccess {
         let mirror = client.view();
         let (tx, bookies) = watch::channel(table(&mirror));
         sup.spawn_until_stop("bookie table", follow(mirror, tx));
+        let allows_read_only_bookies = Arc::new(AtomicBool::new(true));
+        let level = follow_level(client.clone(), bookies.clone(), allows_read_only_bookies.clone());
+        sup.spawn_until_stop("feature level for full disks", level);
         let take_overs = Batches::start(client.clone(), sup);
         let recoveries = Batches::start(client.clone(), sup);
         Arc::new(Self {
             client: client.clone(),
             bookies,
+            allows_read_only_bookies,
             take_overs,
             recoveries,
             views: Views::start(client.clone(), sup),
@@ -86,6 +95,10 @@ fn affects(change: &Change, table: &BookieTable) -> bool {
 impl LedgerMeta for QuorumAccess {
     fn bookies(&self) -> watch::Receiver<Arc<BookieTable>> {
         self.bookies.clone()
+    }
+
+    fn allows_read_only_bookies(&self) -> bool {
+        self.allows_read_only_bookies.load(Ordering::Relaxed)
     }
 
     fn ledger(&self, ledger: LedgerId) -> BoxFuture<'_, Result<Option<LedgerRecord>, MetaError>> {

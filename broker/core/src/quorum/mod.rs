@@ -3,6 +3,7 @@
 mod access;
 mod batch;
 mod errors;
+mod headroom;
 mod session;
 mod views;
 

@@ -7,11 +7,11 @@ use tidemill_types::{BookieId, ClusterId, Entry, EntryId, LedgerId, LedgerRecord
 use tokio_util::sync::DropGuard;
 
 use super::{
-    Holds, LedgerReader, LedgerWriter, Recovered, explicit_lac, forced, judge, members, recover,
+    Holds, LedgerReader, LedgerWriter, Recovered, explicit_lac, forced, headroom, judge, members, recover,
     shared::Shared, writer::WriterShared,
 };
 use crate::{
-    LedgerMeta, RecoverError,
+    BookieInfo, LedgerMeta, RecoverError,
     core::{
         FenceAnswer, Unknown,
         forced::{Refusal, Remains},
@@ -90,6 +90,7 @@ impl LedgerClient {
         let stop = shared.stop.clone();
         tokio::spawn(judge::run(Arc::downgrade(&shared), stop.clone()));
         tokio::spawn(explicit_lac::run(Arc::downgrade(&shared), stop.clone()));
+        tokio::spawn(headroom::run(Arc::downgrade(&shared), stop.clone()));
         Self { shared, _stop: Arc::new(stop.drop_guard()) }
     }
 
@@ -167,6 +168,12 @@ impl LedgerClient {
             let target = self.shared.target(bookie)?;
             self.shared.transport.disk_space(target).await
         })
+    }
+
+    /// Whether this bookie is read-only, and can still be used for [essential](LedgerWriter::make_essential) entries.
+    #[must_use]
+    pub fn has_headroom(&self, bookie: &BookieInfo) -> bool {
+        self.shared.has_headroom(bookie)
     }
 
     /// A reader of a CLOSED ledger (up to its last entry); of another one it reads nothing.

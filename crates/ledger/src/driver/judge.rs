@@ -8,10 +8,13 @@ use std::{
 use tidemill_types::{BookieId, BookieState};
 use tokio_util::sync::CancellationToken;
 
-use super::shared::Shared;
-use crate::core::{
-    health::{self, Reason, Verdict, wants_roll},
-    writer::Input,
+use super::{shared::Shared, writer::WriterShared};
+use crate::{
+    BookieInfo, BookieTable,
+    core::{
+        health::{self, Reason, Verdict, wants_roll},
+        writer::Input,
+    },
 };
 
 const TICK: Duration = Duration::from_millis(250);
@@ -77,6 +80,9 @@ fn judge(s: &Arc<Shared>) {
                 for (b, _) in change.iter().filter(|(b, r)| *r == Reason::Backlog && mine.contains(b)) {
                     w.step(Input::Shed { bookie: *b });
                 }
+                if w.has_essential_entries() {
+                    replace_with_read_only(s, &w, &table, &members, &mine);
+                }
             }
         }
         // After the step: only now it is known whether a lost member has a spare.
@@ -84,4 +90,23 @@ fn judge(s: &Arc<Shared>) {
             w.want_roll();
         }
     }
+}
+
+/// If too few members can store essential entries, replaces the others with read-only bookies that have headroom.
+fn replace_with_read_only(
+    s: &Shared,
+    w: &Arc<WriterShared>,
+    table: &BookieTable,
+    members: &[BookieId],
+    failed: &[BookieId],
+) {
+    let is_usable = |b: &BookieInfo| b.live && s.has_headroom(b);
+    let unusable: Vec<BookieId> =
+        failed.iter().copied().filter(|b| !table.get(*b).is_some_and(is_usable)).collect();
+    if members.len().saturating_sub(unusable.len()) >= usize::from(w.ack_quorum()) {
+        return;
+    }
+    let spares: Vec<BookieId> =
+        table.iter().filter(|b| is_usable(b) && !members.contains(&b.id)).map(|b| b.id).collect();
+    w.step(Input::Replace { failed: &unusable, spares: &spares });
 }

@@ -67,6 +67,12 @@ impl LedgerWriter {
         }
     }
 
+    /// Lets the entries up to `until` use the headroom of bookies with full disks. It applies from their next sending on, so an
+    /// entry that was appended before this call first tries without the headroom.
+    pub fn make_essential(&self, until: EntryId) {
+        self.shared.inner.lock().essential.extend_to(until);
+    }
+
     /// Called with the new LAC after each batch of acknowledgements, in order, under the writer's lock: be quick and do not
     /// call back into the writer from it. The first callback stays.
     pub fn on_ack(&self, callback: Box<dyn Fn(EntryId) + Send + Sync>) {

@@ -38,6 +38,7 @@ pub(crate) struct Sent {
     pub(crate) index: u8,
     pub(crate) attempt: Attempt,
     pub(crate) entry: EntryId,
+    essential: bool,
     at: Duration,
 }
 
@@ -85,14 +86,29 @@ impl Link {
 
     /// Queues an add, if the stream to the process that the attempt names is open; else the writer sends it again when a
     /// stream is opened.
-    pub(crate) fn send(&self, ledger: LedgerId, index: u8, attempt: Attempt, entry: &Entry, now: Duration) {
+    pub(crate) fn send(
+        &self,
+        ledger: LedgerId,
+        index: u8,
+        attempt: Attempt,
+        entry: &Entry,
+        essential: bool,
+        now: Duration,
+    ) {
         let mut q = self.queue.lock();
         if q.open != Some(attempt.incarnation) {
             return;
         }
         let request_id = q.first + q.sent.len() as u64;
-        q.sent.push_back(Some(Sent { ledger, index, attempt, entry: entry.header().entry, at: now }));
-        q.adds.push_back(WireAdd { request_id, entry: entry.bytes().clone() });
+        q.sent.push_back(Some(Sent {
+            ledger,
+            index,
+            attempt,
+            entry: entry.header().entry,
+            essential,
+            at: now,
+        }));
+        q.adds.push_back(WireAdd { request_id, entry: entry.bytes().clone(), essential });
         drop(q);
         self.wake.notify_one();
     }
@@ -278,7 +294,7 @@ async fn receive(shared: &Weak<Shared>, link: &Link, mut acks: BoxStream<'static
                 deliver(&w, link, group);
             }
         }
-        if batch.iter().any(|(_, a)| *a == AddAnswer::Ok) {
+        if batch.iter().any(|(sent, a)| *a == AddAnswer::Ok && !sent.essential) {
             link.hear(health::Input::Accepted, now);
         }
         for (_, a) in &batch {

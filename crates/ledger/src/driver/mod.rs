@@ -8,6 +8,7 @@ mod explicit_lac;
 mod fences;
 mod forced;
 mod handle;
+mod headroom;
 mod judge;
 mod ledger_writer;
 mod link;

@@ -12,8 +12,8 @@ use tokio::{sync::Notify, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    LedgerConfig, fences::Fences, link::Link, read_times::ReadTimes, write_backs::WriteBacks,
-    writer::WriterShared,
+    LedgerConfig, fences::Fences, headroom::Headroom, link::Link, read_times::ReadTimes,
+    write_backs::WriteBacks, writer::WriterShared,
 };
 use crate::{
     BookieTable, LedgerMeta,
@@ -35,6 +35,7 @@ pub(crate) struct Shared {
     pub(crate) fences: Fences,
     pub(crate) write_backs: WriteBacks,
     pub(crate) read_times: ReadTimes,
+    pub(crate) headroom: Headroom,
     start: Instant,
 }
 
@@ -55,6 +56,7 @@ impl Shared {
             fences: Fences::default(),
             write_backs: WriteBacks::default(),
             read_times: ReadTimes::default(),
+            headroom: Headroom::default(),
             start: Instant::now(),
         })
     }

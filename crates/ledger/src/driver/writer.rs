@@ -17,6 +17,7 @@ use crate::{
     AppendError,
     core::{
         Rules,
+        essential::Essential,
         explicit_lac::ExplicitLac,
         writer::{CloseState, Input, Output, WriterCore},
     },
@@ -71,6 +72,7 @@ pub(crate) struct Inner {
     pub(crate) roll_wanted: bool,
     /// What the bookies know of the LAC.
     pub(crate) explicit: ExplicitLac,
+    pub(crate) essential: Essential,
     /// Reused, so that an append allocates nothing but its entry.
     scratch: Vec<Output>,
 }
@@ -108,6 +110,7 @@ impl WriterShared {
                 links: Vec::new(),
                 roll_wanted: false,
                 explicit: ExplicitLac::default(),
+                essential: Essential::default(),
                 scratch: Vec::new(),
             }),
             lac: watch::Sender::new(EntryId::NONE),
@@ -162,8 +165,10 @@ impl WriterShared {
         for o in out.drain(..) {
             match o {
                 Output::Send { index, bookie, attempt, entry } => {
+                    let lac = i.core.lac();
+                    let essential = i.essential.on_send(entry.header().entry, lac);
                     if let Some((l, _)) = i.links.iter().find(|(l, _)| l.bookie == bookie) {
-                        l.send(self.ledger, index, attempt, &entry, now);
+                        l.send(self.ledger, index, attempt, &entry, essential, now);
                     }
                 }
                 Output::Acknowledged { lac } => {
@@ -303,6 +308,11 @@ impl WriterShared {
 
     pub(crate) fn ack_quorum(&self) -> u8 {
         self.inner.lock().core.record().ack_quorum
+    }
+
+    pub(crate) fn has_essential_entries(&self) -> bool {
+        let i = self.inner.lock();
+        i.essential.is_pending(i.core.lac())
     }
 
     pub(crate) fn want_roll(&self) {

@@ -32,6 +32,8 @@ pub struct WireAdd {
     pub request_id: u64,
     /// The encoded entry.
     pub entry: Bytes,
+    /// Whether it may use the headroom of a full disk.
+    pub essential: bool,
 }
 
 /// Its answer.
@@ -80,6 +82,8 @@ pub struct DiskSpace {
     pub total_bytes: u64,
     /// What the bookie can still write, at most `total_bytes`.
     pub free_bytes: u64,
+    /// Whether it accepts essential adds, even if it is read-only.
+    pub has_headroom: bool,
 }
 
 /// Why there is no stream. Always an unknown.

@@ -18,7 +18,7 @@ impl State {
         check_distinct(&c.ensemble)?;
         self.owned(c.partition, c.epoch, session)?;
         for b in &c.ensemble {
-            self.check_nameable(*b, None)?;
+            self.check_nameable_by_writer(*b)?;
         }
         let ledger = LedgerRecord {
             id: LedgerId(self.counters.next_ledger),

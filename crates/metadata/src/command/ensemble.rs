@@ -32,7 +32,7 @@ impl State {
             if l.repair.as_ref().is_some_and(|r| r.target == new) {
                 return Err(Rejection::BookieNotEligible { bookie: new, why: "target of a repair".into() });
             }
-            self.check_nameable(new, None)?;
+            self.check_nameable_by_writer(new)?;
         }
         let mut new = l.clone();
         let in_place = c.first_entry == last.first_entry;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use tidemill_types::meta::Rejection;
-use tidemill_types::{BookieId, BookieState, EntryId, EntryRange, Fragment, MemberRole};
+use tidemill_types::{BookieId, BookieState, EntryId, EntryRange, Fragment, HEADROOM_LEVEL, MemberRole};
 
 use crate::State;
 use crate::limits::MAX_UNDER;
@@ -74,6 +74,17 @@ fn normalise(under: &mut Vec<EntryRange>) {
 }
 
 impl State {
+    /// As [`Self::check_nameable`], for a writer's new ledger or fragment. From [`HEADROOM_LEVEL`] on it may name a read-only bookie,
+    /// which has all its data and accepts essential adds.
+    pub(crate) fn check_nameable_by_writer(&self, bookie: BookieId) -> Result<(), Rejection> {
+        let is_read_only =
+            self.member(bookie).is_some_and(|m| m.role == MemberRole::Bookie && m.state == BookieState::Ro);
+        if is_read_only && self.feature_level() >= HEADROOM_LEVEL {
+            return Ok(());
+        }
+        self.check_nameable(bookie, None)
+    }
+
     /// A command that newly names a uuid is refused unless it is `rw`, and where a limbo count was taken at the choice,
     /// unless it is still that one (R8, R23).
     pub(crate) fn check_nameable(&self, bookie: BookieId, limbo_count: Option<u32>) -> Result<(), Rejection> {

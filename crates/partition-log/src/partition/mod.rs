@@ -53,6 +53,7 @@ use crate::{
 };
 
 pub use self::{
+    appender::INTERNAL_SETTING,
     force_close::{ForceCloseError, LostRecords, OFFSETS_GIVEN_UP, force_close, forecast_loss},
     pending::{ProduceHandle, Reservation},
 };
@@ -155,7 +156,7 @@ impl PartitionLog {
         self.appender.set_config(config);
     }
 
-    /// Whether full disks leave too few writable bookies for an append.
+    /// Whether full disks leave too few bookies for an append. An internal topic may use their headroom.
     #[must_use]
     pub fn disks_are_full(&self) -> bool {
         self.appender.disks_are_full()
@@ -166,7 +167,7 @@ impl PartitionLog {
     /// # Errors
     /// [`ProduceError::Overloaded`], [`ProduceError::TooLarge`].
     pub async fn reserve(&self, bytes: usize) -> Result<Reservation, ProduceError> {
-        self.appender.reserve(bytes).await
+        self.appender.reserve(bytes, false).await
     }
 
     /// Appends batches, each checked with [`tidemill_record::check()`], as one entry. Never waits: the order of calls is

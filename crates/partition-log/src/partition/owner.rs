@@ -6,7 +6,7 @@ use tidemill_ledger::{BookieTable, LedgerWriter, MetaError};
 use tidemill_placement::choose_ensemble;
 use tidemill_runtime::retry::{Backoff, Retry};
 use tidemill_types::{
-    BookieId, Epoch, LedgerRecord, Member, MemberRole, PartitionId, Replication, SessionId,
+    BookieId, BookieState, Epoch, LedgerRecord, Member, MemberRole, PartitionId, Replication, SessionId,
     meta::{Command, CreateLedger, PartitionView, Rejection, Reply},
 };
 
@@ -76,11 +76,19 @@ impl Owner {
     }
 
     /// Creates a ledger of this epoch that is in no chain yet. If the response is lost, the auditor removes the ledger.
-    pub(super) async fn create_ledger(&self, replication: Replication) -> Result<LedgerRecord, Stop> {
+    /// A ledger for `essential` entries uses read-only bookies if too few are writable.
+    pub(super) async fn create_ledger(
+        &self,
+        replication: Replication,
+        essential: bool,
+    ) -> Result<LedgerRecord, Stop> {
         let table = self.ctx.meta.bookies().borrow().clone();
         let hint = (self.id.topic.0 << 20) ^ u64::from(self.id.index) ^ (self.epoch.0 << 44);
         let ensemble =
             choose_ensemble(&members(&table), replication, &[], hint, true, table.preferred(self.id.topic))
+                .or_else(|e| {
+                    essential.then(|| self.ensemble_in_headroom(&table, replication, hint)).flatten().ok_or(e)
+                })
                 .map_err(|e| Stop::Retry(format!("cannot choose bookies for a new ledger: {e}")))?;
         let command = Command::CreateLedger(CreateLedger {
             partition: self.id,
@@ -94,6 +102,30 @@ impl Owner {
             Ok(Err(r)) => Err(Stop::from(r)),
             Err(e) => Err(Stop::from(e)),
         }
+    }
+
+    /// All writable bookies, and then read-only ones that have headroom.
+    fn ensemble_in_headroom(
+        &self,
+        table: &BookieTable,
+        wanted: Replication,
+        hint: u64,
+    ) -> Option<Vec<BookieId>> {
+        let writable: Vec<BookieId> =
+            table.iter().filter(|b| b.state == BookieState::Rw).map(|b| b.id).collect();
+        let mut members = members(table);
+        for (member, bookie) in members.iter_mut().zip(table.iter()) {
+            if self.ctx.ledgers.has_headroom(bookie) {
+                member.state = BookieState::Rw;
+            }
+        }
+        choose_ensemble(&members, wanted, &[], hint, true, &writable).ok()
+    }
+
+    /// Whether a ledger for essential entries can be created now.
+    pub(super) fn can_create_ledger(&self, wanted: Replication) -> bool {
+        let table = self.ctx.meta.bookies().borrow().clone();
+        self.ensemble_in_headroom(&table, wanted, 0).is_some()
     }
 
     /// How many replicas a new ledger would get now. 0 if too few bookies are writable, for example because their disks are full.

@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use tidemill_record::BatchHeader;
 use tidemill_types::{EntryId, Offset};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
@@ -68,6 +69,11 @@ pub(super) struct PendingEntry {
 }
 
 impl PendingEntry {
+    /// Whether it contains a transaction marker.
+    pub(super) fn has_marker(&self) -> bool {
+        self.batches.iter().any(|(_, b)| BatchHeader::parse(b).is_ok_and(|h| h.attributes.is_control()))
+    }
+
     /// Points the batches at the encoded entry. This frees the request buffers, which are up to twice as large and
     /// would otherwise stay in the tail cache.
     pub(super) fn share_body(&mut self, body: &Bytes) {

@@ -126,6 +126,7 @@ mod tests {
             request_id,
             entry: Bytes::from(vec![3; len]),
             recovery,
+            essential: !recovery,
         };
         same(&AddRequest::default());
         same(&AddRequest { hello: Some(hello), adds: Vec::new() });
@@ -157,7 +158,7 @@ mod tests {
     #[test]
     fn a_large_payload_is_shared() {
         let entry = Bytes::from(vec![5; 10_000]);
-        let adds = vec![AddEntry { request_id: 1, entry: entry.clone(), recovery: false }];
+        let adds = vec![AddEntry { request_id: 1, entry: entry.clone(), recovery: false, essential: false }];
         let pieces = pieces_of(&AddRequest { hello: None, adds });
         assert_eq!(pieces.len(), 2);
         assert_eq!(pieces[1].as_ptr(), entry.as_ptr());

@@ -265,7 +265,15 @@ mod tests {
             .into_iter()
             .map(|n| AddRequest {
                 hello: None,
-                adds: vec![AddEntry { request_id: 9, entry: vec![8; n].into(), recovery: n == 5 }; 2],
+                adds: vec![
+                    AddEntry {
+                        request_id: 9,
+                        entry: vec![8; n].into(),
+                        recovery: n == 5,
+                        essential: false
+                    };
+                    2
+                ],
             })
             .collect();
         let whole: Vec<u8> = encoded(&messages).iter().flat_map(|p| p.iter().copied()).collect();

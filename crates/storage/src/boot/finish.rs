@@ -94,6 +94,8 @@ fn lane(index: usize, s: ScannedLane, queue_bytes: usize) -> (Lane, Rest) {
         free_bytes: AtomicU64::new(0),
         total_bytes: AtomicU64::new(0),
         reserve_bytes: AtomicU64::new(0),
+        writable_bytes: AtomicU64::new(0),
+        essential_bytes: AtomicU64::new(0),
         dir: s.dir,
     };
     let rest = Rest {

@@ -30,6 +30,7 @@ pub(super) fn info(shared: &Shared) -> EngineInfo {
         .iter()
         .map(|lane| {
             let segments = lane.segments.read();
+            let essential_bytes = lane.essential_bytes.load(Ordering::Relaxed);
             LaneInfo {
                 path: lane.dir.clone(),
                 position: *lane.position.lock(),
@@ -40,6 +41,9 @@ pub(super) fn info(shared: &Shared) -> EngineInfo {
                 free_bytes: lane.free_bytes.load(Ordering::Relaxed),
                 total_bytes: lane.total_bytes.load(Ordering::Relaxed),
                 reserve_bytes: lane.reserve_bytes.load(Ordering::Relaxed),
+                writable_bytes: lane.writable_bytes.load(Ordering::Relaxed),
+                essential_bytes,
+                has_headroom: essential_bytes >= shared.config.small_segment_bytes() / 2,
             }
         })
         .collect();

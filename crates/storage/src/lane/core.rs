@@ -32,7 +32,7 @@ pub(crate) struct ActiveSegment {
     pub(crate) must_seal: bool,
     /// It was the reserve: plain adds stay out.
     pub(crate) is_reserve: bool,
-    /// A group of plain adds did not fit and there was no room for another segment.
+    /// Plain adds stay out: it is in the headroom, or a group did not fit and there was no room for another segment.
     pub(crate) is_full: bool,
     pub(crate) runway: Runway,
 }
@@ -104,6 +104,7 @@ impl Core {
 
     fn turn(&mut self, shared: &Shared) -> Result<Next, Poison> {
         let now = self.look_when_due(shared);
+        self.release_newest_segments(shared)?;
         let mut ops: Vec<Op> = Vec::new();
         self.lane.queue.take(shared.config.group_bytes, &mut ops);
         if !ops.is_empty() {

@@ -27,7 +27,7 @@ pub(super) struct Placed {
 /// The kind of record that an add is stored as.
 pub(super) fn record_kind(kind: AddKind) -> u8 {
     match kind {
-        AddKind::Normal => record::ADD,
+        AddKind::Normal | AddKind::Essential => record::ADD,
         AddKind::Recovery => record::RECOVERY_ADD,
     }
 }
@@ -35,17 +35,21 @@ pub(super) fn record_kind(kind: AddKind) -> u8 {
 impl Core {
     /// Writes what was taken from the queue.
     pub(super) fn commit(&mut self, shared: &Shared, mut ops: Vec<Op>) -> Result<(), Poison> {
-        if ops.iter().any(Self::is_plain) && !self.find_room(shared, &ops, Need::Plain)? {
-            let (plain, urgent) = ops.into_iter().partition(Self::is_plain);
-            self.refuse(shared, plain);
-            ops = urgent;
-        }
-        if ops.iter().any(Self::has_record)
-            && !ops.iter().any(Self::is_plain)
-            && !self.find_room(shared, &ops, Need::Urgent)?
-        {
-            self.refuse(shared, ops);
-            return Ok(());
+        // The operations that may use the least room are refused first.
+        while let Some(need) = ops.iter().filter_map(Self::need).min() {
+            if self.find_room(shared, &ops, need)? {
+                break;
+            }
+            if need != Need::Plain {
+                self.lane.essential_bytes.store(0, Ordering::Relaxed);
+            }
+            if need == Need::Urgent {
+                self.refuse(shared, ops);
+                return Ok(());
+            }
+            let (refused, rest) = ops.into_iter().partition(|op| Self::need(op) == Some(need));
+            self.refuse(shared, refused);
+            ops = rest;
         }
         let mut placed = self.build(ops);
         if self.builder.is_empty() {
@@ -75,9 +79,13 @@ impl Core {
         }
     }
 
-    /// Plain adds end where the reserve begins.
-    fn is_plain(op: &Op) -> bool {
-        matches!(op, Op::Add { kind: AddKind::Normal, .. })
+    /// The room that an operation may use, or `None` if it writes nothing.
+    fn need(op: &Op) -> Option<Need> {
+        match op {
+            Op::Add { kind: AddKind::Normal, .. } => Some(Need::Plain),
+            Op::Add { kind: AddKind::Essential, .. } => Some(Need::Essential),
+            _ => Self::has_record(op).then_some(Need::Urgent),
+        }
     }
 
     fn has_record(op: &Op) -> bool {

@@ -6,6 +6,7 @@ mod apply;
 pub(crate) mod control;
 mod core;
 mod group;
+mod headroom;
 pub(crate) mod queue;
 pub(crate) mod reserve;
 pub(crate) mod roll;
@@ -54,6 +55,10 @@ pub(crate) struct Lane {
     pub(crate) total_bytes: AtomicU64,
     /// Bytes of the reserve.
     pub(crate) reserve_bytes: AtomicU64,
+    /// Bytes that plain adds can still write.
+    pub(crate) writable_bytes: AtomicU64,
+    /// Bytes that essential adds can still write.
+    pub(crate) essential_bytes: AtomicU64,
 }
 
 impl Lane {

@@ -21,10 +21,12 @@ const NAME: &str = "reserve";
 pub(crate) const LEAST: u64 = 64 << 10;
 
 /// Whom a new segment is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Need {
-    /// Plain adds: they leave the reserve alone.
+    /// Plain adds: they leave the headroom and the reserve alone.
     Plain,
+    /// Essential adds: they may use the headroom.
+    Essential,
     /// What must get through.
     Urgent,
 }
@@ -80,45 +82,37 @@ impl Core {
         }
     }
 
-    /// Whether a segment of the usual size can be made.
-    pub(super) fn room_for_segment(&self, shared: &Shared) -> bool {
-        // A file system that does not tell is asked by trying.
-        shared
-            .disk
-            .space(&self.lane.dir)
-            .map_or(true, |s| s.free >= shared.config.segment_bytes + margin(shared))
-    }
-
-    /// A file for a new segment: its bytes, and whether it is the reserve.
+    /// A file for a new segment: its bytes, and the lowest need that may use it.
     pub(super) fn segment_file(
         &mut self,
         shared: &Shared,
         path: &Path,
         size: u64,
         need: Need,
-    ) -> io::Result<(Arc<dyn File>, u64, bool)> {
-        // Past the last mark nothing new is opened at full size, for whomever.
-        let past = self.lane.used_ratio() >= shared.config.space.recovery_until;
-        let made = if self.room_for_segment(shared) && !(past && need == Need::Urgent) {
-            shared.disk.create(path, size)
-        } else {
-            Err(full("no room for another segment"))
+    ) -> io::Result<(Arc<dyn File>, u64, Need)> {
+        let create = |size, open_to| shared.disk.create(path, size).map(|file| (file, size, open_to));
+        let made = match self.ordinary_segment_bytes(shared, size) {
+            Some(size) if need == Need::Plain || !self.is_short_of_space() => create(size, Need::Plain),
+            _ if need != Need::Plain && self.room_for_segment(shared, need) => {
+                create(shared.config.small_segment_bytes(), Need::Essential)
+            }
+            _ => Err(full("no room for another segment")),
         };
         match made {
-            Ok(file) => Ok((file, size, false)),
+            Ok(made) => Ok(made),
             Err(_) if need == Need::Urgent && self.reserve > 0 => self.take_reserve(shared, path),
             Err(e) => Err(e),
         }
     }
 
-    fn take_reserve(&mut self, shared: &Shared, path: &Path) -> io::Result<(Arc<dyn File>, u64, bool)> {
+    fn take_reserve(&mut self, shared: &Shared, path: &Path) -> io::Result<(Arc<dyn File>, u64, Need)> {
         let from = self.reserve_path();
         let size = self.reserve;
         self.set_reserve(0);
         shared.disk.rename(&from, path)?;
         let file = shared.disk.open(path, OpenMode::ReadWrite)?;
         tracing::warn!(size, path = %path.display(), "the disk is full; using the reserved space for a new segment");
-        Ok((file, size, true))
+        Ok((file, size, Need::Urgent))
     }
 
     /// A file for a rewritten segment. When there is no room it gets the reserve's: rewriting is what makes room again, and
@@ -134,10 +128,14 @@ impl Core {
 
     /// Bytes that fences, collections and recovery adds can still get.
     pub(super) fn urgent_room(&self) -> u64 {
-        let open = self.active.as_ref().filter(|a| !a.must_seal).map_or(0, |a| {
+        self.open_bytes() + self.reserve
+    }
+
+    /// Bytes that are left in the active segment.
+    pub(super) fn open_bytes(&self) -> u64 {
+        self.active.as_ref().filter(|a| !a.must_seal).map_or(0, |a| {
             a.segment.len.load(Ordering::Relaxed).saturating_sub(a.data_end + self.index_bytes(a.rows, 0))
-        });
-        open + self.reserve
+        })
     }
 }
 

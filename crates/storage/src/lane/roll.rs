@@ -75,12 +75,16 @@ impl Core {
             // A group that would not even fit into an empty segment goes into an empty one and makes it longer.
             let empty = !a.is_reserve && a.rows == 0 && a.data_end <= 4 * BLOCK;
             let fits = empty || a.data_end + group + index <= a.segment.len.load(Ordering::Relaxed);
-            let open_to = need == Need::Urgent || !a.is_reserve;
+            let open_to = match need {
+                Need::Plain => !a.is_reserve && !a.is_full,
+                Need::Essential => !a.is_reserve,
+                Need::Urgent => true,
+            };
             if !a.must_seal && fits && open_to {
                 return Ok(());
             }
             // What is left in it stays for what must get through: it is sealed when there is another one to go on in.
-            if !a.must_seal && need == Need::Plain && !self.room_for_segment(shared) {
+            if !a.must_seal && need != Need::Urgent && !self.room_for_segment(shared, need) {
                 if let Some(a) = &mut self.active {
                     a.is_full = true;
                 }
@@ -97,7 +101,8 @@ impl Core {
             self.seal(shared)?;
         }
         let first_group = self.next_group;
-        let (segment, is_reserve) = self.create_segment(shared, first_group, need)?;
+        let (segment, open_to) = self.create_segment(shared, first_group, need)?;
+        let is_reserve = open_to == Need::Urgent;
         self.lane.segments.write().insert(segment.number, Arc::clone(&segment));
         self.active = Some(ActiveSegment {
             segment,
@@ -106,7 +111,7 @@ impl Core {
             rows: 0,
             must_seal: false,
             is_reserve,
-            is_full: false,
+            is_full: open_to == Need::Essential,
             runway: Runway::default(),
         });
         if is_reserve {
@@ -129,12 +134,12 @@ impl Core {
         shared: &Shared,
         first_group: u64,
         need: Need,
-    ) -> Result<(Arc<Segment>, bool), RollError> {
+    ) -> Result<(Arc<Segment>, Need), RollError> {
         let number = self.lane.control.lock().allocate();
         let uuid: Uuid = (shared.config.new_uuid)();
         let path = self.lane.dir.join(segment_name(number));
         let size = staggered(shared.config.segment_bytes, uuid);
-        let (file, size, is_reserve) = self
+        let (file, size, open_to) = self
             .segment_file(shared, &path, size, need)
             .map_err(|e| self.stall(shared, "new segment", &e))?;
         let header = SegmentHeader { lane: self.lane.uuid, uuid, number, rewritten: false, first_group };
@@ -177,7 +182,7 @@ impl Core {
             keep: AtomicBool::new(false),
             footer: OnceLock::new(),
         };
-        Ok((Arc::new(segment), is_reserve))
+        Ok((Arc::new(segment), open_to))
     }
 }
 

@@ -4,7 +4,12 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use tidemill_runtime::io::Space;
 
-use super::{Lane, core::Core, reserve::LEAST};
+use super::{
+    Lane,
+    core::Core,
+    headroom::kept_free,
+    reserve::{LEAST, Need},
+};
 use crate::{report::SpaceState, shared::Shared};
 
 /// How often the free space is looked at while the lane works or waits for room.
@@ -63,7 +68,10 @@ impl Core {
         // Without a segment that is open to it the next add needs room for one, whatever the shares say. Without a reserve nothing
         // is promised to it either: a fence must get through later.
         let closed = self.active.as_ref().is_none_or(|a| a.must_seal || a.is_reserve || a.is_full);
-        let no_room = (closed && !self.room_for_segment(shared)) || self.reserve < LEAST;
+        let no_room = (closed && !self.room_for_segment(shared, Need::Plain))
+            || self.reserve < LEAST
+            // Other files have taken the headroom, so the rest of the active segment has to serve as such.
+            || space.free < kept_free(shared, space) / 2;
         let state = if used >= limits.read_only_at || no_room {
             self.shut(shared, used, no_room)
         } else if used < limits.read_write_below {
@@ -81,11 +89,13 @@ impl Core {
             tracing::warn!(?before, ?state, used, dir = %self.lane.dir.display(), "the disk's space state changed");
         }
         self.lane.set_space_state(state);
+        self.publish_room(shared, space);
     }
 
     /// Recovery adds end when no further segment is opened for them and the rest is needed for fences and collections.
     fn shut(&self, shared: &Shared, used: f64, no_room: bool) -> SpaceState {
-        let last = used >= shared.config.space.recovery_until || no_room;
+        let last = (used >= shared.config.space.recovery_until || no_room)
+            && !self.room_for_segment(shared, Need::Urgent);
         let kept = shared.config.reserve_bytes.min(shared.config.segment_bytes) / 2;
         if last && self.urgent_room() < kept { SpaceState::Full } else { SpaceState::ReadOnly }
     }
@@ -93,6 +103,7 @@ impl Core {
     /// The disk refused something for want of room: no plain add is taken until the space is looked at again.
     pub(super) fn out_of_space(&mut self, shared: &Shared) {
         self.lane.set_space_state(self.shut(shared, self.lane.used_ratio(), true));
+        self.lane.writable_bytes.store(0, Ordering::Relaxed);
         self.space_at = shared.config.clock.boottime() + EVERY;
     }
 }

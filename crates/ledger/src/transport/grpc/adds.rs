@@ -40,7 +40,12 @@ pub(super) async fn open(mut client: DataClient, target: Target) -> Result<AddSt
 fn request(batch: Vec<WireAdd>) -> AddRequest {
     let adds = batch
         .into_iter()
-        .map(|a| AddEntry { request_id: a.request_id, entry: a.entry, recovery: false })
+        .map(|a| AddEntry {
+            request_id: a.request_id,
+            entry: a.entry,
+            recovery: false,
+            essential: a.essential,
+        })
         .collect();
     AddRequest { hello: None, adds }
 }

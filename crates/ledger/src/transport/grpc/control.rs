@@ -150,6 +150,7 @@ fn reported_space(info: &GetInfoResponse, expected: &Identity) -> Option<DiskSpa
     (is_expected && info.total_bytes > 0).then_some(DiskSpace {
         total_bytes: info.total_bytes,
         free_bytes: info.free_bytes.min(info.total_bytes),
+        has_headroom: info.has_headroom,
     })
 }
 

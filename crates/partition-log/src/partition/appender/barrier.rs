@@ -76,6 +76,7 @@ impl Appender {
                 let writer = open.writer.clone();
                 let mut barrier = async move { writer.barrier(&envelope).await }.boxed();
                 let first = barrier.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+                open.note_entry_without_records();
                 (first, barrier)
             })
         };

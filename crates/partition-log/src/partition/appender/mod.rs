@@ -7,6 +7,7 @@ mod maintenance;
 mod outcome;
 mod recover;
 mod roll;
+mod space;
 mod state;
 mod submit;
 mod transactions;
@@ -16,8 +17,12 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
 
-pub(super) use self::commands::{Proposal, Proposed};
+pub use self::space::INTERNAL_SETTING;
 use self::state::State;
+pub(super) use self::{
+    commands::{Proposal, Proposed},
+    space::Room,
+};
 use super::{
     chain::Chain,
     owner::{Owner, Stop},
@@ -70,7 +75,9 @@ impl Appender {
     }
 
     pub(super) fn set_config(&self, config: Arc<TopicConfig>) {
-        self.state.lock().config = config;
+        let mut state = self.state.lock();
+        state.config = config;
+        state.mark_essential_entries();
     }
 
     pub(super) fn counters(&self) -> LogCounters {

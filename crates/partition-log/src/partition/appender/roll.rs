@@ -10,7 +10,7 @@ use tidemill_types::{
 use tokio::time::timeout;
 
 use super::{
-    Appender, Proposal, Proposed,
+    Appender, Proposal, Proposed, Room,
     driver::Events,
     state::{OpenLedger, State},
 };
@@ -26,7 +26,7 @@ impl Appender {
             }
             state.config.replication
         };
-        self.owner.create_ledger(replication).await
+        self.owner.create_ledger(replication, true).await
     }
 
     /// Creates, links and opens a ledger when none is open.
@@ -78,6 +78,7 @@ impl Appender {
         state.want_roll = false;
         state.want_close = false;
         state.want_open = false;
+        state.mark_essential_entries();
         state.append_state();
         state.flush(&self.tail, limits);
         events
@@ -87,6 +88,11 @@ impl Appender {
     /// growing.
     pub(super) async fn roll(self: &Arc<Self>) -> Result<Option<Events>, Stop> {
         self.state.lock().want_roll = false;
+        // Records that wait for space can make a ledger due for a roll again and again.
+        let is_empty = self.open_ledger().is_some_and(|open| open.base >= self.tail.high_watermark());
+        if is_empty && self.room() != Room::Free {
+            return Ok(None);
+        }
         let next = match self.create_ledger().await {
             Ok(next) => next,
             Err(Stop::Retry(why)) => {

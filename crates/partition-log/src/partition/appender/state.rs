@@ -11,6 +11,7 @@ use tidemill_record::Batch;
 use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
 use tokio::sync::oneshot;
 
+use super::space::is_internal;
 use crate::{
     LogCounters, LogState, ProduceError, ProduceOutcome,
     envelope::{Compaction, Envelope, Kind},
@@ -46,6 +47,10 @@ pub(super) struct OpenLedger {
     since_state: u64,
     /// Data entries submitted to it.
     pub(super) data_entries: u64,
+    /// The last of them.
+    last_data: EntryId,
+    /// Data entries before this offset are essential, because a transaction marker is among them.
+    essential_end: Offset,
     pub(super) index: IndexBuilder,
     /// Monotonic time of the opening and of the last append.
     pub(super) opened: Duration,
@@ -198,6 +203,10 @@ impl State {
                 let bytes = entry.bytes as u64;
                 open.since_state += bytes;
                 open.data_entries += 1;
+                open.last_data = id;
+                if entry.base < open.essential_end {
+                    open.writer.make_essential(id);
+                }
                 open.bytes += bytes;
                 // Roll now, because the ledger can grow many times over before the next tick. If the roll is
                 // postponed, the ticks repeat the request.
@@ -259,11 +268,32 @@ impl State {
         let envelope = self.internal_envelope(kind).encode();
         let open = self.open.as_mut()?;
         match open.writer.append(&envelope, body) {
-            Ok(h) => Some(h),
+            Ok(h) => {
+                open.note_entry_without_records();
+                Some(h)
+            }
             Err(e) => {
                 open.note_refusal(e);
                 None
             }
+        }
+    }
+
+    /// Tells the open ledger what it must write even on full disks: all of an internal topic, or the markers that are queued.
+    pub(super) fn mark_essential_entries(&mut self) {
+        let Some(open) = &mut self.open else { return };
+        if is_internal(&self.config) {
+            open.writer.make_essential(EntryId(i64::MAX));
+        } else if let Some(marker) = self.queued.iter().rfind(|entry| entry.has_marker()) {
+            open.essential_end = open.essential_end.max(marker.end());
+        }
+    }
+
+    /// Makes everything that has offsets essential. A marker is acknowledged only after the records before it.
+    pub(super) fn make_sequenced_essential(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.essential_end = self.sequenced.next_offset;
+            open.writer.make_essential(open.last_data);
         }
     }
 
@@ -299,6 +329,8 @@ impl OpenLedger {
             state_end: EntryId::NONE,
             since_state: 0,
             data_entries: 0,
+            last_data: EntryId::NONE,
+            essential_end: Offset(0),
             index: IndexBuilder::default(),
             opened: now,
             last_append: now,
@@ -314,6 +346,13 @@ impl OpenLedger {
     /// Whether a complete snapshot of the producer state is acknowledged in this ledger, and the ledger stays the last one.
     pub(super) fn has_snapshot(&self) -> bool {
         !self.closing && self.state_entry != EntryId::NONE && self.state_end <= self.writer.lac()
+    }
+
+    /// Makes the entry that was just appended essential, unless that would take records into the headroom.
+    pub(super) fn note_entry_without_records(&self) {
+        if self.last_data <= self.writer.lac() {
+            self.writer.make_essential(self.writer.next_entry().prev());
+        }
     }
 
     fn note_refusal(&mut self, e: AppendRefused) {

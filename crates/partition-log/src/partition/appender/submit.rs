@@ -6,13 +6,12 @@ use std::{
     time::Duration,
 };
 
-use tidemill_ledger::BookieTable;
 use tidemill_record::Batch;
-use tidemill_types::{BookieState, EntryId, Offset};
+use tidemill_types::{EntryId, Offset};
 use tokio::{sync::oneshot, time::timeout};
 
 use super::{
-    Appender,
+    Appender, Room,
     state::{Limits, Request, State},
 };
 use crate::{
@@ -31,49 +30,22 @@ enum Admission {
 }
 
 impl Appender {
-    pub(in crate::partition) async fn reserve(&self, bytes: usize) -> Result<Reservation, ProduceError> {
+    pub(in crate::partition) async fn reserve(
+        &self,
+        bytes: usize,
+        is_marker: bool,
+    ) -> Result<Reservation, ProduceError> {
         let max = self.owner.ctx.config.max_entry_bytes.min(self.owner.ctx.config.in_flight_bytes);
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
         let permits = u32::try_from(bytes).map_err(|_| ProduceError::TooLarge { bytes, max })?;
         let wait = self.owner.ctx.config.produce_wait;
-        self.wait_for_disks(wait).await?;
+        // Records that were in flight when the disks filled up keep their share of the budget, which may be all of it.
+        let permits = if self.wait_for_disks(wait, is_marker).await? == Room::Headroom { 0 } else { permits };
         match timeout(wait, self.owner.ctx.in_flight.clone().acquire_many_owned(permits)).await {
             Ok(Ok(permit)) => Ok(Reservation { _permit: permit }),
             _ => Err(ProduceError::Overloaded { retry_after: wait }),
-        }
-    }
-
-    pub(in crate::partition) fn disks_are_full(&self) -> bool {
-        let bookies = self.owner.ctx.meta.bookies();
-        let ack_quorum = self.state.lock().config.replication.ack_quorum;
-        disks_are_full(&bookies.borrow(), ack_quorum)
-    }
-
-    /// Waits for disk space before anything is submitted, so nothing is written if the disks stay full. All requests
-    /// share one deadline; otherwise the batches of one stream would each wait in turn.
-    async fn wait_for_disks(&self, wait: Duration) -> Result<(), ProduceError> {
-        let mut bookies = self.owner.ctx.meta.bookies();
-        let since = &self.owner.ctx.full_since;
-        let any_read_only = bookies.borrow().iter().any(|b| b.state == BookieState::Ro);
-        let ack_quorum = if any_read_only { self.state.lock().config.replication.ack_quorum } else { 0 };
-        if !disks_are_full(&bookies.borrow(), ack_quorum) {
-            if since.load(Ordering::Relaxed) != 0 {
-                since.store(0, Ordering::Relaxed);
-            }
-            return Ok(());
-        }
-        let now = u64::try_from(self.owner.ctx.clock.boottime().as_millis()).unwrap_or(u64::MAX - 1) + 1;
-        let first = match since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed) {
-            Ok(_) => now,
-            Err(first) => first,
-        };
-        let left = wait.saturating_sub(Duration::from_millis(now.saturating_sub(first)));
-        let room = timeout(left, bookies.wait_for(|table| !disks_are_full(table, ack_quorum))).await;
-        match room {
-            Ok(_) => Ok(()),
-            Err(_) => Err(ProduceError::DiskFull { ack_quorum, retry_after: wait }),
         }
     }
 
@@ -291,12 +263,6 @@ impl Appender {
         }
         result.ok_or(ProduceError::Empty)
     }
-}
-
-/// Whether full disks leave no ack quorum. Unreachable bookies count as writable, because they return or are replaced.
-fn disks_are_full(table: &BookieTable, ack_quorum: u8) -> bool {
-    let count = |state| table.iter().filter(|b| b.state == state).count();
-    count(BookieState::Rw) < usize::from(ack_quorum) && count(BookieState::Ro) > 0
 }
 
 /// The record count of a validated batch.

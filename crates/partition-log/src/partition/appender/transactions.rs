@@ -64,7 +64,7 @@ impl Appender {
         choose: impl FnOnce(&PartitionTransactions) -> Option<Marker> + Send,
     ) -> Result<bool, ProduceError> {
         self.wait_for_phase(|phase| phase != LogState::Recovering).await;
-        let reservation = Some(self.reserve(MARKER_BYTES).await?);
+        let reservation = Some(self.reserve(MARKER_BYTES, true).await?);
         let (tx, receiver) = oneshot::channel();
         {
             let mut state = self.state.lock();
@@ -73,6 +73,7 @@ impl Appender {
                 .map_err(|_| ProduceError::UnknownProducer { id: marker.producer.id })?;
             let expired = crate::producers::ExpiredProducer::Refuse;
             self.sequence(&mut state, Request { batches: vec![batch], expired, tx, reservation });
+            state.make_sequenced_essential();
             self.drive_if_needed(&mut state);
         }
         ProduceHandle { receiver }.await.map(|_| true)

@@ -15,6 +15,7 @@ use crate::{
     compaction::Packer,
     envelope::Compaction,
     partition::{
+        appender::Room,
         entries::{STORED_LIMITS, read_envelope},
         replay,
         swap::{Output, RewriteError},
@@ -23,6 +24,8 @@ use crate::{
 
 /// A rewrite must free this many times the bytes that it writes.
 const MIN_GAIN: u64 = 2;
+/// The most that one rewrite copies into the headroom of full disks, in bytes.
+const MAX_BYTES_WHEN_FULL: u64 = 4 << 20;
 
 /// Offsets as sorted ranges that do not overlap.
 struct Needed(Vec<Range<Offset>>);
@@ -70,6 +73,21 @@ fn worthwhile(ledgers: &[Estimate]) -> usize {
     best.1
 }
 
+/// How many ledgers to rewrite on full disks. The first counts too, because it may be the only one.
+fn worthwhile_when_full(ledgers: &[Estimate]) -> usize {
+    let (mut kept, mut freed, mut count) = (0, 0, 0);
+    for (i, ledger) in ledgers.iter().enumerate() {
+        (kept, freed) = (kept + ledger.kept, freed + ledger.freed);
+        if kept > MAX_BYTES_WHEN_FULL {
+            break;
+        }
+        if ledger.freed > 0 && freed > MIN_GAIN * kept {
+            count = i + 1;
+        }
+    }
+    count
+}
+
 impl PartitionLog {
     /// The offset at which the last ledger begins. Deleting records before it frees space without opening another.
     #[must_use]
@@ -87,6 +105,10 @@ impl PartitionLog {
         needed: Vec<Range<Offset>>,
         before: Offset,
     ) -> Result<bool, FetchError> {
+        if self.appender.room() == Room::Headroom {
+            // No new record will roll the last ledger, and only the ledgers before it can be rewritten.
+            self.appender.request_ledger(before.min(self.high_watermark()));
+        }
         Box::pin(self.compactor().retain(&Needed::new(needed), before)).await.map_err(|error| match error {
             RewriteError::Retry(why) => FetchError::Unavailable(why),
             RewriteError::Stopped => FetchError::NotOwner,
@@ -111,10 +133,11 @@ impl Compactor<'_> {
         for (ledger, base) in &input {
             estimates.push(self.estimate(ledger, needed.count(*base, ledger.records.unwrap_or(0))).await?);
         }
-        input.truncate(worthwhile(&estimates));
+        let is_full = self.appender.room() != Room::Free;
+        input.truncate(if is_full { worthwhile_when_full(&estimates) } else { worthwhile(&estimates) });
         let Some(end) = input.last().map(end_of) else { return Ok(false) };
         let Ok(_permit) = self.owner.ctx.compactions.acquire().await else { return Ok(false) };
-        let mut output = Output::new(self.owner, self.appender);
+        let mut output = Output::new(self.owner, self.appender).essential(is_full);
         let result = match self.copy_needed(&input, end, needed, &mut output).await {
             Ok(()) => self.swapper().swap(input.iter().map(|(l, _)| l.id).collect(), output.ledgers()).await,
             Err(e) => Err(e),
@@ -216,5 +239,17 @@ mod tests {
         assert_eq!(count(&[1, 0, 5, 100]), 3, "stuck messages before a backlog");
         assert_eq!(count(&[100, 0, 0]), 0);
         assert_eq!(count(&[100, 0, 0, 0]), 4);
+    }
+
+    #[test]
+    fn on_full_disks_a_single_ledger_is_rewritten_if_little_is_copied() {
+        let count = |mib: &[(u64, u64)]| {
+            let estimate = |&(kept, freed): &(u64, u64)| Estimate { kept: kept << 20, freed: freed << 20 };
+            worthwhile_when_full(&mib.iter().map(estimate).collect::<Vec<_>>())
+        };
+        assert_eq!(count(&[(1, 500)]), 1);
+        assert_eq!(count(&[(5, 500)]), 0, "too much for the headroom");
+        assert_eq!(count(&[(1, 9), (3, 9), (1, 9)]), 2);
+        assert_eq!(count(&[(1, 0)]), 0, "the output of an earlier rewrite");
     }
 }

@@ -107,7 +107,7 @@ impl<'a> Retention<'a> {
     }
 
     fn can_create_ledger(&self) -> bool {
-        self.owner.available_replicas(self.appender.config().replication) > 0
+        self.owner.can_create_ledger(self.appender.config().replication)
     }
 
     fn rule(&self) -> Rule {

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use tidemill_ledger::{AppendHandle, CommitError, LedgerWriter};
-use tidemill_types::{LedgerId, meta::Command};
+use tidemill_types::{EntryId, LedgerId, meta::Command};
 use tokio::time::timeout;
 
 use super::{RewriteError, check_serving};
@@ -25,11 +25,26 @@ pub(in crate::partition) struct Output<'a> {
     writer: Option<LedgerWriter>,
     waiting: VecDeque<(AppendHandle, usize)>,
     in_flight: usize,
+    essential: bool,
 }
 
 impl<'a> Output<'a> {
     pub(in crate::partition) fn new(owner: &'a Owner, appender: &'a Appender) -> Self {
-        Self { owner, appender, created: Vec::new(), writer: None, waiting: VecDeque::new(), in_flight: 0 }
+        Self {
+            owner,
+            appender,
+            created: Vec::new(),
+            writer: None,
+            waiting: VecDeque::new(),
+            in_flight: 0,
+            essential: appender.is_internal(),
+        }
+    }
+
+    /// Sets whether the output may use the headroom of full disks. By default only that of an internal topic may.
+    pub(in crate::partition) fn essential(mut self, essential: bool) -> Self {
+        self.essential = essential;
+        self
     }
 
     /// Drains `packed`, and returns the bytes of the entry bodies that it wrote.
@@ -63,9 +78,12 @@ impl<'a> Output<'a> {
             return Ok(writer.clone());
         }
         check_serving(self.appender)?;
-        let record = self.owner.create_ledger(self.appender.config().replication).await?;
+        let record = self.owner.create_ledger(self.appender.config().replication, self.essential).await?;
         self.created.push(record.id);
         let writer = self.owner.ctx.ledgers.open_writer(record);
+        if self.essential {
+            writer.make_essential(EntryId(i64::MAX));
+        }
         self.writer = Some(writer.clone());
         Ok(writer)
     }

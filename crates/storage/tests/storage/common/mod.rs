@@ -44,6 +44,7 @@ pub(crate) fn config(
     config.max_entry_bytes = 16 << 10;
     config.queue_bytes = 256 << 10;
     config.recent_bytes = 4 << 10;
+    config.headroom_bytes = 0;
     config.clock = Arc::clone(clock) as _;
     config.driver = Driver::Inline { wake: Arc::new(|| {}) };
     let next = AtomicU64::new(1);

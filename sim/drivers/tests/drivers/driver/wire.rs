@@ -83,7 +83,7 @@ impl BookieData for Front {
                 let batch = m
                     .adds
                     .into_iter()
-                    .map(|a| WireAdd { request_id: a.request_id, entry: a.entry })
+                    .map(|a| WireAdd { request_id: a.request_id, entry: a.entry, essential: a.essential })
                     .collect();
                 if adds.send(batch).await.is_err() {
                     return;

@@ -1,0 +1,108 @@
+//! Free space that plain adds leave to essential adds, so that consumers can free a full disk.
+//!
+//! The headroom is used in small segments. Maintenance never touches the active segment or the newest sealed one, so with large
+//! segments the same space could not be used again and again.
+
+use std::sync::atomic::Ordering;
+
+use tidemill_runtime::io::Space;
+
+use super::{
+    core::Core,
+    reserve::{Need, margin},
+    roll::RollError,
+};
+use crate::{error::Poison, format::BLOCK, report::SpaceState, shared::Shared};
+
+/// The headroom is at most one part in this many of the file system.
+const MAX_SHARE: u64 = 4;
+
+#[expect(
+    clippy::cast_precision_loss,
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "a share from 0 to 1 of a size"
+)]
+fn share_of(bytes: u64, share: f64) -> u64 {
+    (bytes as f64 * share) as u64
+}
+
+/// Free bytes at which no further segment is opened.
+fn floor(shared: &Shared, space: Space) -> u64 {
+    share_of(space.total, 1.0 - shared.config.space.recovery_until) + margin(shared)
+}
+
+/// Free bytes that plain adds leave alone.
+pub(super) fn kept_free(shared: &Shared, space: Space) -> u64 {
+    floor(shared, space) + shared.config.headroom_bytes.min(space.total / MAX_SHARE)
+}
+
+/// Whether a segment in the headroom can be created.
+fn fits_small_segment(shared: &Shared, space: Space) -> bool {
+    space.used_ratio() < shared.config.space.recovery_until
+        && space.free >= shared.config.small_segment_bytes() + margin(shared)
+}
+
+impl Core {
+    /// The size, at most `wanted`, of a new segment that leaves the headroom free. `None` if not even a small one does.
+    pub(super) fn ordinary_segment_bytes(&self, shared: &Shared, wanted: u64) -> Option<u64> {
+        // If the file system does not report its space, creating the file will show whether there is room.
+        let Ok(space) = shared.disk.space(&self.lane.dir) else { return Some(wanted) };
+        let room = space.free.saturating_sub(kept_free(shared, space)) / BLOCK * BLOCK;
+        (room >= shared.config.small_segment_bytes().min(wanted)).then_some(room.min(wanted))
+    }
+
+    /// Whether a new segment for these operations can be created without the reserve file.
+    pub(super) fn room_for_segment(&self, shared: &Shared, need: Need) -> bool {
+        match need {
+            Need::Plain => self.ordinary_segment_bytes(shared, shared.config.segment_bytes).is_some(),
+            Need::Essential | Need::Urgent => {
+                shared.disk.space(&self.lane.dir).map_or(true, |space| fits_small_segment(shared, space))
+            }
+        }
+    }
+
+    /// Publishes how many bytes plain and essential adds can still write.
+    pub(super) fn publish_room(&self, shared: &Shared, space: Space) {
+        let open = if self.active.as_ref().is_some_and(|a| a.is_reserve) { 0 } else { self.open_bytes() };
+        let in_new_segments = if fits_small_segment(shared, space) {
+            space.free.saturating_sub(floor(shared, space)).max(shared.config.small_segment_bytes())
+        } else {
+            0
+        };
+        let above_mark = share_of(space.total, 1.0 - shared.config.space.read_only_at);
+        let (plain, essential) = match self.lane.space_state() {
+            SpaceState::ReadWrite => (
+                open + space.free.saturating_sub(kept_free(shared, space).max(above_mark)),
+                open + in_new_segments,
+            ),
+            SpaceState::ReadOnly => (0, open + in_new_segments),
+            SpaceState::Full => (0, 0),
+        };
+        self.lane.writable_bytes.store(plain, Ordering::Relaxed);
+        self.lane.essential_bytes.store(essential, Ordering::Relaxed);
+    }
+
+    /// On a full disk, starts a new segment if that lets maintenance free a large one.
+    pub(super) fn release_newest_segments(&mut self, shared: &Shared) -> Result<(), Poison> {
+        if !self.is_short_of_space()
+            || !self.newest_segments_waste_space(shared)
+            || !self.room_for_segment(shared, Need::Essential)
+        {
+            return Ok(());
+        }
+        match self.roll(shared, Need::Essential) {
+            Ok(()) | Err(RollError::Stalled) => Ok(()),
+            Err(RollError::Fatal(poison)) => Err(poison),
+        }
+    }
+
+    /// Whether the active or the newest sealed segment has more dead bytes than a small segment can hold.
+    fn newest_segments_waste_space(&self, shared: &Shared) -> bool {
+        let active = self.active.as_ref().map(|a| a.data_end.saturating_sub(a.segment.live()));
+        let segments = self.lane.segments.read();
+        let newest = segments.values().rev().find(|s| s.footer.get().is_some() && !s.rewritten);
+        let sealed = newest.map(|s| s.len.load(Ordering::Relaxed).saturating_sub(s.live()));
+        active.max(sealed).is_some_and(|dead| dead > shared.config.small_segment_bytes())
+    }
+}
