@@ -18,6 +18,11 @@ def within(versions, version):
     return bool(low) and int(low) <= version and (bool(is_open) or version <= int(high or low))
 
 
+def parse(text):
+    """Parse JSON that has comments."""
+    return json.loads(re.sub(r'("(?:[^"\\]|\\.)*")|//.*', lambda match: match[1] or "", text), strict=False)
+
+
 def read_varint(data):
     n, shift = 0, 0
     while (byte := data.read(1)[0]) > 127:
@@ -118,7 +123,7 @@ class Schemas:
     def __init__(self, jar):
         with zipfile.ZipFile(jar) as archive:
             names = [name for name in archive.namelist() if name.endswith(("Request.json", "Response.json"))]
-            found = [json.loads(re.sub(r"(?m)^\s*//.*$", "", archive.read(name).decode())) for name in names]
+            found = [parse(archive.read(name).decode()) for name in names]
         self.by_name = {schema["name"]: schema for schema in found}
         self.apis = {s["apiKey"]: s["name"].removesuffix("Request") for s in found if s["type"] == "request"}
 
