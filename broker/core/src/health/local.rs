@@ -19,9 +19,12 @@ impl Diagnostics {
 
     fn log_findings(&self) -> Vec<Finding> {
         let mut failures = self.ownership.logs().failures.lasting(LASTING);
-        // A request may still hold a log that this broker has given up.
-        failures
-            .retain(|f| self.ownership.owned().log(f.partition).is_some_and(|log| log.epoch() == f.epoch));
+        failures.retain(|f| {
+            // A request may still hold a log that this broker has given up.
+            let log = self.ownership.owned().log(f.partition).filter(|log| log.epoch() == f.epoch);
+            // Writes that wait for space are reported with that cause, for their whole topic.
+            log.is_some_and(|log| f.activity != Activity::Write || !log.disks_are_full())
+        });
         let table = self.metadata.mirror().table();
         failures.iter().filter(|f| is_in_use(&table, f.partition.topic)).map(of_log).collect()
     }

@@ -11,7 +11,10 @@ use crate::metadata::live_owner;
 
 impl Diagnostics {
     pub(super) fn shared_findings(&self) -> Vec<Finding> {
-        let mut findings = unwritable_topics(&self.metadata.mirror().table());
+        let logs = self.ownership.logs();
+        let bookies = logs.meta.bookies().borrow().clone();
+        let with_headroom = bookies.iter().filter(|b| b.live && logs.ledgers.has_headroom(b)).count();
+        let mut findings = unwritable_topics(&self.metadata.mirror().table(), with_headroom);
         findings.extend(self.lasting(self.shared_suspects()));
         findings
     }
@@ -38,23 +41,63 @@ fn without_owner(table: &MetaTable) -> Vec<Finding> {
     orphans.map(|p| Finding::new("NoOwner", Subject::Partition(p.id), "has no owner")).collect()
 }
 
+/// The numbers of live bookies.
+#[derive(Clone, Copy)]
+struct Bookies {
+    writable: usize,
+    full: usize,
+    /// Those of the full ones that still take writes which free space.
+    with_headroom: usize,
+}
+
+impl Bookies {
+    /// The reason and its explanation, if a topic with this ack quorum cannot be written.
+    fn refusal(self, needed: usize, is_internal: bool) -> Option<(&'static str, &'static str)> {
+        let usable = self.writable + if is_internal { self.with_headroom } else { 0 };
+        if usable >= needed {
+            None
+        } else if self.writable + self.full < needed {
+            Some(("NotEnoughBookies", "too few bookies are available"))
+        } else if is_internal {
+            Some(("NoHeadroom", "the bookies' disks have no room even for the writes of consumers"))
+        } else {
+            Some(("DiskFull", "the bookies' disks are full"))
+        }
+    }
+}
+
 /// Idle topics count too: their next write would fail.
-fn unwritable_topics(table: &MetaTable) -> Vec<Finding> {
+fn unwritable_topics(table: &MetaTable, with_headroom: usize) -> Vec<Finding> {
     let live = || table.members_of(MemberRole::Bookie).filter(|bookie| bookie.session.is_some());
     let writable = live().filter(|bookie| bookie.is_writable_bookie()).count();
     let full = live().filter(|bookie| bookie.state == BookieState::Ro).count();
+    let bookies = Bookies { writable, full, with_headroom };
     let mut findings = Vec::new();
     for topic in table.topics() {
         let needed = usize::from(topic.config.replication.ack_quorum);
-        if writable < needed && is_in_use(table, topic.id) {
-            let (reason, why) = if writable + full >= needed {
-                ("DiskFull", "the bookies' disks are full")
-            } else {
-                ("NotEnoughBookies", "too few bookies are available")
-            };
+        if let Some((reason, why)) = bookies.refusal(needed, topic.name.is_internal())
+            && is_in_use(table, topic.id)
+        {
             let text = format!("cannot be written: {why} ({writable} writable, {needed} required)");
             findings.push(Finding::new(reason, Subject::Topic(topic.id), text));
         }
     }
     findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn full_disks_stop_internal_topics_only_without_headroom() {
+        let reasons = |writable, full, with_headroom| {
+            let bookies = Bookies { writable, full, with_headroom };
+            [false, true].map(|is_internal| bookies.refusal(2, is_internal).map(|(reason, _)| reason))
+        };
+        assert_eq!(reasons(2, 1, 0), [None, None]);
+        assert_eq!(reasons(1, 2, 1), [Some("DiskFull"), None]);
+        assert_eq!(reasons(0, 3, 1), [Some("DiskFull"), Some("NoHeadroom")]);
+        assert_eq!(reasons(0, 1, 1), [Some("NotEnoughBookies"); 2]);
+    }
 }
