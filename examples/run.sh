@@ -210,7 +210,7 @@ case ${1:-} in
         ;;
     vet)
         make_go_stubs
-        (cd examples/go && go vet ./publish ./consume ./worker)
+        (cd examples/go && go vet ./connect ./publish ./consume ./worker)
         ;;
     *)
         fail "usage: examples/run.sh rust|python|go|java|node|docs|console|monitoring|venv|mypy|vet"

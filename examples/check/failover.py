@@ -17,11 +17,12 @@ from pathlib import Path
 
 from balancer import start_balancer
 from cluster import WAIT_LIMIT_SECONDS, CheckError, Cluster, start_cluster, wait_until
+from terminal import check_terminal_use
 
 TOPIC = "orders"
 GROUP = "billing"
 KEYS = 50
-# The examples publish 100 lines per request, so each phase is a whole number of requests.
+# The examples publish up to 100 lines per request, so each phase takes many requests.
 PHASE_RECORDS = 2000
 RECORDS = [f"key-{n % KEYS}:{n // KEYS}" for n in range(3 * PHASE_RECORDS)]
 
@@ -151,6 +152,7 @@ def main() -> None:
         with ExitStack() as stack:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="tidemill-examples-")))
             cluster = stack.enter_context(start_cluster(args.tidemill, directory / "data", brokers=3))
+            check_terminal_use(cluster, args.publish, args.consume)
             print(run(cluster, args.publish, args.consume, stack))
     except CheckError as error:
         raise SystemExit(f"error: {error}") from None

@@ -69,7 +69,8 @@ def check_runbooks() -> None:
 def configure(folder: Path, targets: dict[str, list[str]]) -> Path:
     """Write the configuration of Prometheus, with the labels that the PodMonitor adds."""
     (folder / "rules.yaml").write_text(re.sub(r" +for: \w+\n", "", RULES))
-    groups = [{"targets": t, "labels": {"namespace": "default", "tidemill_dev_cluster": n}} for n, t in targets.items()]
+    labels = {"namespace": "default"}
+    groups = [{"targets": t, "labels": labels | {"tidemill_dev_cluster": n}} for n, t in targets.items()]
     config = {
         "global": {"scrape_interval": "2s", "evaluation_interval": "2s"},
         "rule_files": [str(folder / "rules.yaml")],

@@ -9,4 +9,16 @@ const definition = protoLoader.loadSync("tidemill/v1/messages.proto", {
 });
 const { Messages } = grpc.loadPackageDefinition(definition).tidemill.v1;
 
-module.exports = (server) => new Messages(server, grpc.credentials.createInsecure());
+// gRPC's default of 4 MiB is too small: a record can have 8 MiB, or 64 MiB if its producer compressed it.
+const options = { "grpc.max_receive_message_length": 65 << 20 };
+
+const connect = (server) => new Messages(server, grpc.credentials.createInsecure(), options);
+
+// Returns whether the error is UNAVAILABLE, and prints it if so.
+function retryable(error) {
+  if (error.code !== grpc.status.UNAVAILABLE) return false;
+  console.error("retrying:", error.details);
+  return true;
+}
+
+module.exports = { connect, retryable };

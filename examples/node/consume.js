@@ -1,8 +1,7 @@
 // Prints a topic's records as key:value lines, as a member of a group.
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
-const grpc = require("@grpc/grpc-js");
-const connect = require("./connect");
+const { connect, retryable } = require("./connect");
 
 // begin
 async function consume(client, topic, group, handle) {
@@ -14,7 +13,7 @@ async function consume(client, topic, group, handle) {
         await promisify(client.commit).call(client, { token });
       }
     } catch (error) {
-      if (error.code !== grpc.status.UNAVAILABLE) throw error;
+      if (!retryable(error)) throw error;
     } finally {
       stream.cancel(); // Leave the group before joining it again.
     }

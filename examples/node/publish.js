@@ -1,9 +1,7 @@
-// Publishes key:value lines from standard input, 100 per request.
-const readline = require("node:readline");
+// Publishes key:value lines from standard input as they arrive.
 const { setTimeout: sleep } = require("node:timers/promises");
 const { promisify } = require("node:util");
-const grpc = require("@grpc/grpc-js");
-const connect = require("./connect");
+const { connect, retryable } = require("./connect");
 
 // begin
 async function publish(client, topic, records) {
@@ -15,7 +13,7 @@ async function publish(client, topic, records) {
       // Resend only the records that failed.
       records = records.filter((_, i) => response.results[i].error);
     } catch (error) {
-      if (error.code !== grpc.status.UNAVAILABLE) throw error;
+      if (!retryable(error)) throw error;
     }
     await sleep(1000);
   }
@@ -28,16 +26,22 @@ function parse(line) {
   return { key: Buffer.from(line.slice(0, colon)), value: Buffer.from(line.slice(colon + 1)) };
 }
 
+// Yields the lines that have arrived, up to 100 at a time, without waiting for more.
+async function* batches() {
+  let rest = "";
+  for await (const chunk of process.stdin.setEncoding("utf8")) {
+    const lines = (rest + chunk).split(/\r?\n/);
+    rest = lines.pop();
+    while (lines.length > 0) yield lines.splice(0, 100);
+  }
+  if (rest) yield [rest];
+}
+
 async function main(args) {
   if (args.length !== 2) throw new Error("usage: publish.js SERVER TOPIC");
   const [server, topic] = args;
   const client = connect(server);
-  const records = [];
-  for await (const line of readline.createInterface({ input: process.stdin })) {
-    records.push(parse(line));
-    if (records.length === 100) await publish(client, topic, records.splice(0));
-  }
-  if (records.length > 0) await publish(client, topic, records);
+  for await (const lines of batches()) await publish(client, topic, lines.map(parse));
   client.close();
 }
 

@@ -8,6 +8,8 @@ import grpc
 from tidemill.v1.messages_pb2 import CommitRequest, ConsumedRecord, ConsumeRequest
 from tidemill.v1.messages_pb2_grpc import MessagesStub
 
+from connect import connect
+
 
 # begin
 def consume(stub: MessagesStub, topic: str, group: str, handle: Callable[[ConsumedRecord], None]) -> None:
@@ -21,6 +23,7 @@ def consume(stub: MessagesStub, topic: str, group: str, handle: Callable[[Consum
         except grpc.RpcError as error:
             if error.code() != grpc.StatusCode.UNAVAILABLE:
                 raise
+            print("retrying:", error.details(), file=sys.stderr)
         finally:
             stream.cancel()  # Leave the group before joining it again.
         time.sleep(1)
@@ -36,7 +39,7 @@ def main() -> None:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
     server, topic, group = sys.argv[1:]
-    with grpc.insecure_channel(server) as channel:
+    with connect(server) as channel:
         consume(MessagesStub(channel), topic, group, print_record)
 
 

@@ -8,10 +8,10 @@ import sqlite3
 import sys
 from contextlib import closing
 
-import grpc
 from tidemill.v1.messages_pb2 import ConsumedRecord
 from tidemill.v1.messages_pb2_grpc import MessagesStub
 
+from connect import connect
 from consume import consume
 
 SCHEMA = """
@@ -35,7 +35,7 @@ def main() -> None:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
     server, topic, group = sys.argv[1:]
-    with closing(sqlite3.connect("balances.db")) as db, grpc.insecure_channel(server) as channel:
+    with closing(sqlite3.connect("balances.db")) as db, connect(server) as channel:
         db.executescript(SCHEMA)
         consume(MessagesStub(channel), topic, group, lambda record: print(apply_payment(db, record), flush=True))
 

@@ -17,6 +17,8 @@ from tidemill.v1.transactions_pb2 import (
 )
 from tidemill.v1.transactions_pb2_grpc import TransactionsStub
 
+from connect import connect
+
 Request = TypeVar("Request")
 
 
@@ -37,6 +39,7 @@ def retry(method: Callable[[Request], NextTransaction], request: Request) -> Tra
         except grpc.RpcError as error:
             if error.code() != grpc.StatusCode.UNAVAILABLE:
                 raise
+            print("retrying:", error.details(), file=sys.stderr)
         time.sleep(1)
 
 
@@ -54,6 +57,7 @@ def transfer(messages: MessagesStub, transactions: TransactionsStub, name: str) 
         except grpc.RpcError as error:
             if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.FAILED_PRECONDITION):
                 raise
+            print("retrying:", error.details(), file=sys.stderr)
         finally:
             stream.cancel()  # The next stream starts at the committed offsets.
         time.sleep(1)
@@ -65,7 +69,7 @@ def main() -> None:
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
     server, name = sys.argv[1:]
-    with grpc.insecure_channel(server) as channel:
+    with connect(server) as channel:
         transfer(MessagesStub(channel), TransactionsStub(channel), name)
 
 

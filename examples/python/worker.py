@@ -8,6 +8,8 @@ import grpc
 from tidemill.v1.queues_pb2 import AcknowledgeRequest, ReceiveRequest, ReleaseRequest
 from tidemill.v1.queues_pb2_grpc import QueuesStub
 
+from connect import connect
+
 
 # begin
 def work(stub: QueuesStub, queue: str, handle: Callable[[bytes], None]) -> None:
@@ -23,6 +25,7 @@ def work(stub: QueuesStub, queue: str, handle: Callable[[bytes], None]) -> None:
         except grpc.RpcError as error:
             if error.code() not in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
                 raise
+            print("retrying:", error.details(), file=sys.stderr)
             time.sleep(1)
     # end
 
@@ -34,7 +37,7 @@ def print_body(body: bytes) -> None:
 def main() -> None:
     if len(sys.argv) != 3:
         raise SystemExit(__doc__)
-    with grpc.insecure_channel(sys.argv[1]) as channel:
+    with connect(sys.argv[1]) as channel:
         work(QueuesStub(channel), sys.argv[2], print_body)
 
 

@@ -10,11 +10,7 @@ import (
 	"os"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
-
+	"tidemill.dev/examples/go/connect"
 	pb "tidemill.dev/examples/go/gen/tidemillv1"
 )
 
@@ -33,7 +29,7 @@ func consume(ctx context.Context, client pb.MessagesClient, req *pb.ConsumeReque
 				_, err = client.Commit(ctx, &pb.CommitRequest{Token: response.Token})
 			}
 		}
-		if leaveGroup(); status.Code(err) != codes.Unavailable {
+		if leaveGroup(); !connect.Retryable(err) {
 			return err
 		}
 	}
@@ -53,7 +49,7 @@ func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: consume SERVER TOPIC GROUP")
 	}
-	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := connect.To(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}

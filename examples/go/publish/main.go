@@ -1,22 +1,19 @@
-// Publishes key:value lines from standard input, 100 per request.
+// Publishes key:value lines from standard input as they arrive.
 //
 //	go run ./publish SERVER TOPIC
 package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"io"
 	"log"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
-
+	"tidemill.dev/examples/go/connect"
 	pb "tidemill.dev/examples/go/gen/tidemillv1"
 )
 
@@ -26,7 +23,7 @@ func publish(ctx context.Context, client pb.MessagesClient, topic string, record
 	request := &pb.PublishRequest{Topic: topic, Records: slices.Clone(records)}
 	for {
 		response, err := client.Publish(ctx, request)
-		if response.GetFailed() == 0 && status.Code(err) != codes.Unavailable {
+		if response.GetFailed() == 0 && !connect.Retryable(err) {
 			return err // nil on success
 		}
 		// Resend only the records that failed.
@@ -41,32 +38,42 @@ func publish(ctx context.Context, client pb.MessagesClient, topic string, record
 
 // end
 
-// readBatch returns up to 100 records, and none at the end of the input.
-func readBatch(lines *bufio.Scanner) (records []*pb.Record) {
-	for len(records) < 100 && lines.Scan() {
-		key, value, found := strings.Cut(lines.Text(), ":")
-		if !found {
-			log.Fatalf("expected key:value, got %q", lines.Text())
+// readBatch waits for one line, and returns up to 100 that have arrived. It returns none at the end of the input.
+func readBatch(input *bufio.Reader) (records []*pb.Record) {
+	for len(records) == 0 || len(records) < 100 && hasLine(input) {
+		line, err := input.ReadBytes('\n')
+		if err != nil && err != io.EOF {
+			log.Fatal(err)
 		}
-		records = append(records, &pb.Record{Key: []byte(key), Value: []byte(value)})
-	}
-	if err := lines.Err(); err != nil {
-		log.Fatal(err)
+		if len(line) == 0 {
+			break
+		}
+		key, value, found := bytes.Cut(bytes.TrimRight(line, "\r\n"), []byte(":"))
+		if !found {
+			log.Fatalf("expected key:value, got %q", line)
+		}
+		records = append(records, &pb.Record{Key: key, Value: value})
 	}
 	return records
+}
+
+// hasLine reports whether a whole line can be read without waiting.
+func hasLine(input *bufio.Reader) bool {
+	buffered, err := input.Peek(input.Buffered())
+	return err == nil && bytes.IndexByte(buffered, '\n') >= 0
 }
 
 func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: publish SERVER TOPIC")
 	}
-	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := connect.To(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer conn.Close()
 	client := pb.NewMessagesClient(conn)
-	lines := bufio.NewScanner(os.Stdin)
+	lines := bufio.NewReaderSize(os.Stdin, 1<<20)
 	for records := readBatch(lines); len(records) > 0; records = readBatch(lines) {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 		err := publish(ctx, client, os.Args[2], records)

@@ -12,11 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
-
+	"tidemill.dev/examples/go/connect"
 	pb "tidemill.dev/examples/go/gen/tidemillv1"
 )
 
@@ -50,12 +46,12 @@ func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: worker SERVER QUEUE")
 	}
-	conn, err := grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := connect.To(os.Args[1])
 	if err != nil {
 		log.Fatal(err)
 	}
 	for client := pb.NewQueuesClient(conn); ; {
-		if err := work(context.Background(), client, os.Args[2], printBody); status.Code(err) == codes.Unavailable {
+		if err := work(context.Background(), client, os.Args[2], printBody); connect.Retryable(err) {
 			time.Sleep(time.Second)
 		} else if err != nil {
 			log.Fatal(err)

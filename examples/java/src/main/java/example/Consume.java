@@ -1,11 +1,7 @@
 package example;
 
 import io.grpc.Context;
-import io.grpc.Grpc;
-import io.grpc.InsecureChannelCredentials;
-import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
-import java.nio.channels.ClosedChannelException;
 import java.util.function.Consumer;
 import tidemill.v1.CommitRequest;
 import tidemill.v1.ConsumeRequest;
@@ -26,9 +22,7 @@ public final class Consume {
           stub.commit(CommitRequest.newBuilder().setToken(response.getToken()).build());
         });
       } catch (StatusRuntimeException error) {
-        // grpc-java reports a write to a connection that has just closed as UNKNOWN.
-        boolean closed = error.getCause() instanceof ClosedChannelException;
-        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE && !closed) throw error;
+        if (!Connect.retryable(error)) throw error;
       }
       Thread.sleep(1000);
     }
@@ -42,7 +36,7 @@ public final class Consume {
 
   public static void main(String[] args) throws Exception {
     if (args.length != 3) throw new IllegalArgumentException("usage: Consume SERVER TOPIC GROUP");
-    var channel = Grpc.newChannelBuilder(args[0], InsecureChannelCredentials.create()).build();
+    var channel = Connect.to(args[0]);
     try {
       var request = ConsumeRequest.newBuilder().addTopics(args[1]).setGroup(args[2]).build();
       consume(MessagesGrpc.newBlockingStub(channel), request, Consume::print);

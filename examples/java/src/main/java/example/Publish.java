@@ -4,13 +4,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.concurrent.TimeUnit.MINUTES;
 
 import com.google.protobuf.ByteString;
-import io.grpc.Grpc;
-import io.grpc.InsecureChannelCredentials;
-import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
-import java.nio.channels.ClosedChannelException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.IntStream;
@@ -19,7 +15,7 @@ import tidemill.v1.MessagesGrpc;
 import tidemill.v1.MessagesGrpc.MessagesBlockingStub;
 import tidemill.v1.PublishRequest;
 
-/** Publishes key:value lines from standard input, 100 per request. */
+/** Publishes key:value lines from standard input as they arrive. */
 public final class Publish {
   // begin
   static void publish(MessagesBlockingStub stub, String topic, List<Record> records) throws Exception {
@@ -32,9 +28,7 @@ public final class Publish {
         var failed = IntStream.range(0, records.size()).filter(i -> response.getResults(i).hasError());
         records = failed.mapToObj(request::getRecords).toList();
       } catch (StatusRuntimeException error) {
-        // grpc-java reports a write to a connection that has just closed as UNKNOWN.
-        boolean closed = error.getCause() instanceof ClosedChannelException;
-        if (error.getStatus().getCode() != Status.Code.UNAVAILABLE && !closed) throw error;
+        if (!Connect.retryable(error)) throw error;
       }
     }
   }
@@ -51,15 +45,20 @@ public final class Publish {
 
   public static void main(String[] args) throws Exception {
     if (args.length != 2) throw new IllegalArgumentException("usage: Publish SERVER TOPIC");
-    var channel = Grpc.newChannelBuilder(args[0], InsecureChannelCredentials.create()).build();
+    var channel = Connect.to(args[0]);
     try (var lines = new BufferedReader(new InputStreamReader(System.in, UTF_8))) {
       var stub = MessagesGrpc.newBlockingStub(channel);
       var records = new ArrayList<Record>();
+      int bytes = 0;
       for (String line = lines.readLine(); line != null; line = lines.readLine()) {
-        records.add(parse(line));
-        if (records.size() == 100) {
+        var record = parse(line);
+        records.add(record);
+        bytes += record.getSerializedSize();
+        // A request can have 16 MiB, and the next record up to 8 MiB.
+        if (records.size() == 100 || bytes > 1 << 20 || !lines.ready()) {
           publish(stub, args[1], records);
           records.clear();
+          bytes = 0;
         }
       }
       if (!records.isEmpty()) publish(stub, args[1], records);
