@@ -108,10 +108,10 @@ run_rust() {
 run_rust_transfer() {
     require_binary "$target/debug/examples/transfer"
     local topic worker printed
-    for topic in orders debits credits; do
+    for topic in bank-orders debits credits; do
         "$tidemill" --server "$server" topic create "$topic" --partitions 2
     done
-    echo "alice bob 500" | "$tidemill" --server "$server" produce orders
+    echo "alice bob 500" | "$tidemill" --server "$server" produce bank-orders
     timeout 180 "$target/debug/examples/transfer" "$server" &
     worker=$!
     printed=$(timeout 180 "$tidemill" --server "$server" consume debits credits --max 2 -o '%t %k %v' | sort) || true
@@ -189,7 +189,12 @@ run_console() {
 run_docs() {
     make_venv
     "$python" -m unittest discover --quiet --start-directory examples/check
-    (($# > 0)) || set -- README.md docs/client.md docs/guides/*.md
+    if (($# == 0)); then
+        # The guides in the order of the index, and then any that it lacks.
+        local guides
+        mapfile -t guides < <({ grep -o 'guides/[a-z-]*\.md' docs/README.md; (cd docs && ls guides/*.md); } | awk '!seen[$0]++')
+        set -- README.md docs/client.md "${guides[@]/#/docs/}"
+    fi
     "$python" examples/check/docs.py --tidemill "$tidemill" "$@"
 }
 

@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 async fn transfer(client: &Client, id: &str) -> Result<(), Box<dyn Error>> {
-    let group = GroupConsumerConfig::new("transfers", ["orders"]);
+    let group = GroupConsumerConfig::new("transfers", ["bank-orders"]);
     let mut pipeline = client.pipeline(group, TransactionConfig::new(id)).await?;
     let (debits, credits) = (pipeline.topic("debits").await?, pipeline.topic("credits").await?);
     loop {

@@ -1,7 +1,8 @@
 """Checks the fenced blocks of Markdown pages, and runs those that are marked to be run.
 
-Each page gets one shell in an empty directory, with links to `examples` and `proto`. The default ports are replaced
-by free ones, so the check can run next to another cluster.
+The pages run in the given order, in one shell and on one cluster, as a reader would follow them. The shell starts in
+an empty directory with links to `examples` and `proto`. The default ports are replaced by free ones, so the check can
+run next to another cluster.
 """
 
 import argparse
@@ -33,6 +34,9 @@ class Shell:
         self.grpc, self.http, self.sqs, self.kafka, self.second_grpc, self.second_http = free_addresses(6)
         self.output = directory / "no-output"
         self.in_background = False
+        self.blocks_run = 0
+        # The command that started the cluster on the default ports.
+        self.cluster_command: str | None = None
         for name in ("bin", "work"):
             (directory / name).mkdir()
         for name in ("examples", "proto"):
@@ -63,7 +67,7 @@ class Shell:
             text=True,
             start_new_session=True,
         )
-        self._execute("trap 'for job in $(jobs -pr); do kill $job || true; done; wait' EXIT")
+        self._execute("trap 'for job in $(jobs -pr); do kill $job || true; done; wait' EXIT; page_jobs=")
 
     def run(self, block: Block) -> None:
         """Run a block to its end, or start it in the background. `tidemill up` is awaited until it is ready."""
@@ -72,7 +76,8 @@ class Shell:
         text = re.sub(r"(127\.0\.0\.1|localhost):9324", self.sqs, text)
         text = re.sub(r"(127\.0\.0\.1|localhost):9092", self.kafka, text)
         text = text.replace("127.0.0.1:7460", self.second_grpc).replace("127.0.0.1:7461", self.second_http)
-        self.output = self.directory / f"{block.line}.out"
+        self.blocks_run += 1
+        self.output = self.directory / f"{self.blocks_run}.out"
         self.output.touch()
         self.in_background = block.marker == "run: background"
         redirect = f"</dev/null >{shlex.quote(str(self.output))} 2>&1"
@@ -80,7 +85,17 @@ class Shell:
             self._execute(f"{{\n{text}}} {redirect}")
             return
         command = Block(block.line, block.language, block.marker, text).commands()[0]
-        self._execute(f"{command} {redirect} &")
+        if not command.startswith("tidemill up") or self.second_http in command:
+            self._execute(f'{command} {redirect} &\npage_jobs+=" $!"')
+        elif command != self.cluster_command:
+            # The reader keeps a running cluster, unless the page starts it with other flags.
+            if self.cluster_command is not None:
+                self._execute("kill $cluster_job; wait $cluster_job")
+            self._execute(f"{command} {redirect} &\ncluster_job=$!")
+            self.cluster_command = command
+        else:
+            self._execute("kill -0 $cluster_job")
+            return
         if command.startswith("tidemill up"):
             http = self.second_http if self.second_http in command else self.http
             ca_file = self.directory / "work/tidemill-data/tls/ca.crt" if "--secure" in command else None
@@ -92,6 +107,10 @@ class Shell:
             self._wait_for_background("the output", lambda: missing_line(block.text, self.printed()) is None)
         elif (line := missing_line(block.text, self.printed())) is not None:
             raise CheckError(f"expected the line {line!r}, but the output was:\n{self.printed()}")
+
+    def end_page(self) -> None:
+        """Stop the page's background commands, except the cluster."""
+        self._execute("for job in $page_jobs; do kill $job || true; wait $job || true; done 2>/dev/null; page_jobs=")
 
     def printed(self) -> str:
         """Return the output of the last block so far."""
@@ -137,24 +156,27 @@ def at(page: Path, block: Block) -> Iterator[None]:
         raise CheckError(f"{page}:{block.line}: {error}") from None
 
 
-def check_page(page: Path, binary: Path) -> str:
-    """Check and run one page, and return a summary."""
-    blocks = parse(page.read_text(encoding="utf-8"))
-    for block in blocks:
-        with at(page, block):
-            check_static(block, ROOT)
-    executed = [block for block in blocks if block.marker in ("run", "run: background", "output")]
+def check_pages(pages: list[Path], binary: Path) -> Iterator[str]:
+    """Check the pages, then run them in order, and yield a summary of each."""
+    parsed = [(page, parse(page.read_text(encoding="utf-8"))) for page in pages]
+    for page, blocks in parsed:
+        for block in blocks:
+            with at(page, block):
+                check_static(block, ROOT)
     with (
         tempfile.TemporaryDirectory(prefix="tidemill-docs-") as directory,
         closing(Shell(binary, Path(directory))) as shell,
     ):
-        for block in executed:
-            with at(page, block):
-                if block.marker == "output":
-                    shell.expect(block)
-                else:
-                    shell.run(block)
-    return f"{page}: {len(blocks)} blocks, {len(executed)} of them run or compared with real output"
+        for page, blocks in parsed:
+            executed = [block for block in blocks if block.marker in ("run", "run: background", "output")]
+            for block in executed:
+                with at(page, block):
+                    if block.marker == "output":
+                        shell.expect(block)
+                    else:
+                        shell.run(block)
+            shell.end_page()
+            yield f"{page}: {len(blocks)} blocks, {len(executed)} of them run or compared with real output"
 
 
 def main() -> None:
@@ -162,14 +184,11 @@ def main() -> None:
     parser.add_argument("--tidemill", type=Path, required=True, help="the tidemill binary")
     parser.add_argument("pages", type=Path, nargs="+", help="Markdown files")
     args = parser.parse_args()
-    failed = False
-    for page in args.pages:
-        try:
-            print(check_page(page, args.tidemill.resolve()), flush=True)
-        except CheckError as error:
-            print(f"error: {error}", file=sys.stderr)
-            failed = True
-    raise SystemExit(failed)
+    try:
+        for summary in check_pages(args.pages, args.tidemill.resolve()):
+            print(summary, flush=True)
+    except CheckError as error:
+        raise SystemExit(f"error: {error}") from None
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from blocks import check_static, missing_line, parse
 from cluster import CheckError
-from docs import ROOT, check_page
+from docs import ROOT, check_pages
 from failover import check_delivery
 from length import count_lines
 
@@ -21,11 +21,12 @@ def check(page):
         check_static(parsed, ROOT)
 
 
-def run(page):
-    with tempfile.NamedTemporaryFile("w", suffix=".md") as file:
-        file.write(page)
-        file.flush()
-        return check_page(Path(file.name), Path("unused"))
+def run(*pages):
+    with tempfile.TemporaryDirectory() as folder:
+        paths = [Path(folder, f"{number}.md") for number in range(len(pages))]
+        for path, page in zip(paths, pages, strict=True):
+            path.write_text(page)
+        return "\n".join(check_pages(paths, Path("unused")))
 
 
 class Blocks(unittest.TestCase):
@@ -54,6 +55,11 @@ class Blocks(unittest.TestCase):
 
     def test_blocks_share_one_shell(self):
         self.assertIn("3 of them run", run(block("run", "a=7") + block("run", "echo $a") + block("output", "7")))
+
+    def test_a_page_meets_what_earlier_pages_left_but_not_their_background_commands(self):
+        with self.assertRaisesRegex(CheckError, r"1\.md:2: a command failed"):
+            run(block("run", "mkdir orders"), block("run", "mkdir orders"))
+        run(block("run: background", "sleep 600"), block("run", "if kill -0 $!; then false; fi"))
 
     def test_failures_name_the_block(self):
         for page, message in [

@@ -46,7 +46,7 @@ def retry(method: Callable[[Request], NextTransaction], request: Request) -> Tra
 def transfer(messages: MessagesStub, transactions: TransactionsStub, name: str) -> None:
     txn = retry(transactions.InitTransactions, InitTransactionsRequest(transactional_id=name))
     while True:
-        stream = messages.Consume(ConsumeRequest(topics=["orders"], group="transfers", instance=name))
+        stream = messages.Consume(ConsumeRequest(topics=["bank-orders"], group="transfers", instance=name))
         try:
             for response in stream:
                 for topic, records in transform(response.records).items():

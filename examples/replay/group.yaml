@@ -2,12 +2,12 @@
 apiVersion: tidemill.dev/v1alpha1
 kind: ConsumerGroup
 metadata:
-  name: billing
+  name: invoicing
 spec:
   clusterRef:
     name: demo
   topics:
-    - orders
+    - sales
   reset:
     id: replay-2026-01-30
     to: "2026-01-30T00:00:00Z"
