@@ -45,6 +45,15 @@ def test_celery_worker(cluster, connect, tmp_path):
             worker.terminate()
 
 
+def test_kombu_needs_the_workaround_of_the_guide():
+    # kombu passes an empty list for a poll that could not connect.
+    poll = "from kombu.transport.SQS import Channel; assert Channel._on_messages_ready(None, 'url', 'celery', []) == 0"
+    for prefix, fails in [("", True), ("import kombu_workaround; ", False)]:
+        command = [sys.executable, "-c", prefix + poll]
+        result = subprocess.run(command, cwd=HERE, capture_output=True, text=True, timeout=WAIT_LIMIT_SECONDS)
+        assert (result.returncode != 0, "'list' object has no attribute 'get'" in result.stderr) == (fails, fails)
+
+
 def test_kombu_integration_tests(cluster, request):
     host, port = cluster.sqs.split(":")
     left_out = KOMBU_NEVER + ([] if request.config.getoption("--full") else KOMBU_TIMED)
