@@ -17,6 +17,9 @@ pub struct StoreArgs {
     /// Source of the bucket's credentials: env (such as AWS_ACCESS_KEY_ID), workload-identity or instance. [default: env]
     #[arg(long, value_name = "SOURCE", env = "TIDEMILL_OFFLOAD_CREDENTIALS", value_parser = source)]
     pub offload_credentials: Option<String>,
+    /// CA certificates of a store with a private CA. [default: AWS_CA_BUNDLE for S3]
+    #[arg(long, value_name = "FILE", env = "TIDEMILL_OFFLOAD_CA_FILE")]
+    pub offload_ca_file: Option<String>,
 }
 
 fn source(text: &str) -> Result<String, String> {
@@ -30,8 +33,9 @@ impl StoreArgs {
             endpoint: self.offload_endpoint.clone(),
             region: self.offload_region.clone(),
             credentials: self.offload_credentials.as_deref().and_then(|s| s.parse().ok()).unwrap_or_default(),
+            ca_file: self.offload_ca_file.as_ref().filter(|text| !text.is_empty()).map(Into::into),
             env: StoreConfig::process_env(),
-            upload_bytes_per_second: 0,
+            ..StoreConfig::default()
         };
         Store::open_read_only(&config, location).map_err(|e| store_failed(location, &e))
     }

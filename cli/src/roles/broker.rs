@@ -108,6 +108,15 @@ impl Role for Broker {
         ),
         ("offload-region", "Region of an S3 bucket [default: AWS_REGION, or us-east-1]"),
         ("offload-credentials", "Source of the bucket's credentials: env, workload-identity or instance"),
+        ("offload-ca-file", "CA certificates of a store with a private CA [default: AWS_CA_BUNDLE for S3]"),
+        (
+            "offload-kms-key",
+            "ID, ARN or alias of the KMS key with which S3 encrypts new objects [default: the bucket's own setting]",
+        ),
+        (
+            "offload-checksums",
+            "Whether uploads to S3 have a checksum: auto (if the bucket requires one, as with Object Lock), always or never",
+        ),
         ("offload-bytes-per-second", "Maximum upload rate of this broker, per second; 0 disables the limit"),
         (
             "offload-cache-bytes",

@@ -92,6 +92,12 @@ pub(crate) struct BucketArgs {
     pub(super) offload: Option<Location>,
     #[command(flatten)]
     pub(super) store: StoreArgs,
+    /// ID, ARN or alias of the KMS key with which S3 encrypts new objects. [default: the bucket's own setting]
+    #[arg(long, value_name = "KEY", env = "TIDEMILL_OFFLOAD_KMS_KEY")]
+    pub(super) offload_kms_key: Option<String>,
+    /// Whether uploads to S3 have a checksum: auto (if the bucket requires one), always or never. [default: auto]
+    #[arg(long, value_name = "WHEN", env = "TIDEMILL_OFFLOAD_CHECKSUMS")]
+    pub(super) offload_checksums: Option<String>,
     /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
     #[arg(long, value_name = "URL")]
     pub(super) restore_from: Option<Location>,

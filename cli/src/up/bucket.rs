@@ -15,6 +15,9 @@ impl BucketArgs {
             ("offload-endpoint", self.store.offload_endpoint.clone()),
             ("offload-region", self.store.offload_region.clone()),
             ("offload-credentials", self.store.offload_credentials.clone()),
+            ("offload-ca-file", self.store.offload_ca_file.clone()),
+            ("offload-kms-key", self.offload_kms_key.clone()),
+            ("offload-checksums", self.offload_checksums.clone()),
             ("restore-from", self.restore_from.as_ref().map(ToString::to_string)),
         ];
         keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)))
@@ -51,6 +54,9 @@ pub(super) async fn check(plan: &Plan, is_new: bool) -> Result<(), CliError> {
                 location: own.to_string(),
                 owner: owner.to_string(),
             }));
+        }
+        if is_new {
+            store.check_writes().await.map_err(failed)?;
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! How to reach a store.
 
-use std::{collections::BTreeMap, fmt, str::FromStr};
+use std::{collections::BTreeMap, fmt, path::PathBuf, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,19 @@ impl FromStr for CredentialSource {
     }
 }
 
+/// Whether uploads to S3 carry a SHA-256 checksum. A bucket with Object Lock requires one, and some compatible stores mishandle it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Checksums {
+    /// Once the store has refused an upload for the lack of one.
+    #[default]
+    Auto,
+    /// From the first upload on.
+    Always,
+    /// Even if the store asks for one.
+    Never,
+}
+
 /// The settings that all locations of a cluster share.
 #[derive(Clone, Default)]
 pub struct StoreConfig {
@@ -41,6 +54,12 @@ pub struct StoreConfig {
     pub region: Option<String>,
     /// Where the credentials come from.
     pub credentials: CredentialSource,
+    /// CA certificates in PEM form that are trusted besides those of the system. For S3 it defaults to `AWS_CA_BUNDLE`.
+    pub ca_file: Option<PathBuf>,
+    /// The ID, ARN or alias of the KMS key with which S3 encrypts new objects.
+    pub kms_key: Option<String>,
+    /// Whether uploads to S3 carry a checksum.
+    pub checksums: Checksums,
     /// The environment variables to take credentials from. See [`StoreConfig::process_env`].
     pub env: BTreeMap<String, String>,
     /// Limit on ledger uploads in bytes per second. 0 means no limit. Reading objects back to verify them may use twice as much.
@@ -60,6 +79,19 @@ impl StoreConfig {
     /// A variable, unless it is empty. Surrounding white space, such as the newline that a Secret often has, is dropped.
     pub(crate) fn var(&self, name: &str) -> Option<&str> {
         self.env.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// Checks the name of a KMS key.
+    ///
+    /// # Errors
+    /// [`StoreError::Config`].
+    pub fn check_kms_key(key: &str) -> Result<(), StoreError> {
+        if (1..=2_048).contains(&key.len()) && key.bytes().all(|b| b.is_ascii_graphic()) {
+            return Ok(());
+        }
+        let expected =
+            "the KMS key must be an ID, ARN or alias of 1 to 2048 printable ASCII characters without spaces";
+        Err(StoreError::Config(expected.to_owned()))
     }
 
     /// Checks the URL of an endpoint.

@@ -13,8 +13,11 @@ mod error;
 mod format;
 mod key;
 mod location;
+mod point;
+mod stamp;
 mod store;
 mod verify;
+mod write_check;
 mod writer;
 
 #[cfg(feature = "test-util")]
@@ -22,10 +25,12 @@ pub use backend::memory::{Faults, MemoryStore};
 pub use bucket::{Operation, StoreStats};
 pub use cache::{BlockCache, ObjectReader};
 pub use catalog::{Catalog, CatalogKey};
-pub use config::{CredentialSource, StoreConfig};
+pub use config::{Checksums, CredentialSource, StoreConfig};
 pub use error::StoreError;
 pub use format::{LedgerInfo, ObjectInfo, ObjectRef};
 pub use key::{Listed, ObjectKey};
 pub use location::Location;
+pub use point::PointKey;
+pub use stamp::Stamp;
 pub use store::{Guard, Source, Store};
 pub use writer::LedgerWriter;

@@ -27,6 +27,9 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
         );
     }
     // Brokers refuse all of the following, and would restart for ever.
+    if offload.kms_key.is_some() && offload.provider.unwrap_or_default() != OffloadProvider::S3 {
+        return Err("spec.offload.kmsKey: is only for the provider S3; elsewhere, set the key as the default of the bucket".to_owned());
+    }
     if !is_plain(&offload.bucket) {
         return Err(format!("spec.offload.bucket: {PLAIN}"));
     }

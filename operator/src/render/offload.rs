@@ -5,13 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use tidemill_crd::{
     ClusterSpec,
-    cluster::{Offload, OffloadCredentials, OffloadProvider},
+    cluster::{Offload, OffloadChecksums, OffloadCredentials, OffloadProvider},
 };
 
+use super::security::push;
 use crate::names::{LABEL_CLUSTER, Names};
 
 /// Where the Secret with a GCS key file is mounted.
 const KEY_FOLDER: &str = "/etc/tidemill/offload";
+/// Where the ConfigMap with the store's CA is mounted.
+const CA_FOLDER: &str = "/etc/tidemill/offload-ca";
+const CA_KEY: &str = "ca.crt";
+/// A policy sees the port of the DNS pods, which is 5353 on OpenShift.
+const DNS_PORTS: [i32; 2] = [53, 5_353];
 
 fn is_gcs(spec: &ClusterSpec) -> bool {
     spec.offload.as_ref().is_some_and(|offload| offload.provider == Some(OffloadProvider::Gcs))
@@ -31,11 +37,19 @@ pub(super) fn flags(spec: &ClusterSpec) -> Vec<(&'static str, String)> {
         Some(c) if c.instance_metadata => "instance",
         _ => "env",
     };
+    let checksums = offload.checksums.map(|checksums| match checksums {
+        OffloadChecksums::Auto => "auto",
+        OffloadChecksums::Always => "always",
+        OffloadChecksums::Never => "never",
+    });
     [
         ("offload", Some(offload.url())),
         ("offload-credentials", Some(source.to_owned())),
         ("offload-endpoint", offload.endpoint.clone()),
         ("offload-region", offload.region.clone()),
+        ("offload-ca-file", offload.ca.as_ref().map(|_| format!("{CA_FOLDER}/{CA_KEY}"))),
+        ("offload-kms-key", offload.kms_key.clone()),
+        ("offload-checksums", checksums.map(str::to_owned)),
         ("restore-from", spec.restore_from.clone()),
     ]
     .into_iter()
@@ -74,6 +88,15 @@ pub(super) fn add_credentials(spec: &ClusterSpec, pod: &mut Value) {
     }
 }
 
+/// Mounts the store's CA in a broker's pod.
+pub(super) fn add_ca(spec: &ClusterSpec, pod: &mut Value) {
+    let Some(ca) = spec.offload.as_ref().and_then(|offload| offload.ca.as_ref()) else { return };
+    let item = json!({"key": ca.key.as_deref().unwrap_or(CA_KEY), "path": CA_KEY});
+    push(&mut pod["volumes"], json!({"name": "offload-ca", "configMap": {"name": ca.name, "items": [item]}}));
+    let mount = json!({"name": "offload-ca", "mountPath": CA_FOLDER, "readOnly": true});
+    push(&mut pod["containers"][0]["volumeMounts"], mount);
+}
+
 /// Annotations of the brokers' ServiceAccount.
 pub(super) fn identity(spec: &ClusterSpec) -> Option<&BTreeMap<String, String>> {
     Some(&credentials(spec)?.workload_identity.as_ref()?.annotations)
@@ -88,16 +111,47 @@ pub(super) fn egress(spec: &ClusterSpec, names: &Names) -> Option<Value> {
     } else {
         egress.ports.iter().copied().collect()
     };
-    let ports: Vec<Value> = ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect();
-    let mut bucket = json!({"ports": ports});
+    let mut bucket = json!({"ports": tcp(ports)});
     if !egress.cidrs.is_empty() {
         bucket["to"] = egress.cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
     }
-    Some(json!([
-        {"to": [{"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}}]},
-        {"ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]},
+    let dns: Vec<Value> = DNS_PORTS
+        .into_iter()
+        .flat_map(|port| ["UDP", "TCP"].map(|protocol| json!({"port": port, "protocol": protocol})))
+        .collect();
+    let mut rules = vec![
+        json!({"to": [{"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}}]}),
+        json!({"ports": dns}),
         bucket,
-    ]))
+    ];
+    if let Some((cidrs, ports)) = credential_service(spec) {
+        let mut rule = json!({"ports": tcp(ports.iter().copied())});
+        // Some network plugins never match the node's own addresses with an ipBlock, so the default names none.
+        if !egress.cidrs.is_empty() || !egress.ports.is_empty() {
+            rule["to"] = cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
+        }
+        rules.push(rule);
+    }
+    Some(Value::Array(rules))
+}
+
+fn tcp(ports: impl IntoIterator<Item = i32>) -> Vec<Value> {
+    ports.into_iter().map(|port| json!({"port": port, "protocol": "TCP"})).collect()
+}
+
+/// The addresses and ports of the service on the node that gives out credentials, if the brokers may use one.
+fn credential_service(spec: &ClusterSpec) -> Option<(&'static [&'static str], &'static [i32])> {
+    const INSTANCE: &str = "169.254.169.254/32";
+    let (provider, source) = (spec.offload.as_ref()?.provider.unwrap_or_default(), credentials(spec)?);
+    match provider {
+        _ if source.secret_ref.is_some() => None,
+        // GKE redirects the requests to its own server, and which address a policy sees depends on the dataplane.
+        OffloadProvider::Gcs => Some((&[INSTANCE, "169.254.169.252/32"], &[80, 988, 8_080])),
+        _ if source.instance_metadata => Some((&[INSTANCE], &[80])),
+        // The agent of EKS Pod Identity.
+        OffloadProvider::S3 => Some((&["169.254.170.23/32", "fd00:ec2::23/128"], &[80])),
+        OffloadProvider::Azure => None,
+    }
 }
 
 fn endpoint_port(offload: &Offload) -> i32 {

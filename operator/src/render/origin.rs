@@ -40,6 +40,7 @@ fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -
         json!({
             "listeners": listeners::args(spec, names),
             "offload": offload::flags(spec),
+            "offloadCa": spec.offload.as_ref().map(|offload| &offload.ca),
             "credentials": spec.offload.as_ref().map(|offload| (&offload.credentials, &offload.storage_account)),
         })
     });

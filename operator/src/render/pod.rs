@@ -11,7 +11,7 @@ use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 30] = [
+const RESERVED: [&str; 34] = [
     "listen",
     "advertise",
     "name",
@@ -24,6 +24,9 @@ const RESERVED: [&str; 30] = [
     "offload-credentials",
     "offload-endpoint",
     "offload-region",
+    "offload-ca-file",
+    "offload-kms-key",
+    "offload-checksums",
     "restore-from",
     "sqs-listen",
     "kafka-listen",
@@ -92,6 +95,7 @@ pub(super) fn template(
     }
     if part.role == Role::Broker {
         offload::add_credentials(spec, &mut pod);
+        offload::add_ca(spec, &mut pod);
     }
     let mut annotations = more.annotations.clone();
     if let Some(identity) = offload::identity(spec).filter(|_| part.role == Role::Broker) {

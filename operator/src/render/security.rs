@@ -119,7 +119,7 @@ impl Additions {
     }
 }
 
-fn push(list: &mut Value, item: Value) {
+pub(super) fn push(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(list) => list.push(item),
         None => *list = Value::Array(vec![item]),

@@ -37,6 +37,9 @@ impl BrokerConfig {
             endpoint: self.offload_endpoint.clone().filter(|text| !text.is_empty()),
             region: self.offload_region.clone().filter(|text| !text.is_empty()),
             credentials: self.offload_credentials,
+            ca_file: self.offload_ca_file.as_ref().filter(|text| !text.is_empty()).map(Into::into),
+            kms_key: self.offload_kms_key.clone().filter(|text| !text.is_empty()),
+            checksums: self.offload_checksums,
             env: StoreConfig::process_env(),
             upload_bytes_per_second: self.offload_bytes_per_second,
         }
@@ -57,6 +60,9 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {
     }
     if let Some(Err(e)) = config.store_config().endpoint.as_deref().map(StoreConfig::check_endpoint) {
         return refuse("offload-endpoint", e.to_string());
+    }
+    if let Some(Err(e)) = config.store_config().kms_key.as_deref().map(StoreConfig::check_kms_key) {
+        return refuse("offload-kms-key", e.to_string());
     }
     if !(100..=limits::MAX_MS).contains(&config.offload_catalog_ms) {
         return refuse("offload-catalog-ms", format!("expected 100 to {}", limits::MAX_MS));

@@ -126,6 +126,12 @@ pub struct BrokerConfig {
     pub offload_region: Option<String>,
     /// Where the bucket's credentials come from.
     pub offload_credentials: tidemill_offload::CredentialSource,
+    /// A file with the store's CA certificates, which are trusted besides those of the system.
+    pub offload_ca_file: Option<String>,
+    /// The KMS key with which S3 encrypts new objects.
+    pub offload_kms_key: Option<String>,
+    /// Whether uploads to S3 carry a checksum.
+    pub offload_checksums: tidemill_offload::Checksums,
     /// Limit on this broker's uploads, in bytes per second. 0 means no limit.
     pub offload_bytes_per_second: u64,
     /// Memory for blocks that are read from the bucket, in bytes. 0 takes half of the tail cache's share.
@@ -202,6 +208,9 @@ impl Default for BrokerConfig {
             offload_endpoint: None,
             offload_region: None,
             offload_credentials: tidemill_offload::CredentialSource::Env,
+            offload_ca_file: None,
+            offload_kms_key: None,
+            offload_checksums: tidemill_offload::Checksums::Auto,
             // About a gigabit, which leaves a node's network to producers and consumers while a backlog is uploaded.
             offload_bytes_per_second: 128 << 20,
             offload_cache_bytes: 0,

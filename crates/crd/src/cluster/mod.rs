@@ -14,7 +14,9 @@ mod updates;
 
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, Listener, ListenerTls, Protocol};
-pub use offload::{Offload, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity};
+pub use offload::{
+    Offload, OffloadChecksums, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity,
+};
 pub use security::{CaRef, Delegation, Oidc, OidcAudience, Security, UserQuotas};
 pub use spec::{Access, BookiePool, Brokers, Cluster, ClusterSpec, Meta, Placement, TopicDefaults};
 pub use status::{ClusterStatus, Endpoint, MemberStatus, PlanStatus, PlanStep, PoolStatus};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::CaRef;
 use crate::LocalRef;
 
 /// A bucket for closed ledgers.
@@ -35,11 +36,21 @@ pub struct Offload {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^https?://"), length(max = 512)))]
     pub endpoint: Option<String>,
+    /// CA certificates of a store with a private CA, which are trusted besides the public ones. Brokers read them when they start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<CaRef>,
+    /// ID, ARN or alias of the KMS key with which new objects are encrypted. Only for S3. Defaults to the bucket's own setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "kube", schemars(regex(pattern = "^[!-~]+$"), length(min = 1, max = 2_048)))]
+    pub kms_key: Option<String>,
+    /// Whether uploads to S3 have a checksum. Defaults to Auto, which adds one if the bucket requires it, as with Object Lock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksums: Option<OffloadChecksums>,
     /// Where the brokers get their credentials. There is no default: set exactly one source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<OffloadCredentials>,
     /// Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
-    /// Cluster, DNS and what is listed here.
+    /// Cluster, DNS, the node's service for their credentials and what is listed here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<OffloadEgress>,
 }
@@ -74,6 +85,18 @@ pub enum OffloadProvider {
     Gcs,
     /// Azure Blob Storage.
     Azure,
+}
+
+/// Whether uploads have a checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "kube", derive(schemars::JsonSchema))]
+pub enum OffloadChecksums {
+    /// If the bucket requires one.
+    Auto,
+    /// On every upload.
+    Always,
+    /// Even if the bucket requires one.
+    Never,
 }
 
 /// The source of credentials for the bucket.

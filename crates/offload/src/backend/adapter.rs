@@ -6,12 +6,13 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream::BoxStream};
 use object_store::{
     Error, GetOptions, GetRange, GetResultPayload, MultipartUpload, ObjectStore, ObjectStoreExt, PutMode,
-    path::Path,
+    PutPayload, path::Path,
 };
 
 use super::{
     Backend, Chunks, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload,
     failure::{convert, is_not_implemented},
+    fallbacks::Fallbacks,
 };
 use crate::StoreError;
 
@@ -20,33 +21,83 @@ const FILE_CHUNK_BYTES: u64 = 4 << 20;
 
 pub(super) struct Adapter {
     store: Arc<dyn ObjectStore>,
+    /// Only for S3.
+    fallbacks: Option<Arc<Fallbacks>>,
     /// Empty, or ends with a slash.
     prefix: String,
 }
 
 impl Adapter {
-    pub(super) fn new(store: Arc<dyn ObjectStore>, prefix: &str) -> Self {
-        Self { store, prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") } }
+    pub(super) fn new(store: Arc<dyn ObjectStore>, fallbacks: Option<Fallbacks>, prefix: &str) -> Self {
+        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        Self { store, fallbacks: fallbacks.map(Arc::new), prefix }
     }
 
     fn path(&self, key: &str) -> Path {
         Path::from(format!("{}{key}", self.prefix))
+    }
+
+    fn uploader(&self) -> &Arc<dyn ObjectStore> {
+        self.fallbacks.as_deref().and_then(Fallbacks::uploader).unwrap_or(&self.store)
+    }
+
+    async fn write(&self, key: &str, payload: PutPayload, mode: PutMode) -> Result<(), Error> {
+        let path = self.path(key);
+        let Err(error) = self.uploader().put_opts(&path, payload.clone(), mode.clone().into()).await else {
+            return Ok(());
+        };
+        let Some(client) = self.fallbacks.as_deref().and_then(|f| f.uploader_after(&error)) else {
+            return Err(error);
+        };
+        client.put_opts(&path, payload, mode.into()).await.map(drop)
+    }
+
+    /// Stops at the first error. A response with status 404 is one only if `is_bulk`, because then it is not about an object.
+    async fn delete_with(
+        &self,
+        client: &Arc<dyn ObjectStore>,
+        keys: &[String],
+        is_bulk: bool,
+    ) -> Result<(), Error> {
+        let paths: Vec<_> = keys.iter().map(|key| Ok(self.path(key))).collect();
+        let mut results = client.delete_stream(futures::stream::iter(paths).boxed());
+        while let Some(result) = results.next().await {
+            if let Err(error) = result
+                && (is_bulk || !matches!(convert(&error), StoreError::NotFound(_)))
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete_all(&self, keys: &[String]) -> Result<(), Error> {
+        let Some(fallbacks) = &self.fallbacks else {
+            return self.delete_with(&self.store, keys, false).await;
+        };
+        if let Some(client) = fallbacks.deleter() {
+            return self.delete_with(client, keys, false).await;
+        }
+        let Err(error) = self.delete_with(&self.store, keys, true).await else { return Ok(()) };
+        let Some(client) = fallbacks.deleter_after(&error) else { return Err(error) };
+        self.delete_with(client, keys, false).await?;
+        fallbacks.avoid_bulk_delete();
+        Ok(())
     }
 }
 
 impl Backend for Adapter {
     fn put<'a>(&'a self, key: &'a str, parts: Vec<Bytes>) -> Response<'a, ()> {
         async move {
-            let written = self.store.put(&self.path(key), parts.into_iter().collect()).await;
-            written.map(drop).map_err(|e| convert(&e))
+            self.write(key, parts.into_iter().collect(), PutMode::Overwrite).await.map_err(|e| convert(&e))
         }
         .boxed()
     }
 
     fn create<'a>(&'a self, key: &'a str, bytes: Bytes) -> Response<'a, ()> {
         async move {
-            match self.store.put_opts(&self.path(key), bytes.clone().into(), PutMode::Create.into()).await {
-                Ok(_) | Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(()),
+            match self.write(key, bytes.clone().into(), PutMode::Create).await {
+                Ok(()) | Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(()),
                 // Some compatible stores refuse a conditional request.
                 Err(e) if is_not_implemented(&e) => self.put(key, vec![bytes]).await,
                 Err(e) => Err(convert(&e)),
@@ -57,8 +108,8 @@ impl Backend for Adapter {
 
     fn start_upload<'a>(&'a self, key: &'a str) -> Response<'a, Box<dyn Upload>> {
         async move {
-            let upload = self.store.put_multipart(&self.path(key)).await.map_err(|e| convert(&e))?;
-            Ok(Box::new(Multipart(upload)) as Box<dyn Upload>)
+            let upload = self.uploader().put_multipart(&self.path(key)).await.map_err(|e| convert(&e))?;
+            Ok(Box::new(Multipart { upload, fallbacks: self.fallbacks.clone() }) as Box<dyn Upload>)
         }
         .boxed()
     }
@@ -103,33 +154,35 @@ impl Backend for Adapter {
     }
 
     fn delete(&self, keys: Vec<String>) -> Response<'_, ()> {
-        let paths: Vec<_> = keys.iter().map(|key| Ok(self.path(key))).collect();
-        let mut results = self.store.delete_stream(futures::stream::iter(paths).boxed());
-        async move {
-            while let Some(result) = results.next().await {
-                match result.map_err(|e| convert(&e)) {
-                    Ok(_) | Err(StoreError::NotFound(_)) => {}
-                    Err(e) => return Err(e),
-                }
-            }
-            Ok(())
-        }
-        .boxed()
+        async move { self.delete_all(&keys).await.map_err(|e| convert(&e)) }.boxed()
     }
 }
 
-struct Multipart(Box<dyn MultipartUpload>);
+struct Multipart {
+    upload: Box<dyn MultipartUpload>,
+    fallbacks: Option<Arc<Fallbacks>>,
+}
 
 impl Upload for Multipart {
     fn put_part(&mut self, parts: Vec<Bytes>) -> Response<'static, ()> {
-        self.0.put_part(parts.into_iter().collect()).map(|r| r.map_err(|e| convert(&e))).boxed()
+        let (sending, fallbacks) =
+            (self.upload.put_part(parts.into_iter().collect()), self.fallbacks.clone());
+        async move {
+            let Err(error) = sending.await else { return Ok(()) };
+            // Checksums are chosen when an upload starts, so only the caller's next attempt has them.
+            if let Some(fallbacks) = fallbacks {
+                fallbacks.uploader_after(&error);
+            }
+            Err(convert(&error))
+        }
+        .boxed()
     }
 
     fn complete(&mut self) -> Response<'_, ()> {
-        self.0.complete().map(|r| r.map(drop).map_err(|e| convert(&e))).boxed()
+        self.upload.complete().map(|r| r.map(drop).map_err(|e| convert(&e))).boxed()
     }
 
     fn abort(&mut self) -> Response<'_, ()> {
-        self.0.abort().map(|r| r.map_err(|e| convert(&e))).boxed()
+        self.upload.abort().map(|r| r.map_err(|e| convert(&e))).boxed()
     }
 }

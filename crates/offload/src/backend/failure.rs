@@ -18,9 +18,47 @@ pub(super) fn is_not_implemented(error: &Error) -> bool {
     error.to_string().contains("501 Not Implemented")
 }
 
+/// Whether the store has understood a request and will not serve it, as opposed to a failure that passes.
+pub(super) fn is_refusal(error: &Error) -> bool {
+    let text = error.to_string();
+    is_not_implemented(error)
+        || text.contains("invalid DeleteObjects response")
+        || (text.contains("status code: 4")
+            && !text.contains("status code: 408")
+            && !text.contains("status code: 429"))
+}
+
+/// Whether the store has refused an upload because it has no checksum.
+pub(super) fn needs_checksum(error: &Error) -> bool {
+    let text = error.to_string().to_ascii_lowercase();
+    text.contains("400 bad request") && (text.contains("content-md5") || text.contains("x-amz-checksum-"))
+}
+
+/// The setting that cures an error, if there is one.
+fn remedy(error: &Error, message: &str) -> Option<&'static str> {
+    if message.contains("invalid peer certificate") {
+        Some(
+            "if a private CA signed the store's certificate, set offload-ca-file, or spec.offload.ca in a Cluster",
+        )
+    } else if needs_checksum(error) {
+        Some(
+            "a bucket with Object Lock needs SHA-256 checksums: offload-checksums must not be never, and the store must accept them",
+        )
+    } else if message.contains("kms:") || message.contains("KMS") {
+        Some(
+            "check offload-kms-key, and that the brokers have kms:GenerateDataKey and kms:Decrypt on the key",
+        )
+    } else {
+        None
+    }
+}
+
 pub(super) fn convert(error: &Error) -> StoreError {
     let text = error.to_string();
-    let message = message(error, &text);
+    let mut message = message(error, &text);
+    if let Some(remedy) = remedy(error, &message) {
+        message = format!("{message}; {remedy}");
+    }
     let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
     match error {
         _ if has(&["NoSuchBucket", "ContainerNotFound"]) => StoreError::NoBucket(message),
@@ -102,6 +140,13 @@ mod tests {
             let error = backend.list("folder").next().await.unwrap().err().unwrap();
             assert_eq!(matches!(error, StoreError::Denied(_)), is_denied, "{error}");
         }
+    }
+
+    #[test]
+    fn an_unknown_certificate_names_the_setting_for_its_ca() {
+        let source = "invalid peer certificate: UnknownIssuer".into();
+        let error = super::convert(&object_store::Error::Generic { store: "S3", source }).to_string();
+        assert!(error.contains("UnknownIssuer") && error.contains("offload-ca-file"), "{error}");
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 mod adapter;
 mod connect;
 mod failure;
+mod fallbacks;
 #[cfg(feature = "test-util")]
 pub(crate) mod memory;
 

@@ -5,4 +5,5 @@ mod credentials;
 mod objects;
 mod prefixes;
 mod reads;
+mod stores;
 mod support;

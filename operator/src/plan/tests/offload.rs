@@ -138,3 +138,52 @@ fn gcs_gets_a_key_file_and_azure_its_account() {
         json!({"name": "AZURE_STORAGE_ACCOUNT_NAME", "value": "acme"})
     );
 }
+
+#[test]
+fn egress_reaches_dns_on_openshift_and_the_service_that_has_the_credentials() {
+    let rules = |provider: &str, credentials: Value, egress: Value| {
+        let mut w = World::settled(1, 3, 1);
+        w.change(&json!({"offload": {
+            "provider": provider, "bucket": "logs", "credentials": credentials, "egress": egress,
+        }}));
+        w.child("NetworkPolicy", "c-broker")["spec"]["egress"].clone()
+    };
+    let tcp = |port: i32| json!({"port": port, "protocol": "TCP"});
+    let secret = rules("S3", json!({"secretRef": {"name": "keys"}}), json!({}));
+    assert_eq!(secret[1]["ports"][2], json!({"port": 5353, "protocol": "UDP"}));
+    assert!(secret[3].is_null());
+    let identity = || json!({"workloadIdentity": {}});
+    assert_eq!(rules("S3", identity(), json!({}))[3], json!({"ports": [tcp(80)]}));
+    assert_eq!(rules("GCS", identity(), json!({}))[3], json!({"ports": [tcp(80), tcp(988), tcp(8080)]}));
+    assert_eq!(
+        rules("S3", json!({"instanceMetadata": true}), json!({"cidrs": ["10.0.0.0/8"]}))[3],
+        json!({"to": [{"ipBlock": {"cidr": "169.254.169.254/32"}}], "ports": [tcp(80)]})
+    );
+}
+
+#[test]
+fn brokers_get_the_stores_ca_and_its_kms_key() {
+    let cluster = |provider: &str, ca: &str| {
+        let mut w = World::settled(1, 3, 1);
+        w.change(&json!({"offload": {
+            "provider": provider, "bucket": "logs", "credentials": {"secretRef": {"name": "keys"}},
+            "ca": {"name": ca, "key": "root.pem"}, "kmsKey": "alias/logs", "checksums": "Never",
+        }}));
+        w
+    };
+    let w = cluster("S3", "store");
+    assert_eq!(w.broker_flags("--offload-ca"), ["--offload-ca-file=/etc/tidemill/offload-ca/ca.crt"]);
+    assert_eq!(w.broker_flags("--offload-kms"), ["--offload-kms-key=alias/logs"]);
+    assert_eq!(w.broker_flags("--offload-check"), ["--offload-checksums=never"]);
+    assert_eq!(w.broker_container()["volumeMounts"][0]["mountPath"], "/etc/tidemill/offload-ca");
+    let set = w.child("StatefulSet", "c-broker");
+    assert_eq!(
+        set["spec"]["template"]["spec"]["volumes"][0]["configMap"],
+        json!({"name": "store", "items": [{"key": "root.pem", "path": "ca.crt"}]})
+    );
+    let inputs = |w: &World| {
+        w.child("StatefulSet", "c-broker")["metadata"]["annotations"]["tidemill.dev/template-inputs"].clone()
+    };
+    assert_ne!(inputs(&w), inputs(&cluster("S3", "other")));
+    assert!(cluster("GCS", "store").stalled().1.starts_with("spec.offload.kmsKey"));
+}
