@@ -54,6 +54,23 @@ fn creations_that_are_refused() {
 }
 
 #[test]
+fn from_level_12_a_writer_may_name_a_read_only_bookie() {
+    let (mut c, l) = Cluster::with_open_ledger();
+    let (s, epoch) = c.owner(0);
+    c.set_state(4, BookieState::Ro).unwrap();
+    let commands = || [create(p(0), epoch, &[1, 2, 4]), change(l, Version(1), 0, &[4, 2, 3], &[(0, 1)])];
+    c.control(ControlAction::RaiseFeatureLevel { level: 11 });
+    for command in commands() {
+        assert_not_eligible(&c.no(s, command), 4);
+    }
+    c.control(ControlAction::RaiseFeatureLevel { level: 12 });
+    let ensembles = commands().map(|command| c.ledger_of(s, command).fragments[0].ensemble.clone());
+    assert_eq!(ensembles, [ids(&[1, 2, 4]), ids(&[4, 2, 3])]);
+    c.set_state(4, BookieState::Draining).unwrap();
+    assert_not_eligible(&c.no(s, create(p(0), epoch, &[1, 2, 4])), 4);
+}
+
+#[test]
 fn ensemble_change_appends_or_replaces_in_place() {
     let (mut c, l) = Cluster::with_open_ledger();
     let (s, _) = c.owner(0);

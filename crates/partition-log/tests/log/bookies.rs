@@ -15,7 +15,7 @@ use futures::{FutureExt, future::BoxFuture};
 use parking_lot::Mutex;
 use tidemill_ledger::{
     core::{AddAnswer, FenceAnswer, Negative, ReadAnswer, Unknown, ranges::Ranges, repair::Held},
-    transport::{AddStream, NoStream, ReadItem, ReadSpec, Target, Transport, WireAck, WireAdd},
+    transport::{AddStream, DiskSpace, NoStream, ReadItem, ReadSpec, Target, Transport, WireAck, WireAdd},
 };
 use tidemill_types::{BookieId, Entry, EntryId, LedgerId};
 use tokio::sync::{mpsc, watch};
@@ -42,6 +42,9 @@ pub(crate) struct Bookie {
     held: watch::Sender<bool>,
     /// It answers nobody any more.
     gone: AtomicBool,
+    /// It refuses plain adds, and essential ones too unless it has headroom.
+    pub(crate) is_full: AtomicBool,
+    pub(crate) has_headroom: AtomicBool,
     /// Bytes of entries that readers were sent.
     sent: AtomicUsize,
     /// Calls of readers.
@@ -55,6 +58,8 @@ impl Bookie {
             ledgers: Mutex::default(),
             held: watch::Sender::new(false),
             gone: AtomicBool::new(false),
+            is_full: AtomicBool::new(false),
+            has_headroom: AtomicBool::new(true),
             sent: AtomicUsize::new(0),
             reads: AtomicUsize::new(0),
         })
@@ -89,6 +94,9 @@ impl Bookie {
     }
 
     fn add(&self, a: WireAdd) -> WireAck {
+        if self.is_full.load(Ordering::SeqCst) && !(a.essential && self.has_headroom.load(Ordering::SeqCst)) {
+            return WireAck { request_id: a.request_id, answer: AddAnswer::Unknown(Unknown::ReadOnly) };
+        }
         let e = Entry::decode(a.entry).unwrap();
         let mut ledgers = self.ledgers.lock();
         let l = ledgers.entry(e.header().ledger).or_default();
@@ -243,6 +251,11 @@ impl Transport for Network {
             true
         }
         .boxed()
+    }
+
+    fn disk_space(&self, target: Target) -> BoxFuture<'static, Option<DiskSpace>> {
+        let has_headroom = self.bookie(&target).has_headroom.load(Ordering::SeqCst);
+        async move { Some(DiskSpace { total_bytes: 1 << 30, free_bytes: 0, has_headroom }) }.boxed()
     }
 
     fn ranges(

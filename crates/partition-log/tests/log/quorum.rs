@@ -158,6 +158,10 @@ impl LedgerMeta for Client {
         self.quorum.table.subscribe()
     }
 
+    fn allows_read_only_bookies(&self) -> bool {
+        self.quorum.state.lock().feature_level() >= tidemill_types::HEADROOM_LEVEL
+    }
+
     fn ledger(&self, ledger: LedgerId) -> BoxFuture<'_, Result<Option<LedgerRecord>, MetaError>> {
         async move {
             match self.unavailable() {

@@ -9,6 +9,7 @@ mod crash_matrix;
 mod disk_faults;
 mod engine;
 mod full_disk;
+mod headroom;
 mod holes;
 mod read_ahead;
 mod real_disk;

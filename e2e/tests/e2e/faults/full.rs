@@ -88,7 +88,7 @@ async fn fill_and_empty(disks: [(&'static str, u64); 3], free: Free) -> Result<(
     let cluster = tokio::task::spawn_blocking(move || Cluster::with_disks(options, &disks)).await??;
     let client = client(&cluster.server()).await?;
     for topic in [KEEP, BULK, PUBLISHED] {
-        // Full disks keep a partition's last ledger, so truncation needs several.
+        // Truncation has to free several ledgers.
         let config = (free == Free::Truncate).then(|| ("roll.bytes".to_owned(), (8 << 20).to_string()));
         client.admin().create_topic(topic, 1, config, false).await?;
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use tidemill_client::v1;
-use tidemill_e2e::{Cluster, Options};
+use tidemill_e2e::{Cluster, Options, tidemill};
 use tonic::transport::Endpoint;
 
 use super::{LIMIT, json, queue, stdout};
@@ -18,8 +18,12 @@ const SET: [&str; 5] = [
     "bookie.gc-pass-ms=500",
 ];
 const DISK_MIB: u64 = 128;
-/// One segment takes a disk above these marks.
-const FULL: [&str; 2] = ["bookie.disk-read-only-percent=2", "bookie.disk-read-write-percent=1"];
+/// One segment takes a disk above these marks. Above the last one it has no headroom either.
+const FULL: [&str; 3] = [
+    "bookie.disk-read-only-percent=2",
+    "bookie.disk-read-write-percent=1",
+    "bookie.disk-recovery-stop-percent=3",
+];
 const BOOKIES: [&str; 3] = ["bookie-0", "bookie-1", "bookie-2"];
 const SENDS: usize = 6;
 /// Messages of 1 kB in one send.
@@ -49,8 +53,9 @@ fn restart(cluster: &mut Cluster, full: bool) -> Result<()> {
     })
 }
 
-fn ledgers(cluster: &Cluster) -> Result<f64> {
-    BOOKIES.iter().map(|bookie| cluster.figure(bookie, "ledgers")).sum()
+/// The sum of a metric over the bookies.
+fn total(cluster: &Cluster, metric: &str) -> Result<f64> {
+    BOOKIES.iter().map(|bookie| cluster.figure(bookie, metric)).sum()
 }
 
 fn depth(cluster: &Cluster, name: &str) -> Result<u64> {
@@ -81,7 +86,7 @@ async fn writes_are_refused(server: String) -> Result<()> {
 }
 
 #[test]
-fn a_purge_frees_full_disks_unless_others_need_the_records() -> Result<()> {
+fn without_headroom_a_purge_frees_full_disks_unless_others_need_the_records() -> Result<()> {
     let options = Options { set: SET.map(str::to_owned).into(), ..Options::default() };
     let mut cluster = Cluster::with_disks(options, &BOOKIES.map(|bookie| (bookie, DISK_MIB)))?;
     for line in [
@@ -110,11 +115,11 @@ fn a_purge_frees_full_disks_unless_others_need_the_records() -> Result<()> {
     // A coordinator that is still loading gives another error first.
     let runtime = tokio::runtime::Runtime::new()?;
     until("writes are refused", || runtime.block_on(writes_are_refused(cluster.server())).map(|()| true))?;
-    let before = ledgers(&cluster)?;
+    let before = total(&cluster, "ledgers")?;
     assert_eq!(stdout(&cluster, "purge jobs")?, format!("queue jobs: {waiting} messages purged\n"));
     assert_eq!(depth(&cluster, "jobs")?, 0);
     assert_eq!(stdout(&cluster, "receive jobs -o value")?, "");
-    until("the bookies have deleted ledgers", || Ok(ledgers(&cluster)? < before))?;
+    until("the bookies have deleted ledgers", || Ok(total(&cluster, "ledgers")? < before))?;
 
     // The stored state of the queue still lists the messages.
     restart(&mut cluster, false)?;
@@ -123,4 +128,68 @@ fn a_purge_frees_full_disks_unless_others_need_the_records() -> Result<()> {
     assert_eq!(stdout(&cluster, "receive jobs --max 10 --wait 60s -o value")?, "new\n");
     assert_eq!(others(&cluster), [Some(2); 3]);
     cluster.stop()
+}
+
+/// Runs a command whose arguments contain no spaces, and returns its output.
+fn cli(cluster: &Cluster, line: &str, input: &[u8]) -> Result<String> {
+    let line = format!("--server={} {line}", cluster.server());
+    Ok(tidemill(&line.split(' ').collect::<Vec<_>>(), input, LIMIT)?.ok()?.stdout)
+}
+
+/// Sends messages until they are refused, and returns how many were acknowledged.
+fn fill_disks(cluster: &Cluster) -> Result<usize> {
+    const PER_SEND: usize = 5;
+    let input = format!("{}\n", "x".repeat(100_000)).repeat(PER_SEND);
+    let mut acknowledged = 0;
+    until("the disks are full", || {
+        let sent = queue(cluster, "send jobs --timeout 10s", &[], input.as_bytes())?;
+        if sent.code == Some(0) {
+            acknowledged += PER_SEND;
+        }
+        Ok(sent.stderr.contains("DISK_FULL"))
+    })?;
+    Ok(acknowledged)
+}
+
+/// The whole backlog is in one ledger. `stuck` messages at its start stay leased.
+fn drain_full_disks(stuck: u64) -> Result<()> {
+    let options = Options { set: SET.map(str::to_owned).into(), ..Options::default() };
+    let mut cluster = Cluster::with_disks(options, &BOOKIES.map(|bookie| (bookie, 64)))?;
+    cli(&cluster, "topic create events", b"")?;
+    cli(&cluster, "produce events", b"event\n")?;
+    stdout(&cluster, "create jobs")?;
+    for _ in 0..stuck {
+        stdout(&cluster, "send jobs stuck")?;
+        assert_eq!(stdout(&cluster, "receive jobs --wait 60s --lease 1h -o value")?, "stuck\n");
+    }
+    let sent = fill_disks(&cluster)?;
+    ensure!(sent >= 300, "only {sent} messages fit");
+
+    // The first group of the cluster joins and commits.
+    let consume = "consume events --group readers --from earliest --until-end";
+    assert_eq!(cli(&cluster, consume, b"")?, "event\n");
+    assert_eq!(cli(&cluster, consume, b"")?, "");
+    ensure!(total(&cluster, "read_only")? >= 2.0, "the disks are no longer full");
+
+    let mut received = 0;
+    while received < sent || depth(&cluster, "jobs")? > stuck {
+        let count = stdout(&cluster, "receive jobs --max 10 --wait 60s --ack -o value")?.lines().count();
+        ensure!(count > 0, "only {received} of {sent} messages arrived");
+        received += count;
+    }
+    until("the space is back", || {
+        Ok(total(&cluster, "read_only")? == 0.0 && total(&cluster, "live_bytes")? < 20e6)
+    })?;
+    until("producers resume", || Ok(queue(&cluster, "send jobs new", &[], b"")?.code == Some(0)))?;
+    cluster.stop()
+}
+
+#[test]
+fn workers_drain_full_disks_and_producers_resume() -> Result<()> {
+    drain_full_disks(0)
+}
+
+#[test]
+fn a_stuck_message_does_not_keep_the_disks_full() -> Result<()> {
+    drain_full_disks(1)
 }
