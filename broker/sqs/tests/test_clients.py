@@ -50,7 +50,9 @@ def test_kombu_needs_the_workaround_of_the_guide():
     poll = "from kombu.transport.SQS import Channel; assert Channel._on_messages_ready(None, 'url', 'celery', []) == 0"
     for prefix, fails in [("", True), ("import kombu_workaround; ", False)]:
         command = [sys.executable, "-c", prefix + poll]
-        result = subprocess.run(command, cwd=HERE, capture_output=True, text=True, timeout=WAIT_LIMIT_SECONDS)
+        result = subprocess.run(
+            command, cwd=HERE, capture_output=True, text=True, timeout=WAIT_LIMIT_SECONDS, check=False
+        )
         assert (result.returncode != 0, "'list' object has no attribute 'get'" in result.stderr) == (fails, fails)
 
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use tidemill_cli_common::{
-    connect::failed,
+    connect::{failed, lookup_failed},
     error::CliError,
     output,
     partitions::{offsets, partitions},
@@ -271,7 +271,12 @@ impl Member<'_> {
         if open.is_empty() {
             return Ok(true);
         }
-        let found = self.client.groups().committed(self.group, &open).await.map_err(|e| failed(&e))?;
+        let found = self
+            .client
+            .groups()
+            .committed(self.group, &open)
+            .await
+            .map_err(|e| lookup_failed(&e, "read:group"))?;
         Ok(found.iter().all(|c| c.offset >= self.all_ends.get(&c.source).copied()))
     }
 }

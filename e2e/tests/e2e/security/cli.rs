@@ -52,7 +52,7 @@ fn a_user_is_created_used_changed_and_deleted() -> Result<()> {
         ("queue purge jobs --yes", "manage:queue:jobs"),
         ("queue redrive jobs", "manage:queue:jobs"),
         ("consume orders --group billing --until-end", "read:group:billing"),
-        ("group delete billing --yes", "manage:group:billing"),
+        ("group delete billing", "manage:group:billing"),
         ("user rotate app", "manage:cluster"),
     ] {
         assert_refused(&cli(token, line)?, &[&format!("lacks the grant {grant}")]);

@@ -59,7 +59,8 @@ async fn clients_need_tls_and_credentials() -> Result<()> {
         assert!(status.code() == Code::Unauthenticated && status.message().contains(why), "{status}");
     }
     assert_eq!(https_get(secure.cluster.http(), &secure.ca_file(), "/readyz")?.0, 200);
-    assert!(tidemill_e2e::get(secure.cluster.http(), "/readyz").is_err());
+    let (status, page) = tidemill_e2e::get(secure.cluster.http(), "/readyz")?;
+    assert!(status == 400 && page.contains("Use https://"), "{status}: {page}");
 
     let identities = vec![v1::UserIdentity { kind: Some(Kind::Certificate("alice".to_owned())) }];
     secure.apply_user(v1::User { name: "app".to_owned(), identities, ..Default::default() }).await?;
