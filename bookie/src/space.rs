@@ -30,7 +30,8 @@ pub(crate) fn total_bytes(info: &EngineInfo) -> u64 {
     info.lanes.iter().map(|l| l.total_bytes).sum()
 }
 
-/// Less than a quarter is free, or less than a fifth can be written. Brokers then drop offloaded ledgers, whose space should return before writes are refused.
+/// Less than a quarter is free, or less than a fifth can be written. Brokers then drop offloaded ledgers, whose space should return
+/// before writes are refused.
 pub(crate) fn is_short_of_space(info: &EngineInfo) -> bool {
     is_read_only(info)
         || free_bytes(info) < total_bytes(info) / 4

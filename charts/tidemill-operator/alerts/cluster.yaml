@@ -68,6 +68,17 @@ groups:
         annotations:
           summary: "The disks of {{ $labels.member }} are more than 85 % full."
           runbook_url: docs/ops/alerts.md#tidemilldiskfilling
+      - alert: TidemillDiskFullSoon
+        # The value is the number of seconds that are left at the rate of the last half hour.
+        expr: >-
+          (tidemill_bookie_writable_bytes > 0) / (-deriv(tidemill_bookie_writable_bytes[30m]) > 0) < 4 * 3600
+          and tidemill_bookie_writable_bytes < tidemill_bookie_total_bytes / 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The disks of {{ $labels.member }} will be full in about {{ $value | humanizeDuration }}."
+          runbook_url: docs/ops/alerts.md#tidemilldiskfullsoon
       - alert: TidemillDiskFull
         expr: >-
           tidemill_bookie_read_only == 1
@@ -77,6 +88,15 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is read-only, usually because a disk is full."
           runbook_url: docs/ops/alerts.md#tidemilldiskfull
+      - alert: TidemillDiskHasNoHeadroom
+        expr: >-
+          tidemill_bookie_has_headroom == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.member }} refuses even commits and acknowledgements."
+          runbook_url: docs/ops/alerts.md#tidemilldiskhasnoheadroom
       - alert: TidemillDataDamaged
         expr: >-
           tidemill_bookie_damaged_entries > 0

@@ -178,9 +178,9 @@ pub fn failed(e: &ClientError) -> CliError {
     // A timeout ends with the error that was retried.
     if code == ErrorCode::DeadlineExceeded && code_at_end(why) == Some(ErrorCode::DiskFull) {
         return error.help(
-            "free space on the bookies' disks or add bookies; until then, `consume` without --group, \
-             `topic truncate`, `topic delete`, `queue delete` and `queue purge` of a queue with its own topic \
-             still work",
+            "let the consumers catch up, delete data or add bookies; even if commits are refused too, \
+             `consume` without --group, `topic truncate`, `topic delete`, `queue delete` and `queue purge` \
+             of a queue with its own topic still work",
         );
     }
     let retried = code_at_end(why).filter(|last| *last == ErrorCode::QuotaExceeded);
