@@ -1,6 +1,8 @@
 //! Creates, changes, lists and deletes users. A change reads the record, computes the new one, and stores it if the version is
 //! still the same.
 
+mod edit;
+
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -9,7 +11,10 @@ use tidemill_runtime::net::tls::Peer;
 use tidemill_types::{
     ErrorCode,
     meta::{ControlAction, ControlAnswer, ControlCommand, ControlQuery, Rejection},
-    user::{Grant, InvalidUser, Secret, UserName, UserRecord},
+    user::{
+        InvalidUser, PASSWORDS_LEVEL, ScramHash, Secret, USERS_LEVEL, UserCredentials, UserName, UserPage,
+        UserRecord,
+    },
 };
 
 use crate::{
@@ -77,7 +82,13 @@ impl Users {
             self.admit_user_change(ctx, &spec.name)?;
             let token =
                 (action == CredentialAction::Generate).then(credential::generate_token).transpose()?;
-            let generated = token.as_ref().map(|token| credential::derive(&token.0)).transpose()?;
+            let generated = match &token {
+                None => UserCredentials::None,
+                Some(token) if self.metadata.feature_level(ctx).await? >= PASSWORDS_LEVEL => {
+                    credential::derive_with_passwords(&token.0)?
+                }
+                Some(token) => UserCredentials::Token(credential::derive(&token.0)?),
+            };
             let new_key = Secret(credential::random()?);
             let change = |current: Option<&UserRecord>| {
                 match (current, precondition) {
@@ -97,16 +108,14 @@ impl Users {
                     (Some(user), _) => check_owner(user, spec.claim.as_ref().map(|c| c.owner.as_str()))?,
                     (None, _) => {}
                 }
-                let kept = current
-                    .and_then(|user| user.credential.clone())
-                    .filter(|_| action == CredentialAction::Keep);
+                let kept = current.filter(|_| action == CredentialAction::Keep);
                 Ok(UserRecord {
                     name: spec.name.clone(),
                     version: current.map_or(0, |user| user.version),
                     identities: sorted(spec.identities.clone()),
                     grants: sorted(spec.grants.clone()),
                     quotas: spec.quotas,
-                    credential: generated.clone().or(kept),
+                    credential: kept.map_or(&generated, |user| &user.credential).clone(),
                     signing_key: current.map_or(&new_key, |user| &user.signing_key).clone(),
                     claim: spec.claim.clone(),
                 })
@@ -116,29 +125,9 @@ impl Users {
                 created: before.is_none(),
                 changed: before.as_ref() != Some(&after),
                 user: after.into(),
-                secrets: token.zip(generated.map(|stored| stored.sqs_secret_key)),
+                secrets: token.zip(generated.token().map(|stored| stored.sqs_secret_key.clone())),
             })
         })
-    }
-
-    /// Changes the grants of a user that no Kubernetes object manages, atomically. Returns its grants before the change.
-    ///
-    /// # Errors
-    /// `UNKNOWN_USER`, `USER_CLAIMED`, `INVALID_ARGUMENT`.
-    pub async fn edit_grants(
-        &self,
-        ctx: &RequestContext,
-        name: &UserName,
-        edit: impl Fn(&mut Vec<Grant>) + Sync,
-    ) -> Result<Vec<Grant>, RequestError> {
-        self.admit_user_change(ctx, name)?;
-        let change = |current: Option<&UserRecord>| {
-            let mut user = current.ok_or_else(|| unknown_user(name))?.clone();
-            check_owner(&user, None)?;
-            edit(&mut user.grants);
-            Ok(UserRecord { grants: sorted(user.grants), ..user })
-        };
-        Ok(self.change_user(ctx, name, change).await?.0.map(|user| user.grants).unwrap_or_default())
     }
 
     /// Deletes a user. `owner` is that of its claim.
@@ -195,23 +184,26 @@ impl Users {
         after: Option<UserName>,
     ) -> BoxFuture<'a, Result<(Vec<UserInfo>, bool), RequestError>> {
         Box::pin(async move {
-            authorize(ctx, Permission::Describe, Resource::User("*"))?;
-            let action = "list the users";
-            match self
-                .metadata
-                .control_query(ctx, action, ControlQuery::Users { after, unless_version: None })
-                .await?
-            {
-                (ControlAnswer::Users(page), _) => {
-                    Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
-                }
-                _ => Err(RequestError::unexpected_response(action)),
-            }
+            let page = self.user_page(ctx, after).await?;
+            Ok((page.users.into_iter().map(UserInfo::from).collect(), page.more))
         })
     }
 
+    async fn user_page(
+        &self,
+        ctx: &RequestContext,
+        after: Option<UserName>,
+    ) -> Result<UserPage, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::User("*"))?;
+        let (action, query) = ("list the users", ControlQuery::Users { after, unless_version: None });
+        match self.metadata.control_query(ctx, action, query).await? {
+            (ControlAnswer::Users(page), _) => Ok(page),
+            _ => Err(RequestError::unexpected_response(action)),
+        }
+    }
+
     fn admit_user_change(&self, ctx: &RequestContext, name: &UserName) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Manage, Resource::User(name.as_str()))?;
+        authorize(ctx, Permission::Alter, Resource::User(name.as_str()))?;
         if self.access.built_in_user().is_some_and(|user| user.name == *name) {
             let why = format!("user \"{name}\" is built in: the broker's auth-admin-token-file defines it");
             return Err(RequestError::new(ErrorCode::UserClaimed, why));
@@ -230,6 +222,11 @@ impl Users {
             let before = self.stored_user(ctx, name).await?;
             let after = change(before.as_ref())?;
             after.check()?;
+            if after.needed_level() > USERS_LEVEL {
+                let what = "SCRAM passwords, grants on cluster:self and the permissions create, delete, alter, \
+                            configure, inspect and full";
+                self.metadata.check_level(ctx, what, after.needed_level()).await?;
+            }
             if before.as_ref() == Some(&after)
                 || self.store_user(ctx, ControlAction::PutUser(Box::new(after.clone()))).await?
             {
@@ -278,9 +275,10 @@ impl Users {
     pub fn start_scram<'a>(
         &'a self,
         peer: &'a Peer,
+        hash: ScramHash,
         message: &'a [u8],
     ) -> BoxFuture<'a, Result<(ScramExchange, Vec<u8>), RequestError>> {
-        Box::pin(self.access.start_scram(self.node.cluster_id(), peer, message))
+        Box::pin(self.access.start_scram(self.node.cluster_id(), peer, hash, message))
     }
 }
 
@@ -290,7 +288,7 @@ fn overtaken(name: &UserName) -> RequestError {
 
 #[cfg(test)]
 mod tests {
-    use tidemill_types::user::Quotas;
+    use tidemill_types::user::{Grant, Quotas};
 
     use super::*;
     use crate::{
@@ -319,7 +317,7 @@ mod tests {
     async fn change_errors(users: &Users, ctx: &RequestContext, spec: &UserSpec) -> [ErrorCode; 3] {
         [
             users.apply_user(ctx, spec, CredentialAction::Keep, Precondition::None).await.unwrap_err().code(),
-            users.edit_grants(ctx, &spec.name, Vec::clear).await.unwrap_err().code(),
+            users.edit_grants(ctx, &spec.name, &Vec::clear).await.unwrap_err().code(),
             users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
         ]
     }

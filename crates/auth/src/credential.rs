@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 
 use aws_lc_rs::{digest, hmac, pbkdf2, rand};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use tidemill_types::user::{ScramKeys, Secret, StoredCredential};
+use tidemill_types::user::{ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials};
 
 use crate::AuthError;
 
@@ -41,9 +41,22 @@ pub fn derive(token: &str) -> Result<StoredCredential, AuthError> {
     Ok(StoredCredential {
         id: random::<8>()?.iter().map(|byte| format!("{byte:02x}")).collect(),
         digest: Secret(digest(token)),
-        scram: Secret(scram_keys(token, &random::<24>()?)),
+        scram: Secret(scram_keys(ScramHash::Sha512, token, &random::<24>()?)),
         sqs_secret_key: sqs_secret_key(token),
     })
+}
+
+/// As [`derive()`], with `token` as the password for every SCRAM mechanism. Storing it requires feature level 12.
+///
+/// # Errors
+/// As [`random`].
+pub fn derive_with_passwords(token: &str) -> Result<UserCredentials, AuthError> {
+    let stored = derive(token)?;
+    // The same salt for both, as the decoys of an unknown user have.
+    let keys = scram_keys(ScramHash::Sha256, token, &stored.scram.0.salt);
+    let mut credentials = UserCredentials::Token(stored);
+    credentials.set_scram(ScramHash::Sha256, Some(keys));
+    Ok(credentials)
 }
 
 /// The hash by which a token is looked up.
@@ -72,15 +85,29 @@ pub fn equal(a: &[u8], b: &[u8]) -> bool {
     subtle::ConstantTimeEq::ct_eq(a, b).into()
 }
 
-fn scram_keys(password: &str, salt: &[u8]) -> ScramKeys {
-    let mut salted = [0; 64];
-    pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA512, SCRAM_ITERATIONS, salt, password.as_bytes(), &mut salted);
-    let key = hmac::Key::new(hmac::HMAC_SHA512, &salted);
+fn scram_keys(hash: ScramHash, password: &str, salt: &[u8]) -> ScramKeys {
+    let algorithm = match hash {
+        ScramHash::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
+        ScramHash::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
+    };
+    let mut salted = vec![0; hash.output_bytes()];
+    pbkdf2::derive(algorithm, SCRAM_ITERATIONS, salt, password.as_bytes(), &mut salted);
+    salted_scram_keys(hash, SCRAM_ITERATIONS.get(), salt, &salted)
+}
+
+/// What to store of a password that a client has already salted and hashed (`SaltedPassword` in RFC 5802).
+#[must_use]
+pub fn salted_scram_keys(hash: ScramHash, iterations: u32, salt: &[u8], salted: &[u8]) -> ScramKeys {
+    let (signing, hashing) = match hash {
+        ScramHash::Sha256 => (hmac::HMAC_SHA256, &digest::SHA256),
+        ScramHash::Sha512 => (hmac::HMAC_SHA512, &digest::SHA512),
+    };
+    let key = hmac::Key::new(signing, salted);
     let client_key = hmac::sign(&key, b"Client Key");
     ScramKeys {
-        iterations: SCRAM_ITERATIONS.get(),
+        iterations,
         salt: salt.to_vec(),
-        stored_key: digest::digest(&digest::SHA512, client_key.as_ref()).as_ref().to_vec(),
+        stored_key: digest::digest(hashing, client_key.as_ref()).as_ref().to_vec(),
         server_key: hmac::sign(&key, b"Server Key").as_ref().to_vec(),
     }
 }

@@ -1,16 +1,16 @@
-//! The server side of SCRAM-SHA-512 (RFC 5802), without channel binding.
+//! The server side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802), without channel binding.
 
 use rsasl::{
     callback::{Context, Request, SessionCallback, SessionData},
-    mechanisms::scram::{SCRAM_SHA512, properties::ScramStoredPassword},
+    mechanisms::scram::{SCRAM_SHA256, SCRAM_SHA512, properties::ScramStoredPassword},
     prelude::{Mechanism, Registry, SASLConfig, SASLServer, Session, SessionError, Validation},
     validate::{Validate, ValidationError},
 };
-use tidemill_types::user::ScramKeys;
+use tidemill_types::user::{ScramHash, ScramKeys};
 
 use crate::{AuthError, credential};
 
-static MECHANISMS: &[Mechanism] = &[SCRAM_SHA512];
+static MECHANISMS: &[Mechanism] = &[SCRAM_SHA256, SCRAM_SHA512];
 /// Those of generated credentials.
 const DECOY_ITERATIONS: u32 = 4_096;
 const DECOY_SALT_BYTES: usize = 24;
@@ -61,6 +61,13 @@ impl SessionCallback for Keys {
     }
 }
 
+fn mechanism(hash: ScramHash) -> &'static Mechanism {
+    match hash {
+        ScramHash::Sha256 => &SCRAM_SHA256,
+        ScramHash::Sha512 => &SCRAM_SHA512,
+    }
+}
+
 fn rejected(why: &str) -> AuthError {
     AuthError::Rejected(why.to_owned())
 }
@@ -74,13 +81,13 @@ fn parts(message: &[u8]) -> Vec<&str> {
 ///
 /// # Errors
 /// As [`credential::random`].
-pub fn decoy(secret: &[u8], user: &str) -> Result<ScramKeys, AuthError> {
+pub fn decoy(hash: ScramHash, secret: &[u8], user: &str) -> Result<ScramKeys, AuthError> {
     let key = credential::mac(secret, b"SCRAM salt");
     Ok(ScramKeys {
         iterations: DECOY_ITERATIONS,
         salt: credential::mac(&key, user.as_bytes())[..DECOY_SALT_BYTES].to_vec(),
-        stored_key: credential::random::<64>()?.to_vec(),
-        server_key: credential::random::<64>()?.to_vec(),
+        stored_key: credential::random::<64>()?[..hash.output_bytes()].to_vec(),
+        server_key: credential::random::<64>()?[..hash.output_bytes()].to_vec(),
     })
 }
 
@@ -103,11 +110,11 @@ impl<'a> ClientFirst<'a> {
     ///
     /// # Errors
     /// The nonce is not printable ASCII.
-    pub fn challenge(&self, keys: ScramKeys) -> Result<(Exchange, Vec<u8>), AuthError> {
+    pub fn challenge(&self, hash: ScramHash, keys: ScramKeys) -> Result<(Exchange, Vec<u8>), AuthError> {
         let config = SASLConfig::builder().with_registry(Registry::with_mechanisms(MECHANISMS));
         let mut session = config
             .with_callback(Keys(keys))
-            .and_then(|config| SASLServer::<Proven>::new(config).start_suggested(SCRAM_SHA512.mechanism))
+            .and_then(|config| SASLServer::<Proven>::new(config).start_suggested(mechanism(hash).mechanism))
             .map_err(|e| AuthError::Unavailable(format!("cannot start a SCRAM exchange: {e}")))?;
         let mut challenge = Vec::new();
         session
@@ -146,12 +153,12 @@ mod tests {
     use super::*;
 
     /// Whether the server accepts `password`.
-    fn accepts(keys: ScramKeys, password: &str) -> bool {
+    fn accepts(hash: ScramHash, keys: ScramKeys, password: &str) -> bool {
         let config = SASLConfig::with_credentials(None, "app".to_owned(), password.to_owned()).unwrap();
-        let mut client = SASLClient::new(config).start_suggested(&[SCRAM_SHA512.mechanism]).unwrap();
+        let mut client = SASLClient::new(config).start_suggested(&[mechanism(hash).mechanism]).unwrap();
         let (mut first, mut last) = (Vec::new(), Vec::new());
         client.step(None, &mut first).unwrap();
-        let (exchange, challenge) = ClientFirst::parse(&first).unwrap().challenge(keys).unwrap();
+        let (exchange, challenge) = ClientFirst::parse(&first).unwrap().challenge(hash, keys).unwrap();
         client.step(Some(&challenge), &mut last).unwrap();
         let Some(signature) = exchange.finish(&last).unwrap() else { return false };
         client.step(Some(&signature), &mut Vec::new()).unwrap().is_finished()
@@ -159,12 +166,16 @@ mod tests {
 
     #[test]
     fn only_the_right_password_is_accepted_and_a_decoy_looks_like_a_user() {
-        let (real, fake) = (credential::derive("right").unwrap().scram.0, decoy(b"key", "app").unwrap());
-        assert_eq!((fake.iterations, fake.salt.len()), (real.iterations, real.salt.len()));
-        assert_eq!(fake.salt, decoy(b"key", "app").unwrap().salt);
-        assert_ne!(fake.salt, decoy(b"key", "other").unwrap().salt);
-        assert!(accepts(real.clone(), "right"));
-        assert!(!accepts(real, "wrong") && !accepts(fake, "right"));
+        let credentials = credential::derive_with_passwords("right").unwrap();
+        for hash in ScramHash::ALL {
+            let (real, fake) =
+                (credentials.scram(hash).unwrap().clone(), decoy(hash, b"key", "app").unwrap());
+            assert_eq!((fake.iterations, fake.salt.len()), (real.iterations, real.salt.len()));
+            assert_eq!(fake.salt, decoy(hash, b"key", "app").unwrap().salt);
+            assert_ne!(fake.salt, decoy(hash, b"key", "other").unwrap().salt);
+            assert!(accepts(hash, real.clone(), "right"));
+            assert!(!accepts(hash, real, "wrong") && !accepts(hash, fake, "right"));
+        }
     }
 
     #[test]
@@ -174,9 +185,11 @@ mod tests {
         }
         let long = format!("c=biws,r=x,p={}", "A".repeat(200));
         for last in ["", ",,", "c=biws,r=x,,p=", "c=,r=,p=", "c=!,r=x,p=!", "c=biws,r=xxy,p=AAAA", &long] {
-            let first = ClientFirst::parse(b"n,,n=u,r=x").unwrap();
-            let (exchange, _) = first.challenge(decoy(b"key", "u").unwrap()).unwrap();
-            assert!(!matches!(exchange.finish(last.as_bytes()), Ok(Some(_))), "{last}");
+            for hash in ScramHash::ALL {
+                let first = ClientFirst::parse(b"n,,n=u,r=x").unwrap();
+                let (exchange, _) = first.challenge(hash, decoy(hash, b"key", "u").unwrap()).unwrap();
+                assert!(!matches!(exchange.finish(last.as_bytes()), Ok(Some(_))), "{last}");
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{ops::Bound, sync::Arc};
 use tidemill_types::{
     Version,
     meta::{ControlReply, Rejection},
-    user::{MAX_USERS, USERS_LEVEL, UserName, UserPage, UserRecord},
+    user::{MAX_USERS, ScramHash, USERS_LEVEL, UserName, UserPage, UserRecord},
 };
 
 use crate::{
@@ -15,7 +15,7 @@ use crate::{
     reject::{conflict, invalid, not_found},
 };
 
-/// A page ends once it has this many users and grants together.
+/// A page ends once it has this many users, grants, identities and passwords together.
 const PAGE_ITEMS: usize = 4_000;
 
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,8 @@ impl Users {
                 page.more = true;
                 break;
             }
-            items += 1 + user.grants.len() + user.identities.len();
+            let passwords = ScramHash::ALL.into_iter().filter_map(|hash| user.credential.scram(hash)).count();
+            items += 1 + user.grants.len() + user.identities.len() + passwords;
             page.users.push(user.as_ref().clone());
         }
         page
@@ -85,17 +86,17 @@ impl Users {
 
 impl State {
     pub(crate) fn put_user(&mut self, user: &UserRecord) -> Result<ControlReply, Rejection> {
-        self.users_to_change()?.put(user).map(|()| ControlReply::Done)
+        self.users_to_change(user.needed_level())?.put(user).map(|()| ControlReply::Done)
     }
 
     pub(crate) fn delete_user(&mut self, name: &UserName, version: u64) -> Result<ControlReply, Rejection> {
-        self.users_to_change()?.delete(name, version).map(|()| ControlReply::Done)
+        self.users_to_change(USERS_LEVEL)?.delete(name, version).map(|()| ControlReply::Done)
     }
 
-    fn users_to_change(&mut self) -> Result<&mut Users, Rejection> {
+    fn users_to_change(&mut self, needed: u32) -> Result<&mut Users, Rejection> {
         let level = self.counters.feature_level;
-        if level < USERS_LEVEL {
-            return Err(Rejection::FeatureLevel { needed: USERS_LEVEL, level });
+        if level < needed {
+            return Err(Rejection::FeatureLevel { needed, level });
         }
         Ok(&mut self.users)
     }

@@ -61,7 +61,7 @@ impl Account {
         let old = self.record();
         let keeps_access = old.version == new.version
             || (old.signing_key == new.signing_key
-                && (old.credential.is_none() || old.credential == new.credential)
+                && new.credential.includes(&old.credential)
                 && old.identities.iter().all(|identity| new.identities.contains(identity))
                 && old.grants.iter().all(|grant| new.grants.iter().any(|wider| wider.covers(grant))));
         *self.record.write() = Arc::new(new);
@@ -227,7 +227,7 @@ impl Accounts {
                 None => Account::new(user, &self.metrics),
             };
             let user = account.record();
-            table.by_digest.extend(user.credential.iter().map(|c| (c.digest.0, account.clone())));
+            table.by_digest.extend(user.credential.token().map(|c| (c.digest.0, account.clone())));
             table.by_identity.extend(user.identities.iter().map(|i| (i.clone(), account.clone())));
             table.by_name.insert(user.name.clone(), account);
         }
@@ -238,7 +238,7 @@ impl Accounts {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
-    use tidemill_types::user::{Grant, Quotas, Secret};
+    use tidemill_types::user::{Grant, Quotas, Secret, UserCredentials};
 
     use super::*;
 
@@ -249,7 +249,7 @@ mod tests {
             identities: Vec::new(),
             grants: Grant::parse(grant).unwrap(),
             quotas: Quotas::default(),
-            credential: None,
+            credential: UserCredentials::None,
             signing_key: Secret([1; 32]),
             claim: None,
         }

@@ -69,6 +69,7 @@ pub(crate) fn authorize(
     resource: Resource<'_>,
 ) -> Result<(), RequestError> {
     let decision = decide(ctx, permission, resource);
+    let permission = permission.basic();
     // The broker that received a forwarded request has already audited it.
     if decision.is_err() || (permission == Permission::Manage && !ctx.forwarded) {
         ctx.principal.audit(ctx, permission.as_str(), || resource.label(), decision.as_ref().err());
@@ -90,11 +91,19 @@ fn decide(ctx: &RequestContext, permission: Permission, resource: Resource<'_>) 
             if resource.is_granted(&user, permission) {
                 return Ok(());
             }
+            let (kind, permission) = match resource {
+                // Only a grant on the cluster matches these ids.
+                Resource::Transaction(id) if id.starts_with(PUBLISH_TRANSACTIONS) => {
+                    let describes = permission.basic() == Permission::Describe;
+                    (ResourceKind::Cluster, if describes { Permission::Describe } else { Permission::Manage })
+                }
+                _ => (kind, permission),
+            };
             let target = if kind == ResourceKind::Cluster { Resource::Cluster } else { resource }.label();
             denied(format!(
                 "user {} lacks the grant {}:{target}",
                 quoted(user.name.as_str()),
-                permission.as_str()
+                permission.basic().as_str()
             ))
         }
     }

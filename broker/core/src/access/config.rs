@@ -37,7 +37,7 @@ pub(super) fn administrator(config: &BrokerConfig) -> Result<Option<UserRecord>,
         identities: Vec::new(),
         grants: vec![Grant::cluster(Permission::Manage)],
         quotas: Quotas::default(),
-        credential: Some(credential::derive(&token).map_err(|e| refuse(e.to_string()))?),
+        credential: credential::derive_with_passwords(&token).map_err(|e| refuse(e.to_string()))?,
         signing_key: Secret(credential::mac(token.as_bytes(), b"signing key")),
         claim: None,
     }))

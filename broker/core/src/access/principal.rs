@@ -61,7 +61,7 @@ pub enum Method {
     Token,
     /// A name and a generated token, through SASL PLAIN.
     Password,
-    /// SASL SCRAM-SHA-512.
+    /// SASL SCRAM-SHA-256 or SCRAM-SHA-512.
     Scram,
     /// An AWS signature.
     SigV4,

@@ -1,8 +1,8 @@
-//! Authenticates users by SCRAM-SHA-512. An unknown user looks like a wrong password.
+//! Authenticates users by SCRAM. An unknown user looks like a wrong password.
 
 use tidemill_auth::scram::{self, ClientFirst, Exchange};
 use tidemill_runtime::net::tls::Peer;
-use tidemill_types::ClusterId;
+use tidemill_types::{ClusterId, user::ScramHash};
 
 use super::{
     Access, Method, Principal,
@@ -14,7 +14,7 @@ use crate::error::RequestError;
 /// A SCRAM exchange that waits for the client's proof.
 pub struct ScramExchange {
     exchange: Exchange,
-    /// `None` if no user of that name has a password.
+    /// `None` if no user of that name has a password for this mechanism.
     user: Option<Found>,
 }
 
@@ -24,6 +24,7 @@ impl Access {
         &self,
         cluster: ClusterId,
         peer: &Peer,
+        hash: ScramHash,
         message: &[u8],
     ) -> Result<(ScramExchange, Vec<u8>), RequestError> {
         Self::client(peer)?;
@@ -33,15 +34,15 @@ impl Access {
         if user.is_some() && accounts.refresh().await.is_ok() {
             user = accounts.find(Key::Name(first.user)).await?;
         }
-        let user = user.filter(|user| user.record.credential.is_some());
-        let keys = match (user.as_ref().and_then(|user| user.record.credential.as_ref()), &accounts.built_in)
-        {
-            (Some(credential), _) => credential.scram.0.clone(),
-            // Both values are the same on every broker and after a restart.
-            (None, Some(administrator)) => scram::decoy(&administrator.signing_key.0, first.user)?,
-            (None, None) => scram::decoy(cluster.0.as_bytes(), first.user)?,
-        };
-        let (exchange, challenge) = first.challenge(keys)?;
+        let user = user.filter(|user| user.record.credential.scram(hash).is_some());
+        let keys =
+            match (user.as_ref().and_then(|user| user.record.credential.scram(hash)), &accounts.built_in) {
+                (Some(keys), _) => keys.clone(),
+                // Both values are the same on every broker and after a restart.
+                (None, Some(administrator)) => scram::decoy(hash, &administrator.signing_key.0, first.user)?,
+                (None, None) => scram::decoy(hash, cluster.0.as_bytes(), first.user)?,
+            };
+        let (exchange, challenge) = first.challenge(hash, keys)?;
         Ok((ScramExchange { exchange, user }, challenge))
     }
 }

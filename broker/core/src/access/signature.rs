@@ -62,7 +62,7 @@ impl Access {
         let signature =
             Signature::parse(head, SystemTime::now()).map_err(|e| self.refuse_signature(ctx, e))?;
         let found = self.accounts.find(Key::Name(signature.access_key)).await.map_err(failed)?;
-        let found = found.filter(|found| found.record.credential.is_some());
+        let found = found.filter(|found| found.record.credential.token().is_some());
         let found = found.ok_or_else(|| self.refuse_signature(ctx, unknown_key()))?;
         Ok(PendingSignature { signature, found })
     }
@@ -80,7 +80,7 @@ impl Access {
         Box::pin(async move {
             let PendingSignature { signature, mut found } = pending;
             let verify = |found: &Found| {
-                let credential = found.record.credential.as_ref().ok_or_else(unknown_key)?;
+                let credential = found.record.credential.token().ok_or_else(unknown_key)?;
                 signature.verify(&credential.sqs_secret_key.0, body)
             };
             let mut result = verify(&found);

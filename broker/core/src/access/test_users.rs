@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use tidemill_types::user::{Quotas, Secret, UserName, UserRecord};
+use tidemill_types::user::{Quotas, Secret, UserCredentials, UserName, UserRecord};
 
 use super::{
     Method, Principal,
@@ -28,7 +28,7 @@ pub(crate) async fn authenticate(method: Method, quotas: Quotas, expires: Option
         identities: Vec::new(),
         grants: Vec::new(),
         quotas,
-        credential: None,
+        credential: UserCredentials::None,
         signing_key: Secret([1; 32]),
         claim: None,
     };

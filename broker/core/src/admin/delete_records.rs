@@ -33,7 +33,7 @@ impl Admin {
         before: Option<Offset>,
     ) -> BoxFuture<'a, Result<Truncated, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(topic)).await?;
+            self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(topic)).await?;
             let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
             let topic = self.metadata.topic(topic)?;
             let id = topic.partition(partition)?;

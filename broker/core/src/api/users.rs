@@ -2,7 +2,7 @@
 
 use tidemill_types::{
     Claim,
-    user::{Grant, Identity, Quotas, Secret, UserName, UserRecord},
+    user::{Grant, Identity, Quotas, ScramHash, Secret, UserName, UserRecord},
 };
 
 /// The desired state of a user.
@@ -34,10 +34,30 @@ pub struct UserInfo {
 pub enum CredentialAction {
     /// Keep it.
     Keep,
-    /// Generate one and revoke the previous one.
+    /// Generate one, and revoke the previous one and all passwords.
     Generate,
-    /// Revoke it.
+    /// Revoke it and all passwords.
     Remove,
+}
+
+/// A password as a client of SCRAM salts and hashes it (RFC 5802).
+#[derive(Clone, Debug)]
+pub struct SaltedPassword {
+    /// PBKDF2 iterations.
+    pub iterations: u32,
+    /// PBKDF2 salt.
+    pub salt: Vec<u8>,
+    /// The result of PBKDF2.
+    pub hash: Secret<Vec<u8>>,
+}
+
+/// The SCRAM mechanisms for which a user has a password.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserPasswords {
+    /// The user.
+    pub name: UserName,
+    /// The hash function of each, and its PBKDF2 iterations.
+    pub mechanisms: Vec<(ScramHash, u32)>,
 }
 
 /// Whether a user must exist before a change.
@@ -71,7 +91,7 @@ impl From<UserRecord> for UserInfo {
         let UserRecord { name, identities, grants, quotas, claim, credential, .. } = user;
         Self {
             spec: UserSpec { name, identities, grants, quotas, claim },
-            credential_id: credential.map(|c| c.id),
+            credential_id: credential.token().map(|c| c.id.clone()),
         }
     }
 }

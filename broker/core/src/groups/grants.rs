@@ -32,7 +32,8 @@ pub(super) fn authorize_subscription(
     {
         // A grant with a space matches no topic, but would be read as two entries of the scope.
         let reads = |g: &&Grant| {
-            (g.permission, g.kind) == (Permission::Read, ResourceKind::Topic)
+            g.kind == ResourceKind::Topic
+                && g.permission.includes(Permission::Read)
                 && !g.pattern.text().contains(' ')
         };
         let scope: Vec<_> =

@@ -1,7 +1,7 @@
 //! Reads and commands of the metadata quorum on behalf of a request, within its deadline.
 
 use tidemill_types::{
-    Revision, TopicName, TopicRecord,
+    ErrorCode, Revision, TopicName, TopicRecord,
     meta::{
         Answer, Command, ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply, Query,
         Rejection, Reply,
@@ -41,6 +41,21 @@ impl Metadata {
             Answer::Cluster(info) => Ok(info.feature_level),
             _ => Err(RequestError::unexpected_response("read the feature level")),
         }
+    }
+
+    /// Fails below the feature level `needed`. `what` names the features that need it, in the plural.
+    pub(crate) async fn check_level(
+        &self,
+        ctx: &RequestContext,
+        what: &str,
+        needed: u32,
+    ) -> Result<(), RequestError> {
+        let level = self.feature_level(ctx).await?;
+        if level >= needed {
+            return Ok(());
+        }
+        let why = format!("{what} need feature level {needed}, but the cluster is at level {level}");
+        Err(RequestError::new(ErrorCode::FeatureLevelTooLow, why))
     }
 
     /// Proposes a command and leaves a rejection to the caller. `action` names it in errors.

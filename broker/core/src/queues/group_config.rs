@@ -92,7 +92,7 @@ impl Queues {
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            self.metadata.admit_admin(ctx, Permission::Delete, Resource::Group(group.as_str())).await?;
             let deleted = self.groups.delete_group_state(ctx, group).await;
             if deleted.as_ref().is_err_and(|e| e.code() != ErrorCode::UnknownGroup) {
                 return deleted;

@@ -58,7 +58,7 @@ impl Queues {
         ctx: &'a RequestContext,
         mut topics: BTreeSet<&'a str>,
     ) -> BoxFuture<'a, ()> {
-        topics.retain(|topic| permits(ctx, Permission::Manage, Resource::Topic(topic)));
+        topics.retain(|topic| permits(ctx, Permission::Delete, Resource::Topic(topic)));
         let wait = ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2));
         let ctx = RequestContext::system(ctx.deadline.at_most(wait));
         Box::pin(async move {

@@ -138,15 +138,18 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Control(ControlCommand { action: ControlAction::AdvertiseListeners { .. }, .. }) => {
             tidemill_types::LISTENERS_LEVEL
         }
-        Command::Control(ControlCommand {
-            action: ControlAction::PutUser(_) | ControlAction::DeleteUser { .. },
-            ..
-        }) => tidemill_types::user::USERS_LEVEL,
+        Command::Control(ControlCommand { action: ControlAction::PutUser(user), .. }) => user.needed_level(),
+        Command::Control(ControlCommand { action: ControlAction::DeleteUser { .. }, .. }) => {
+            tidemill_types::user::USERS_LEVEL
+        }
         Command::Control(ControlCommand { action: ControlAction::SetBucket(_), .. }) => {
             tidemill_types::tier::BUCKET_LEVEL
         }
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,
+        Command::Restore(tidemill_types::restore::RestoreCommand::AddWriterToken { .. }) => {
+            tidemill_types::recovery::RECOVERY_LEVEL
+        }
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
         Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,

@@ -6,7 +6,7 @@ use tidemill_types::meta::{
 };
 use tidemill_types::user::{
     Grant, Identity, MAX_GRANTS, MAX_IDENTITIES, MAX_USERS, NamePattern, Permission, Quotas, ResourceKind,
-    ScramKeys, Secret, StoredCredential, UserName, UserPage, UserRecord,
+    ScramHash, ScramKeys, Secret, StoredCredential, UserCredentials, UserName, UserPage, UserRecord,
 };
 use tidemill_types::{Claim, RequestId, Revision, SessionId, Version};
 
@@ -24,7 +24,7 @@ pub(crate) fn plain(name: &str) -> UserRecord {
         identities: Vec::new(),
         grants: Vec::new(),
         quotas: Quotas::default(),
-        credential: None,
+        credential: UserCredentials::None,
         signing_key: Secret([7; 32]),
         claim: None,
     }
@@ -47,7 +47,7 @@ pub(crate) fn full() -> UserRecord {
             requests_per_second: 300,
             connections: 5,
         },
-        credential: Some(StoredCredential {
+        credential: UserCredentials::Token(StoredCredential {
             id: "c1".into(),
             digest: Secret([0xd1; 32]),
             scram: Secret(scram),
@@ -248,6 +248,33 @@ fn users_need_level_10() {
     assert_eq!(pages(&c.state), [UserPage { version: 0, users: Vec::new(), more: false }]);
     c.control(ControlAction::RaiseFeatureLevel { level: 10 });
     c.control(put(full()));
+}
+
+#[test]
+fn passwords_and_narrow_grants_need_level_12() {
+    let with_salt = |bytes: usize| {
+        let (salt, key) = (vec![1; bytes], vec![2; 32]);
+        let keys = ScramKeys { iterations: 8_192, salt, stored_key: key.clone(), server_key: key };
+        let mut user = plain("a");
+        user.credential.set_scram(ScramHash::Sha256, Some(keys));
+        user
+    };
+    let granted = |name, grant| UserRecord { grants: Grant::parse(grant).unwrap(), ..plain(name) };
+    let users = [with_salt(16), granted("b", "create:topic:t"), granted("c", "describe:cluster:self")];
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 11 });
+    for user in &users {
+        assert_eq!(needed_level(&command(put(user.clone()))), 12);
+        assert_eq!(refused(&mut c, put(user.clone())), Rejection::FeatureLevel { needed: 12, level: 11 });
+    }
+    c.control(ControlAction::RaiseFeatureLevel { level: 12 });
+    let too_long = refused(&mut c, put(with_salt(UserCredentials::MAX_SALT + 1)));
+    assert!(too_long.to_string().contains("SCRAM salt"), "{too_long}");
+    for user in &users {
+        c.control(put(user.clone()));
+    }
+    reload(&mut c);
+    assert_eq!(get(&c.state, "a").unwrap().credential, users[0].credential);
 }
 
 #[test]

@@ -8,6 +8,8 @@ use super::{InvalidUser, MAX_TEXT};
 
 /// Internal topics start with this.
 const INTERNAL_PREFIX: &str = "__";
+/// The name in a grant on the cluster that does not extend to its topics, groups and transactional ids.
+const CLUSTER_ITSELF: &str = "self";
 const SYNTAX: &str =
     "PERMISSION:KIND:NAME, such as write:topic:orders or read:group:billing-*, or manage:cluster";
 
@@ -22,11 +24,34 @@ pub enum Permission {
     Write,
     /// Create, change or delete it.
     Manage,
+    /// Create a topic. It is part of `Manage`. This permission and the following ones require feature level 12.
+    Create,
+    /// Delete it, or its records or offsets. It is part of `Manage`.
+    Delete,
+    /// Add partitions to a topic, or change the cluster's users and placement. It is part of `Manage`.
+    Alter,
+    /// Change its configuration. It is part of `Manage`.
+    Configure,
+    /// Read its configuration. It allows the same as `Describe`, but is granted and revoked separately.
+    Inspect,
+    /// Every permission, in one grant.
+    Full,
 }
 
 impl Permission {
     /// All permissions.
-    pub const ALL: [Self; 4] = [Self::Describe, Self::Read, Self::Write, Self::Manage];
+    pub const ALL: [Self; 10] = [
+        Self::Describe,
+        Self::Read,
+        Self::Write,
+        Self::Manage,
+        Self::Create,
+        Self::Delete,
+        Self::Alter,
+        Self::Configure,
+        Self::Inspect,
+        Self::Full,
+    ];
 
     /// Its name in a grant.
     #[must_use]
@@ -36,7 +61,29 @@ impl Permission {
             Self::Read => "read",
             Self::Write => "write",
             Self::Manage => "manage",
+            Self::Create => "create",
+            Self::Delete => "delete",
+            Self::Alter => "alter",
+            Self::Configure => "configure",
+            Self::Inspect => "inspect",
+            Self::Full => "full",
         }
+    }
+
+    /// The permission that this one is a part of, or else itself. Denials and the audit log name that one.
+    #[must_use]
+    pub fn basic(self) -> Self {
+        match self {
+            Self::Create | Self::Delete | Self::Alter | Self::Configure => Self::Manage,
+            Self::Inspect => Self::Describe,
+            Self::Describe | Self::Read | Self::Write | Self::Manage | Self::Full => self,
+        }
+    }
+
+    /// Whether this permission allows everything that `other` allows on the same resource.
+    #[must_use]
+    pub fn includes(self, other: Self) -> bool {
+        [other, other.basic(), Self::Full].contains(&self) || other.basic() == Self::Describe
     }
 }
 
@@ -111,7 +158,7 @@ impl fmt::Display for NamePattern {
 pub struct Grant {
     /// The kind of resource.
     pub kind: ResourceKind,
-    /// Which ones. For the cluster it is the empty prefix.
+    /// Which ones. For the cluster it is the empty prefix, or from feature level 12 the name `self`.
     pub pattern: NamePattern,
     /// What is allowed.
     pub permission: Permission,
@@ -122,6 +169,23 @@ impl Grant {
     #[must_use]
     pub fn cluster(permission: Permission) -> Self {
         Self { kind: ResourceKind::Cluster, pattern: NamePattern::Prefix(String::new()), permission }
+    }
+
+    /// A grant on the cluster that allows nothing on its topics, groups and transactional ids, except to create topics.
+    #[must_use]
+    pub fn cluster_itself(permission: Permission) -> Self {
+        let pattern = NamePattern::Exact(CLUSTER_ITSELF.to_owned());
+        Self { kind: ResourceKind::Cluster, pattern, permission }
+    }
+
+    fn is_on_cluster_itself(&self) -> bool {
+        self.kind == ResourceKind::Cluster && matches!(self.pattern, NamePattern::Exact(_))
+    }
+
+    /// Whether members of feature level 11 understand it.
+    pub(super) fn is_basic(&self) -> bool {
+        use Permission::{Describe, Manage, Read, Write};
+        matches!(self.permission, Describe | Read | Write | Manage) && !self.is_on_cluster_itself()
     }
 
     /// Reads `PERMISSION:KIND:NAME` or `PERMISSION:cluster`. A name that ends in `*` is a prefix.
@@ -157,7 +221,8 @@ impl Grant {
                 ("all", None) if is_cluster => vec![Permission::Manage],
                 ("all", None) => vec![Permission::Read, Permission::Write, Permission::Manage],
                 _ => {
-                    let allowed = "the permission describe, read, write, manage or all";
+                    let allowed = "the permission describe, read, write, manage or all, or create, delete, alter, \
+                                   configure, inspect or full";
                     return Err(InvalidUser::new("grant", text, allowed));
                 }
             };
@@ -178,10 +243,14 @@ impl Grant {
     pub fn check(&self) -> Result<(), InvalidUser> {
         let name = self.pattern.text();
         let allowed = if self.kind == ResourceKind::Cluster {
-            if [Permission::Describe, Permission::Manage].map(Self::cluster).contains(self) {
+            use Permission::{Alter, Create, Describe, Full, Manage, Write};
+            if [Describe, Manage].map(Self::cluster).contains(self)
+                || [Describe, Write, Create, Alter, Full].map(Self::cluster_itself).contains(self)
+            {
                 return Ok(());
             }
-            "describe:cluster or manage:cluster".to_owned()
+            "describe:cluster or manage:cluster, or describe, write, create, alter or full on cluster:self"
+                .to_owned()
         } else if name.len() > MAX_TEXT || self.pattern == NamePattern::Exact(String::new()) {
             format!("a name of 1 to {MAX_TEXT} bytes")
         } else if name.chars().any(|c| c == '*' || c.is_control()) {
@@ -198,7 +267,10 @@ impl Grant {
     /// Internal topics hold the state of all users, so only a pattern that itself starts with `__` matches them.
     #[must_use]
     pub fn allows(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
-        let includes = self.permission == permission || permission == Permission::Describe;
+        if self.is_on_cluster_itself() {
+            return allows_on_cluster_itself(self.permission, permission, kind);
+        }
+        let includes = self.permission.includes(permission);
         if self.kind == ResourceKind::Cluster {
             return includes || self.permission == Permission::Manage;
         }
@@ -212,13 +284,31 @@ impl Grant {
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         let is_wider = matches!(self.pattern, NamePattern::Prefix(_)) || self.pattern == other.pattern;
+        if self.is_on_cluster_itself() {
+            return self.kind == other.kind
+                && is_wider
+                && [other.permission, Permission::Full].contains(&self.permission);
+        }
         is_wider && self.allows(other.permission, other.kind, other.pattern.text())
     }
+}
+
+/// `Manage` on the cluster stands for access to everything, so no grant on the cluster itself includes it.
+fn allows_on_cluster_itself(granted: Permission, wanted: Permission, kind: ResourceKind) -> bool {
+    use Permission::{Alter, Configure, Create, Describe, Full};
+    matches!(
+        (kind, wanted, granted),
+        (ResourceKind::Topic, Create, Create | Full)
+            | (ResourceKind::Cluster, Describe, Describe | Alter | Full)
+            | (ResourceKind::Cluster, Alter, Alter | Full)
+            | (ResourceKind::Cluster, Configure, Full)
+    )
 }
 
 impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.permission.as_str(), self.kind.as_str())?;
-        if self.kind == ResourceKind::Cluster { Ok(()) } else { write!(f, ":{}", self.pattern) }
+        let is_named = self.kind != ResourceKind::Cluster || self.is_on_cluster_itself();
+        if is_named { write!(f, ":{}", self.pattern) } else { Ok(()) }
     }
 }

@@ -1,5 +1,6 @@
 //! Users as the metadata quorum stores them: who they are, what they may do, and how much.
 
+mod credentials;
 mod grant;
 mod identity;
 #[cfg(test)]
@@ -10,6 +11,7 @@ use std::{borrow::Borrow, fmt};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    credentials::{ScramHash, UserCredentials},
     grant::{Grant, NamePattern, Permission, ResourceKind},
     identity::Identity,
 };
@@ -17,6 +19,8 @@ use crate::Claim;
 
 /// The feature level from which the quorum stores users.
 pub const USERS_LEVEL: u32 = 10;
+/// The feature level from which a user can have SCRAM passwords, the parts of `manage`, and grants on `cluster:self`.
+pub const PASSWORDS_LEVEL: u32 = 12;
 /// Maximum number of users in a cluster.
 pub const MAX_USERS: usize = 10_000;
 /// Maximum number of grants of one user.
@@ -154,8 +158,8 @@ pub struct UserRecord {
     pub grants: Vec<Grant>,
     /// Its quotas.
     pub quotas: Quotas,
-    /// Its generated credential.
-    pub credential: Option<StoredCredential>,
+    /// Its generated token and its passwords.
+    pub credential: UserCredentials,
     /// The key that binds receipts and commit tokens to this user. No client ever sees it.
     pub signing_key: Secret<[u8; 32]>,
     /// The Kubernetes object that manages the user.
@@ -167,6 +171,13 @@ impl UserRecord {
     #[must_use]
     pub fn allows(&self, permission: Permission, kind: ResourceKind, name: &str) -> bool {
         self.grants.iter().any(|grant| grant.allows(permission, kind, name))
+    }
+
+    /// The feature level from which the quorum can store this record.
+    #[must_use]
+    pub fn needed_level(&self) -> u32 {
+        let has_passwords = matches!(self.credential, UserCredentials::Passwords { .. });
+        if has_passwords || !self.grants.iter().all(Grant::is_basic) { PASSWORDS_LEVEL } else { USERS_LEVEL }
     }
 
     /// Checks the limits of every field.
@@ -187,6 +198,7 @@ impl UserRecord {
         }
         self.grants.iter().try_for_each(Grant::check)?;
         self.identities.iter().try_for_each(Identity::check)?;
+        self.credential.check()?;
         let texts = self.claim.iter().flat_map(|claim| [&claim.uid, &claim.owner]);
         texts.into_iter().find(|text| !(1..=2 * MAX_TEXT).contains(&text.len())).map_or(Ok(()), |text| {
             Err(InvalidUser::new("claim", text, format!("1 to {} bytes", 2 * MAX_TEXT)))

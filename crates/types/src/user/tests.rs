@@ -95,3 +95,69 @@ fn names_are_validated() {
 fn debug_output_hides_secrets() {
     assert_eq!(format!("{:?}", Secret("hunter2")), "<secret>");
 }
+
+#[test]
+fn a_part_of_manage_allows_only_itself() {
+    let parts = [Create, Delete, Alter, Configure];
+    for part in parts {
+        let grant = one(&format!("{}:topic:t", part.as_str()));
+        let allowed = Permission::ALL.into_iter().filter(|p| grant.allows(*p, Topic, "t"));
+        assert_eq!(allowed.collect::<Vec<_>>(), [Describe, part, Inspect]);
+        assert!(one("manage:topic:t").covers(&grant) && !grant.covers(&one("manage:topic:t")));
+    }
+    assert!(Permission::ALL.into_iter().all(|p| one("full:topic:t").allows(p, Topic, "t")));
+    assert!(!one("manage:topic:t").covers(&one("full:topic:t")));
+}
+
+#[test]
+fn a_grant_on_the_cluster_itself_does_not_reach_its_resources() {
+    let allowed = |text: &str| {
+        let grant = one(text);
+        assert!(grant.to_string() == text && grant.covers(&grant) && one("manage:cluster").covers(&grant));
+        assert!(!grant.covers(&one("describe:cluster")));
+        let all = ResourceKind::ALL.into_iter().flat_map(|kind| Permission::ALL.map(|p| (p, kind)));
+        all.filter(|(p, kind)| grant.allows(*p, *kind, "t")).collect::<Vec<_>>()
+    };
+    assert!(allowed("write:cluster:self").is_empty());
+    assert_eq!(allowed("create:cluster:self"), [(Create, Topic)]);
+    assert_eq!(allowed("describe:cluster:self"), [(Describe, Cluster)]);
+    assert_eq!(allowed("alter:cluster:self"), [(Describe, Cluster), (Alter, Cluster)]);
+    assert_eq!(
+        allowed("full:cluster:self"),
+        [(Create, Topic), (Describe, Cluster), (Alter, Cluster), (Configure, Cluster)]
+    );
+}
+
+fn keys(byte: u8) -> ScramKeys {
+    ScramKeys { iterations: 4_096, salt: vec![byte], stored_key: vec![byte; 32], server_key: vec![byte; 32] }
+}
+
+fn token() -> StoredCredential {
+    StoredCredential {
+        id: "c".to_owned(),
+        digest: Secret([1; 32]),
+        scram: Secret(keys(1)),
+        sqs_secret_key: Secret(String::new()),
+    }
+}
+
+#[test]
+fn credentials_without_passwords_have_the_bytes_of_an_optional_token() {
+    for (credentials, token) in
+        [(UserCredentials::None, None), (UserCredentials::Token(token()), Some(token()))]
+    {
+        assert_eq!(postcard::to_stdvec(&credentials).unwrap(), postcard::to_stdvec(&token).unwrap());
+    }
+}
+
+#[test]
+fn a_password_replaces_only_that_of_its_mechanism() {
+    let before = UserCredentials::Token(token());
+    let mut after = before.clone();
+    after.set_scram(ScramHash::Sha256, Some(keys(2)));
+    assert_eq!(ScramHash::ALL.map(|hash| after.scram(hash).cloned()), [Some(keys(2)), Some(keys(1))]);
+    assert!(after.includes(&before) && !before.includes(&after));
+    after.set_scram(ScramHash::Sha512, None);
+    assert_eq!((after.token(), after.scram(ScramHash::Sha512)), (Some(&token()), None));
+    assert!(!after.includes(&before));
+}

@@ -114,7 +114,7 @@ impl Queues {
         group: &GroupName,
         change: impl Fn(&mut ShareConfig) + Sync,
     ) -> Result<(), RequestError> {
-        authorize(ctx, Permission::Manage, Resource::Group(group.as_str()))?;
+        authorize(ctx, Permission::Configure, Resource::Group(group.as_str()))?;
         self.edit_share_config(ctx, group, &change).await
     }
 

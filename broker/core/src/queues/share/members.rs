@@ -178,7 +178,7 @@ impl Queues {
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.admit_share(ctx, Permission::Manage, group).await?;
+            self.admit_share(ctx, Permission::Delete, group).await?;
             self.check_no_share_members(group)?;
             let is_queue = self.definition(group).is_ok();
             self.delete_group(ctx, group).await?;

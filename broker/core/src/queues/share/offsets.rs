@@ -86,7 +86,7 @@ impl Queues {
         topics: &'a [String],
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.admit_share(ctx, Permission::Manage, group).await?;
+            self.admit_share(ctx, Permission::Delete, group).await?;
             topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
             self.check_no_share_members(group)?;
             self.metadata.refresh_metadata(ctx).await?;

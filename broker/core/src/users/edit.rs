@@ -1,0 +1,163 @@
+//! Changes one aspect of a user: its grants, its quotas or its passwords.
+//!
+//! Declarative tools set these independently and in any order, so the first change creates the user. A user that a Kubernetes
+//! object manages cannot be changed this way.
+
+use std::ops::RangeInclusive;
+
+use futures::future::BoxFuture;
+use tidemill_auth::credential;
+use tidemill_types::{
+    ErrorCode,
+    user::{Grant, Quotas, ScramHash, ScramKeys, Secret, UserCredentials, UserName, UserRecord},
+};
+
+use super::{Users, check_owner, sorted, unknown_user};
+use crate::{
+    access::RequestContext,
+    api::{SaltedPassword, UserPasswords},
+    error::RequestError,
+};
+
+/// Clients refuse fewer PBKDF2 iterations, and some refuse more.
+const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
+
+fn scram_keys(hash: ScramHash, password: &SaltedPassword) -> Result<ScramKeys, RequestError> {
+    let SaltedPassword { iterations, salt, hash: Secret(salted) } = password;
+    if !ITERATIONS.contains(iterations) {
+        let allowed = format!("{} to {}", ITERATIONS.start(), ITERATIONS.end());
+        return Err(RequestError::invalid("iterations", iterations, &allowed));
+    }
+    if salted.len() != hash.output_bytes() {
+        let (found, allowed) =
+            (format!("({} bytes)", salted.len()), format!("{} bytes", hash.output_bytes()));
+        return Err(RequestError::invalid("salted password", found, &allowed));
+    }
+    Ok(credential::salted_scram_keys(hash, *iterations, salt, salted))
+}
+
+impl Users {
+    /// Changes the grants of a user atomically, and returns those before the change. `edit` may run more than once.
+    ///
+    /// # Errors
+    /// `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
+    pub fn edit_grants<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        edit: &'a (dyn Fn(&mut Vec<Grant>) + Sync),
+    ) -> BoxFuture<'a, Result<Vec<Grant>, RequestError>> {
+        Box::pin(async move {
+            let edit = |user: &mut UserRecord| -> Result<(), RequestError> {
+                edit(&mut user.grants);
+                user.grants = sorted(std::mem::take(&mut user.grants));
+                Ok(())
+            };
+            Ok(self.edit_user(ctx, name, &edit).await?.map(|user| user.grants).unwrap_or_default())
+        })
+    }
+
+    /// Changes the quotas of a user atomically. `edit` may run more than once.
+    ///
+    /// # Errors
+    /// `USER_CLAIMED`.
+    pub fn edit_quotas<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        edit: &'a (dyn Fn(&mut Quotas) + Sync),
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let edit = |user: &mut UserRecord| -> Result<(), RequestError> {
+                edit(&mut user.quotas);
+                Ok(())
+            };
+            self.edit_user(ctx, name, &edit).await.map(drop)
+        })
+    }
+
+    /// Sets a user's passwords for some SCRAM mechanisms atomically. `None` removes one.
+    ///
+    /// # Errors
+    /// `UNKNOWN_USER` if there is no such password to remove; `USER_CLAIMED`, `INVALID_ARGUMENT`, `FEATURE_LEVEL_TOO_LOW`.
+    pub fn set_passwords<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a UserName,
+        passwords: &'a [(ScramHash, Option<SaltedPassword>)],
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let edit = |user: &mut UserRecord| -> Result<(), RequestError> {
+                for (hash, password) in passwords {
+                    let keys = password.as_ref().map(|password| scram_keys(*hash, password)).transpose()?;
+                    if keys.is_none() && user.credential.scram(*hash).is_none() {
+                        let why = format!("user \"{name}\" has no password for this mechanism");
+                        return Err(RequestError::new(ErrorCode::UnknownUser, why));
+                    }
+                    user.credential.set_scram(*hash, keys);
+                }
+                Ok(())
+            };
+            self.edit_user(ctx, name, &edit).await.map(drop)
+        })
+    }
+
+    /// The stored users that have a password, in order of name. A generated token counts as one.
+    ///
+    /// # Errors
+    /// The quorum is unreachable.
+    pub fn list_passwords<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<UserPasswords>, RequestError>> {
+        Box::pin(async move {
+            let (mut all, mut after) = (Vec::new(), None);
+            loop {
+                let page = self.user_page(ctx, after).await?;
+                after = page.users.last().map(|user| user.name.clone());
+                for UserRecord { name, credential, .. } in page.users {
+                    let iterations =
+                        |hash: ScramHash| credential.scram(hash).map(|keys| (hash, keys.iterations));
+                    let mechanisms: Vec<_> = ScramHash::ALL.into_iter().filter_map(iterations).collect();
+                    if !mechanisms.is_empty() {
+                        all.push(UserPasswords { name, mechanisms });
+                    }
+                }
+                if !page.more {
+                    return Ok(all);
+                }
+            }
+        })
+    }
+
+    /// Returns the user before the change. A missing user is created only if the change gives it something.
+    async fn edit_user(
+        &self,
+        ctx: &RequestContext,
+        name: &UserName,
+        edit: &(dyn Fn(&mut UserRecord) -> Result<(), RequestError> + Sync),
+    ) -> Result<Option<UserRecord>, RequestError> {
+        self.admit_user_change(ctx, name)?;
+        let empty = UserRecord {
+            name: name.clone(),
+            version: 0,
+            identities: Vec::new(),
+            grants: Vec::new(),
+            quotas: Quotas::default(),
+            credential: UserCredentials::None,
+            signing_key: Secret(credential::random()?),
+            claim: None,
+        };
+        let change = |current: Option<&UserRecord>| -> Result<UserRecord, RequestError> {
+            let mut user = current.unwrap_or(&empty).clone();
+            check_owner(&user, None)?;
+            edit(&mut user)?;
+            if user == empty { Err(unknown_user(name)) } else { Ok(user) }
+        };
+        match self.change_user(ctx, name, change).await {
+            Ok((before, _)) => Ok(before),
+            Err(e) if e.code() == ErrorCode::UnknownUser && edit(&mut empty.clone()).is_ok() => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+}
