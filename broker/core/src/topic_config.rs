@@ -71,6 +71,7 @@ pub(crate) fn apply(
                 config.cleanup.min_dirty_permille = value.map(permille).transpose()?;
             }
             "delete.retention.ms" => config.cleanup.delete_horizon_ms = n(0, limits::MAX_MS)?,
+            _ if topic_settings::is_annotation(key) => config.settings.set(key, value.map(str::to_owned)),
             _ => {
                 if let Some(allowed) = topic_settings::find(key) {
                     let stored = value.map(|v| allowed.check(&format!("config.{key}"), v)).transpose()?;
@@ -85,6 +86,7 @@ pub(crate) fn apply(
             }
         }
     }
+    topic_settings::check_together(&config.settings)?;
     // A single copy asked for without a word on the quorum means what it can mean.
     let r = &mut config.replication;
     if copies_given && !quorum_given {
@@ -98,6 +100,14 @@ pub(crate) fn apply(
     Ok(config)
 }
 
+/// Replaces the annotations of `config` with those of `stored`, so that comparing the two ignores them.
+pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig) -> TopicConfig {
+    let own = config.settings.iter().filter(|(key, _)| !topic_settings::is_annotation(key));
+    let annotations = stored.settings.iter().filter(|(key, _)| topic_settings::is_annotation(key));
+    config.settings = own.chain(annotations).collect();
+    config
+}
+
 /// The age at which a topic's records are deleted, if there is one.
 pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Option<u64> {
     let own = config.retention_ms.and_then(|ms| u64::try_from(ms).ok());
@@ -109,6 +119,7 @@ pub(crate) fn retention_ms(config: &TopicConfig, broker: &BrokerConfig) -> Optio
 pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<String, String> {
     let or = |v: Option<u64>, default: u64| v.unwrap_or(default).to_string();
     let positive = |v: Option<i64>| v.and_then(|v| u64::try_from(v).ok());
+    let settings = config.settings.iter().filter(|(key, _)| !topic_settings::is_annotation(key));
     [
         ("copies", config.replication.copies.to_string()),
         ("ackQuorum", config.replication.ack_quorum.to_string()),
@@ -137,7 +148,7 @@ pub(crate) fn effective(config: &TopicConfig, broker: &BrokerConfig) -> HashMap<
         ("roll.ms", tidemill_partition_log::roll_ms(config, broker.roll_ms, broker.retention_ms).to_string()),
     ]
     .into_iter()
-    .chain(config.settings.iter().map(|(key, value)| (key, value.to_owned())))
+    .chain(settings.map(|(key, value)| (key, value.to_owned())))
     .map(|(k, v)| (k.to_owned(), v))
     .collect()
 }
@@ -298,6 +309,23 @@ mod tests {
             assert_eq!(c.cleanup.min_dirty_permille, Some(permille));
             assert_eq!(effective(&c, &BrokerConfig::default())["min.cleanable.dirty.ratio"], text);
         }
+    }
+
+    #[test]
+    fn annotations_are_stored_but_neither_shown_nor_compared() {
+        let (annotated, broker) = (with(&[("annotation.a", "b")]).unwrap(), BrokerConfig::default());
+        assert_eq!(annotated.settings.get("annotation.a"), Some("b"));
+        assert_eq!(effective(&annotated, &broker), effective(&TopicConfig::default(), &broker));
+        assert_eq!(with_annotations_of(TopicConfig::default(), &annotated), annotated);
+        let too_large = with(&[("annotation.a", "x".repeat(64 << 10).as_str())]).unwrap_err();
+        assert_eq!(too_large.violation().unwrap().0, "config");
+    }
+
+    #[test]
+    fn the_maximum_compaction_lag_is_at_least_the_minimum() {
+        let lags = |max| with(&[("min.compaction.lag.ms", "10"), ("max.compaction.lag.ms", max)]);
+        assert!(lags("10").is_ok());
+        assert_eq!(lags("9").unwrap_err().violation().unwrap().0, "config.max.compaction.lag.ms");
     }
 
     #[test]

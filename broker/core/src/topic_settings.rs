@@ -1,5 +1,11 @@
 //! The topic keys that are stored as [`Settings`](tidemill_types::Settings), and the values that each allows.
 
+use std::collections::HashMap;
+
+use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG};
+pub use tidemill_placement::{OWNER_PARTITIONS, Pins};
+use tidemill_types::{ErrorCode, Settings};
+
 use crate::error::{RequestError, quoted};
 
 /// The values that a key allows.
@@ -20,6 +26,12 @@ pub(crate) const DELETE_ON_ACK: &str = "delete.on.ack";
 /// Enables deduplication.
 pub(crate) const DEDUP_WINDOW: &str = "dedup.window.ms";
 
+/// A key that starts with this is an annotation: text that a front stores with a topic. It has no effect, and is not part of the
+/// effective configuration.
+pub const ANNOTATION_PREFIX: &str = "annotation.";
+/// The feature level from which a topic can have annotations, pins and a maximum compaction lag.
+pub const ANNOTATIONS_LEVEL: u32 = 12;
+
 const NAME_LIST: Allowed = Allowed::Text(tidemill_placement::is_name_list, tidemill_placement::NAME_LIST);
 
 /// Every key. A key that is not set has its feature's default and is not shown.
@@ -33,13 +45,43 @@ pub const KEYS: &[(&str, Allowed)] = &[
     (tidemill_placement::BOOKIE_POOLS, NAME_LIST),
     (tidemill_placement::OWNER_ZONES, NAME_LIST),
     (tidemill_placement::OWNER_BROKERS, NAME_LIST),
+    (OWNER_PARTITIONS, Allowed::Text(Pins::is_valid, tidemill_placement::PIN_LIST)),
     // Queues.
     (DELETE_ON_ACK, Allowed::Flag),
     (DEDUP_WINDOW, Allowed::Number(1_000, tidemill_queue::MAX_DEDUP_WINDOW_MS.cast_signed())),
     // Kafka.
     ("message.timestamp.type", Allowed::OneOf(&["CreateTime", "LogAppendTime"])),
-    ("min.compaction.lag.ms", Allowed::Number(0, i64::MAX)),
+    (MIN_COMPACTION_LAG, Allowed::Number(0, i64::MAX)),
+    (MAX_COMPACTION_LAG, Allowed::Number(1, i64::MAX)),
 ];
+
+/// Whether `key` is an annotation.
+#[must_use]
+pub fn is_annotation(key: &str) -> bool {
+    key.starts_with(ANNOTATION_PREFIX)
+}
+
+/// The first key that `changes` sets and that requires [`ANNOTATIONS_LEVEL`], because older brokers would ignore it or show it.
+pub(crate) fn first_key_of_annotations_level(changes: &HashMap<String, String>) -> Option<&str> {
+    let set = changes.iter().filter(|(_, value)| !value.is_empty()).map(|(key, _)| key.as_str());
+    set.filter(|key| is_annotation(key) || [OWNER_PARTITIONS, MAX_COMPACTION_LAG].contains(key)).min()
+}
+
+/// Checks the rules that concern more than one key.
+pub(crate) fn check_together(settings: &Settings) -> Result<(), RequestError> {
+    let lag = |key: &str| settings.parse::<i64>(key);
+    if let (Some(min), Some(max)) = (lag(MIN_COMPACTION_LAG), lag(MAX_COMPACTION_LAG))
+        && max < min
+    {
+        let allowed = format!("at least {MIN_COMPACTION_LAG} ({min})");
+        return Err(RequestError::invalid(&format!("config.{MAX_COMPACTION_LAG}"), max, &allowed));
+    }
+    if !settings.is_within_limits() {
+        let allowed = format!("at most {} keys and {} bytes", Settings::MAX_KEYS, Settings::MAX_BYTES);
+        return Err(RequestError::field(ErrorCode::InvalidArgument, "config", "it is too large", &allowed));
+    }
+    Ok(())
+}
 
 /// The values that `key` allows, if it is a known key.
 pub(crate) fn find(key: &str) -> Option<Allowed> {

@@ -56,6 +56,11 @@ pub struct PartitionLogConfig {
     pub retry: (Duration, Duration),
 }
 
+/// Topic key: how long a record stays uncompacted at least, in ms.
+pub const MIN_COMPACTION_LAG: &str = "min.compaction.lag.ms";
+/// Topic key: after how long a record is compacted whatever the dirty ratio, in ms. It requires feature level 12.
+pub const MAX_COMPACTION_LAG: &str = "max.compaction.lag.ms";
+
 /// Smallest ledger that a retention limit asks for, bytes.
 const LEAST_ROLL_BYTES: u64 = 1 << 20;
 /// Shortest life of a ledger that a retention limit asks for, ms.
@@ -81,6 +86,14 @@ pub fn roll_ms(topic: &TopicConfig, default: u64, default_retention: u64) -> u64
         return given.unwrap_or(default);
     }
     given.unwrap_or_else(|| default.min((kept / 4).max(LEAST_ROLL_MS))).max(kept / 32)
+}
+
+/// The age at which a ledger must be closed so that its first record can be compacted within the topic's maximum lag, in ms. Its
+/// last record must then wait for the minimum lag. It is at least a 32nd of the maximum, which limits the length of the chain.
+fn compaction_roll_ms(topic: &TopicConfig) -> Option<u64> {
+    let max = topic.settings.parse::<u64>(MAX_COMPACTION_LAG).filter(|_| topic.cleanup.policy.compacts())?;
+    let min = topic.settings.parse::<u64>(MIN_COMPACTION_LAG).unwrap_or(0);
+    Some(max.saturating_sub(min).max(max / 32).max(LEAST_ROLL_MS))
 }
 
 fn millis(d: Duration) -> u64 {
@@ -130,7 +143,8 @@ impl PartitionLogConfig {
     }
 
     pub(crate) fn roll_age(&self, topic: &TopicConfig) -> Duration {
-        Duration::from_millis(roll_ms(topic, millis(self.roll_age), millis(self.retention)))
+        let ms = roll_ms(topic, millis(self.roll_age), millis(self.retention));
+        Duration::from_millis(compaction_roll_ms(topic).map_or(ms, |limit| ms.min(limit)))
     }
 
     pub(crate) fn max_message_bytes(&self, topic: &TopicConfig) -> usize {
@@ -140,7 +154,23 @@ impl PartitionLogConfig {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_types::{Cleanup, CleanupPolicy};
+
     use super::*;
+
+    #[test]
+    fn a_ledger_is_rolled_in_time_for_the_maximum_compaction_lag() {
+        let roll_ms = |policy, min: &str, max: &str| {
+            let settings = [(MIN_COMPACTION_LAG, min), (MAX_COMPACTION_LAG, max)].into_iter().collect();
+            let cleanup = Cleanup { policy, ..Cleanup::default() };
+            let topic = TopicConfig { cleanup, settings, ..TopicConfig::default() };
+            PartitionLogConfig::default().roll_age(&topic).as_millis()
+        };
+        assert_eq!(roll_ms(CleanupPolicy::Compact, "4000", "64000"), 60_000);
+        assert_eq!(roll_ms(CleanupPolicy::Compact, "64000", "64000"), 2_000);
+        assert_eq!(roll_ms(CleanupPolicy::Compact, "0", "1"), 1_000);
+        assert_eq!(roll_ms(CleanupPolicy::Delete, "0", "1"), 86_400_000);
+    }
 
     #[test]
     fn ledgers_are_a_quarter_of_what_is_kept_and_never_less_than_a_32nd() {

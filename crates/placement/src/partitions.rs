@@ -1,4 +1,4 @@
-//! Partitions to brokers. Goals in order: never a draining owner; the topic's preferred brokers; the count per broker within one; minimal moves.
+//! Partitions to brokers. Goals in order: never a draining owner; pins; the topic's preferred brokers; the count per broker within one; minimal moves.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +48,17 @@ pub fn plan(
     partitions: &[PartitionView],
     preferred: &BTreeMap<TopicId, BTreeSet<MemberId>>,
 ) -> Vec<Assignment> {
+    plan_with_pins(brokers, partitions, preferred, &BTreeMap::new())
+}
+
+/// As [`plan`]. A partition in `pinned` goes to that broker if it is available, and counts towards its load.
+#[must_use]
+pub fn plan_with_pins(
+    brokers: &[BrokerView],
+    partitions: &[PartitionView],
+    preferred: &BTreeMap<TopicId, BTreeSet<MemberId>>,
+    pinned: &BTreeMap<PartitionId, MemberId>,
+) -> Vec<Assignment> {
     let serving: BTreeSet<MemberId> = brokers.iter().filter(|b| !b.draining).map(|b| b.id).collect();
     if serving.is_empty() {
         return Vec::new();
@@ -60,12 +71,17 @@ pub fn plan(
     let partitions: BTreeMap<PartitionId, &PartitionView> = partitions.iter().map(|p| (p.id, p)).collect();
     // Partitions with the same eligible brokers are balanced together, those with the fewest choices first.
     let mut classes: BTreeMap<(usize, &BTreeSet<MemberId>), Vec<&PartitionView>> = BTreeMap::new();
+    let mut load: BTreeMap<MemberId, usize> = BTreeMap::new();
+    let mut wanted: BTreeMap<PartitionId, MemberId> = BTreeMap::new();
     for p in partitions.values() {
+        if let Some(broker) = pinned.get(&p.id).filter(|broker| serving.contains(*broker)) {
+            *load.entry(*broker).or_default() += 1;
+            wanted.insert(p.id, *broker);
+            continue;
+        }
         let brokers = eligible.get(&p.id.topic).unwrap_or(&serving);
         classes.entry((brokers.len(), brokers)).or_default().push(p);
     }
-    let mut load: BTreeMap<MemberId, usize> = BTreeMap::new();
-    let mut wanted: BTreeMap<PartitionId, MemberId> = BTreeMap::new();
     for ((_, brokers), class) in classes {
         let before = brokers.iter().map(|b| (*b, load.get(b).copied().unwrap_or(0))).collect();
         for (partition, broker) in balance(&before, &class) {
@@ -168,6 +184,19 @@ mod tests {
             .iter()
             .map(|p| PartitionView { assigned: new.get(&p.id).copied().unwrap_or(p.assigned), ..*p })
             .collect()
+    }
+
+    #[test]
+    fn a_pin_holds_while_its_broker_serves_and_the_others_even_out_the_load() {
+        let partitions: Vec<_> = (0..4).map(|index| partition(index, Some(0), Some(0))).collect();
+        let pinned: BTreeMap<_, _> = partitions[..2].iter().map(|p| (p.id, id(1))).collect();
+        let owners = |draining: bool| -> Vec<MemberId> {
+            let brokers = [BrokerView { id: id(0), draining: false }, BrokerView { id: id(1), draining }];
+            let plan = plan_with_pins(&brokers, &partitions, &BTreeMap::new(), &pinned);
+            apply(&partitions, &plan).iter().map(|p| p.assigned.unwrap()).collect()
+        };
+        assert_eq!(owners(false), [id(1), id(1), id(0), id(0)]);
+        assert_eq!(owners(true), [id(0); 4]);
     }
 
     /// Fewest partitions that must leave their home, over every way to deal the quotas out.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use tidemill_metadata::{State, needed_level};
-use tidemill_placement::{BrokerView, PartitionView, Preference, plan};
+use tidemill_placement::{BrokerView, PartitionView, Pins, Preference, plan_with_pins};
 use tidemill_types::{
     BookieState, MemberId, MemberRole, PartitionId, SessionId, TopicId,
     meta::{Assignment, Command, Eviction, MAX_BATCH},
@@ -85,7 +85,8 @@ impl Planner {
                 assigned: p.assigned,
             })
             .collect();
-        let assignments = plan(&counted, &partitions, &preferred_owners(state));
+        let assignments =
+            plan_with_pins(&counted, &partitions, &preferred_owners(state), &pinned_owners(state));
         let evictions = evictions(state, gone, &assignments);
         let batches = assignments.chunks(MAX_BATCH).map(<[Assignment]>::to_vec).collect();
         let waiting = self.settled.iter().filter(|(id, _)| !given.contains(id));
@@ -108,6 +109,19 @@ fn preferred_owners(state: &State) -> BTreeMap<TopicId, BTreeSet<MemberId>> {
         }
     }
     preferred
+}
+
+/// The live broker that each pinned partition names.
+fn pinned_owners(state: &State) -> BTreeMap<PartitionId, MemberId> {
+    let live = state.members().filter(|m| m.role == MemberRole::Broker && m.session.is_some());
+    let brokers: BTreeMap<&str, MemberId> = live.map(|m| (m.name.as_str(), m.id)).collect();
+    let mut pinned = BTreeMap::new();
+    for topic in state.topics() {
+        for (index, name) in Pins::of(&topic.config.settings).0 {
+            pinned.extend(brokers.get(name).map(|id| (PartitionId { topic: topic.id, index }, *id)));
+        }
+    }
+    pinned
 }
 
 /// The data partitions of brokers that are gone, as far as another one shall have them: without a place to go to they stay.

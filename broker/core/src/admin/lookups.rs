@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    Offset, PartitionId, TopicConfig, TopicControl, TopicName, TopicRecord,
+    GroupName, Offset, PartitionId, TopicConfig, TopicControl, TopicName, TopicRecord,
     meta::{ControlAnswer, ControlQuery, MAX_BATCH},
 };
 
@@ -13,6 +13,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     error::RequestError,
     topic_config,
+    topic_settings::ANNOTATIONS_LEVEL,
 };
 
 /// How long a lookup waits for this broker's mirror to have what the quorum returned.
@@ -91,7 +92,7 @@ impl Admin {
         topic_config::effective(config, self.node.config())
     }
 
-    /// Validates changes to a topic's configuration without applying them.
+    /// Validates changes to a topic's configuration without applying them, and returns the configuration that they would give.
     ///
     /// # Errors
     /// As [`Self::alter_topic`].
@@ -99,8 +100,30 @@ impl Admin {
         &self,
         config: TopicConfig,
         changes: &HashMap<String, String>,
-    ) -> Result<(), RequestError> {
-        topic_config::apply(config, changes, self.node.config()).map(drop)
+    ) -> Result<TopicConfig, RequestError> {
+        topic_config::apply(config, changes, self.node.config())
+    }
+
+    /// Whether the cluster's feature level allows topics to have annotations.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub fn stores_annotations<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            Ok(self.metadata.feature_level(ctx).await? >= ANNOTATIONS_LEVEL)
+        })
+    }
+
+    /// The groups that have a configuration and that the caller may describe, from this broker's mirror.
+    #[must_use]
+    pub fn configured_groups(&self, ctx: &RequestContext) -> Vec<GroupName> {
+        let table = self.metadata.mirror().table();
+        let names = table.groups().map(|group| &group.name);
+        names.filter(|name| may_describe(ctx, Resource::Group(name.as_str()))).cloned().collect()
     }
 
     /// The topic, index and bytes on bookies of each user partition that this broker owns, counting one replica.

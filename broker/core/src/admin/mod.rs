@@ -7,6 +7,7 @@ mod force_close;
 mod ledgers;
 mod lookups;
 mod partition;
+mod placement;
 mod queue_rules;
 mod quorum;
 mod status;

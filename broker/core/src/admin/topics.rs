@@ -11,17 +11,17 @@ use tidemill_types::{
 
 use super::Admin;
 use crate::{
-    access::{Permission, RequestContext, Resource},
+    access::{Permission, RequestContext, Resource, authorize, permits},
     api::TopicInfo,
-    error::RequestError,
+    error::{RequestError, quoted},
     limits::MAX_PARTITIONS,
     metadata::live_owner,
     names::user_topic_name,
-    topic_config,
+    topic_config, topic_settings,
 };
 
 /// How long a response waits for its change to take effect on this broker.
-const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Attempts to alter a topic that others change at the same time.
 const ALTER_ATTEMPTS: u32 = 5;
 
@@ -39,7 +39,8 @@ impl Admin {
         if_not_exists: bool,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Create, Resource::Topic(name)).await?;
+            self.check_config_level(ctx, config).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
             if self.metadata.topic_id_of(name.as_str()).is_none() {
                 self.check_queues(ctx, &name, None, (partitions, &config)).await?;
@@ -54,14 +55,15 @@ impl Admin {
                 Ok(_) => return Err(RequestError::unexpected_response(&action)),
                 Err(e) if e.code() == ErrorCode::TopicExists && if_not_exists => {
                     let existing = self.metadata.current_topic(ctx, &name).await?;
-                    existing.filter(|t| t.partitions == partitions && t.config == config).ok_or_else(
-                        || {
-                            let why = format!(
-                                "topic {name} exists with a different partition count or configuration"
-                            );
-                            RequestError::new(e.code(), why)
-                        },
-                    )?
+                    let is_same = |t: &TopicRecord| {
+                        t.partitions == partitions
+                            && t.config == topic_config::with_annotations_of(config.clone(), &t.config)
+                    };
+                    existing.filter(is_same).ok_or_else(|| {
+                        let why =
+                            format!("topic {name} exists with a different partition count or configuration");
+                        RequestError::new(e.code(), why)
+                    })?
                 }
                 Err(e) => return Err(e),
             };
@@ -81,7 +83,15 @@ impl Admin {
         changes: &'a HashMap<String, String>,
     ) -> BoxFuture<'a, Result<TopicInfo, RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            let permission = match partitions {
+                None => Permission::Configure,
+                Some(_) => Permission::Alter,
+            };
+            self.metadata.admit_admin(ctx, permission, Resource::Topic(name)).await?;
+            if !changes.is_empty() && !permits(ctx, Permission::Configure, Resource::Topic(name)) {
+                authorize(ctx, Permission::Configure, Resource::Topic(name))?;
+            }
+            self.check_config_level(ctx, changes).await?;
             let action = format!("alter topic {name}");
             let mut attempts = 0;
             loop {
@@ -121,7 +131,7 @@ impl Admin {
         name: &'a str,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
-            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Topic(name)).await?;
+            self.metadata.admit_admin(ctx, Permission::Delete, Resource::Topic(name)).await?;
             let topic = self.existing_user_topic(ctx, name).await?;
             self.check_not_own_topic(ctx, &topic).await?;
             self.remove_topic(ctx, name, topic.id).await
@@ -164,6 +174,17 @@ impl Admin {
             return Err(RequestError::invalid("partitions", partitions, &format!("1 to {MAX_PARTITIONS}")));
         }
         Ok((name, topic_config::apply(TopicConfig::default(), config, self.node.config())?))
+    }
+
+    /// Fails if `config` sets a key that the cluster's feature level does not allow yet.
+    pub(crate) async fn check_config_level(
+        &self,
+        ctx: &RequestContext,
+        config: &HashMap<String, String>,
+    ) -> Result<(), RequestError> {
+        let Some(key) = topic_settings::first_key_of_annotations_level(config) else { return Ok(()) };
+        let what = format!("topics with the key {}", quoted(key));
+        self.metadata.check_level(ctx, &what, topic_settings::ANNOTATIONS_LEVEL).await
     }
 
     async fn existing_user_topic(

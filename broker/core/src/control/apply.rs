@@ -13,7 +13,7 @@ use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::{AppliedTopic, TopicSpec},
     error::RequestError,
-    limits,
+    limits, topic_config,
 };
 
 /// Longest wait for owners, ms.
@@ -77,7 +77,13 @@ impl Control {
     async fn validate_spec(&self, ctx: &RequestContext, spec: TopicSpec) -> Result<TopicWish, RequestError> {
         authorize(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
         let (name, config) = self.admin.validate_topic(&spec.name, spec.partitions, &spec.config)?;
+        self.admin.check_config_level(ctx, &spec.config).await?;
         let old = self.metadata.mirror().table().topic_by_name(&name).cloned();
+        // A manifest has no annotations, and they must not keep it from matching the topic that it adopts.
+        let config = match &old {
+            Some(old) => topic_config::with_annotations_of(config, &old.config),
+            None => config,
+        };
         self.admin.check_queues(ctx, &name, old.as_deref(), (spec.partitions, &config)).await?;
         Ok(TopicWish {
             name,

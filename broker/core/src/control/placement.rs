@@ -1,9 +1,9 @@
 //! Which brokers own a topic's partitions, and whether that matches its placement settings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_meta_client::MetaTable;
-use tidemill_placement::Preference;
+use tidemill_placement::{Pins, Preference};
 use tidemill_types::{MemberRole, TopicRecord};
 
 use crate::{api::TopicOwnership, metadata::live_owner};
@@ -13,9 +13,16 @@ pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Optio
     let preference = Preference::of(&topic.config.settings);
     let mut partitions: BTreeMap<String, Vec<u32>> = BTreeMap::new();
     let (mut owned, mut elsewhere) = (0, false);
+    let (pins, mut awaited) = (Pins::of(&topic.config.settings), BTreeSet::new());
     for partition in table.partitions_of(topic.id) {
         let owner = live_owner(partition, table).filter(|owner| partition.assigned == Some(owner.id))?;
-        elsewhere |= preference.has_owners() && !preference.prefers_owner(owner);
+        match pins.0.get(&partition.id.index) {
+            Some(pinned) if *pinned == owner.name => {}
+            Some(pinned) => {
+                awaited.insert(*pinned);
+            }
+            None => elsewhere |= preference.has_owners() && !preference.prefers_owner(owner),
+        }
         partitions.entry(owner.name.clone()).or_default().push(partition.id.index);
         owned += 1;
     }
@@ -26,6 +33,11 @@ pub(super) fn settled_ownership(topic: &TopicRecord, table: &MetaTable) -> Optio
     if elsewhere {
         let listed = [preference.zones.as_slice(), &preference.brokers].concat().join(", ");
         unmet.push(format!("partitions are owned by other brokers until one is available in: {listed}"));
+    }
+    for broker in awaited {
+        unmet.push(format!(
+            "partitions that are pinned to {broker} are owned by other brokers until it is available"
+        ));
     }
     Some(TopicOwnership { partitions, unmet })
 }

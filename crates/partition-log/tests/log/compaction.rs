@@ -188,6 +188,29 @@ async fn records_within_the_minimum_lag_are_not_compacted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_maximum_lag_overrides_the_dirty_ratio() {
+    let c = cluster(|_| {});
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    let mut config = config(CleanupPolicy::Compact);
+    // After the first pass, some bytes are always clean.
+    config.cleanup.min_dirty_permille = Some(1_000);
+    config.settings.set("max.compaction.lag.ms", Some("36000000".to_owned()));
+    log.set_config(Arc::new(config));
+    let mut map = Map::new();
+    fill(&b, &log, 2, 5, &mut map).await;
+    passes(&b, &log, 1).await;
+    fill(&b, &log, 3, 5, &mut map).await;
+    let before = read_all(&log, Offset(0), 1).await.0.len();
+    assert!(before >= 5 + 36, "{before}");
+    c.quorum.own(Command::Tick { wall_ms: NOW_MS + 11 * 3_600_000, jump: false });
+    passes(&b, &log, 2).await;
+    let (seen, _) = read_all(&log, Offset(0), 1).await;
+    assert!(seen.len() <= 5 + 12, "{}", seen.len());
+    assert_eq!(map_of(&seen), map);
+}
+
+#[tokio::test(start_paused = true)]
 async fn keys_that_do_not_fit_take_several_passes() {
     // 56 keys fit at once; each ledger has 12 records.
     let c = cluster(|c| c.compaction_keys_bytes = 1);

@@ -40,8 +40,8 @@ use crate::{
 const INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_AFTER_FAILURE: Duration = Duration::from_secs(10);
 
-/// What a check depends on: the first and last ledger, the number of ledgers, and the topic's cleanup settings.
-type Fingerprint = (LedgerId, LedgerId, usize, Cleanup);
+/// What a check depends on: the first and last ledger, the number of ledgers, the topic's cleanup settings and its maximum lag.
+type Fingerprint = (LedgerId, LedgerId, usize, Cleanup, Option<i64>);
 
 /// What the compactor remembers between passes. It is allocated only for compacted topics.
 #[derive(Default)]
@@ -59,6 +59,8 @@ struct Progress {
     /// The earliest time at which a tombstone in the clean ledgers may be removed, in ms. Before this owner's first pass, it is the
     /// latest time that a previous owner can have set.
     horizon_ms: Option<i64>,
+    /// When the first dirty record reaches `max.compaction.lag.ms`, as of the last check, in ms.
+    lag_deadline_ms: Option<i64>,
     /// Output of failed passes that has yet to be discarded.
     orphans: Vec<LedgerId>,
 }
@@ -104,8 +106,9 @@ impl<'a> Compactor<'a> {
     }
 
     fn fingerprint(&self) -> Option<Fingerprint> {
-        let cleanup = self.appender.config().cleanup;
-        self.chain.with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup)))
+        let (cleanup, lag) = (self.appender.config().cleanup, self.max_lag_ms());
+        self.chain
+            .with(|chain| Some((chain.first()?.ledger, chain.last()?.ledger, chain.len(), cleanup, lag)))
     }
 
     fn tombstones_due(&self, progress: &Progress) -> bool {
@@ -122,7 +125,10 @@ impl<'a> Compactor<'a> {
         }
         let Some(fingerprint) = self.fingerprint() else { return false };
         self.with_progress(|p| {
-            let changed = p.checked != Some(fingerprint) || self.tombstones_due(p) || !p.orphans.is_empty();
+            let changed = p.checked != Some(fingerprint)
+                || self.tombstones_due(p)
+                || self.has_passed(p.lag_deadline_ms)
+                || !p.orphans.is_empty();
             let due = changed && !p.running && now >= p.not_before;
             p.running |= due;
             due
@@ -185,6 +191,7 @@ impl<'a> Compactor<'a> {
             input.retain(|(_, base)| *base < cut.base_offset);
         }
         let pieces = self.pieces(&input).await?;
+        let lag_deadline_ms = self.lag_deadline_ms(&input[plan::clean_prefix(&pieces)..]).await?;
         let (log_start, latest_horizon) = (self.chain.log_start(), self.horizon_ms(&cleanup));
         let rule = self.with_progress(|p| {
             let tombstones_due = self.tombstones_due(p);
@@ -196,7 +203,9 @@ impl<'a> Compactor<'a> {
                 p.horizon_ms.get_or_insert(latest_horizon);
             }
             p.status.clean_to = pieces.get(clean).map(|p| p.base).or(end_of(&pieces)).unwrap_or(log_start);
-            let min_dirty_permille = cleanup.min_dirty_permille.unwrap_or(ctx.config.min_dirty_permille);
+            p.lag_deadline_ms = lag_deadline_ms;
+            let configured = cleanup.min_dirty_permille.unwrap_or(ctx.config.min_dirty_permille);
+            let min_dirty_permille = if self.has_passed(lag_deadline_ms) { 0 } else { configured };
             Rule { min_dirty_permille, tombstones_due }
         });
         let (clean, end) = match (decide(&pieces, rule), end_of(&pieces)) {
