@@ -1,4 +1,4 @@
-//! Grants in the terms of Kafka's ACLs.
+//! Grants in the terms of Kafka's ACLs. Each ACL is one grant, so adding or deleting one leaves the others alone.
 
 use tidemill_broker_core::{RequestContext, quoted};
 use tidemill_kafka_wire::{
@@ -13,12 +13,12 @@ use tidemill_types::{
 use crate::{codes::Refusal, names};
 
 /// In a filter, any resource type, pattern type, operation or permission type.
-pub(crate) const ANY: i8 = 1;
+const ANY: i8 = 1;
 /// Operations.
-pub(crate) const ALL: i8 = 2;
+const ALL: i8 = 2;
 const READ: i8 = 3;
-pub(crate) const WRITE: i8 = 4;
-pub(crate) const CREATE: i8 = 5;
+const WRITE: i8 = 4;
+const CREATE: i8 = 5;
 const DELETE: i8 = 6;
 const ALTER: i8 = 7;
 const DESCRIBE: i8 = 8;
@@ -46,18 +46,21 @@ fn resource_type(kind: ResourceKind) -> i8 {
     }
 }
 
-/// The permissions that an operation stands for. A grant on the cluster reaches far, so narrow operations have none there.
-fn permissions(kind: ResourceKind, operation: i8) -> &'static [Permission] {
+/// The permission that an operation stands for.
+fn permission(kind: ResourceKind, operation: i8) -> Option<Permission> {
     match (kind, operation) {
-        (_, DESCRIBE) => &[Permission::Describe],
-        (ResourceKind::Cluster, ALL) => &[Permission::Manage],
-        (ResourceKind::Cluster, _) => &[],
-        (_, ALL) => &[Permission::Read, Permission::Write, Permission::Manage],
-        (_, READ) => &[Permission::Read],
-        (_, WRITE) => &[Permission::Write],
-        (_, DESCRIBE_CONFIGS) => &[Permission::Describe],
-        (_, CREATE | DELETE | ALTER | ALTER_CONFIGS) => &[Permission::Manage],
-        _ => &[],
+        (_, ALL) => Some(Permission::Full),
+        (_, DESCRIBE) => Some(Permission::Describe),
+        (_, CREATE) => Some(Permission::Create),
+        (_, ALTER) => Some(Permission::Alter),
+        (ResourceKind::Cluster, IDEMPOTENT_WRITE) => Some(Permission::Write),
+        (ResourceKind::Cluster, _) => None,
+        (_, READ) => Some(Permission::Read),
+        (_, WRITE) => Some(Permission::Write),
+        (_, DELETE) => Some(Permission::Delete),
+        (_, DESCRIBE_CONFIGS) => Some(Permission::Inspect),
+        (_, ALTER_CONFIGS) => Some(Permission::Configure),
+        _ => None,
     }
 }
 
@@ -66,11 +69,16 @@ pub(crate) fn operations(grant: &Grant) -> &'static [i8] {
     match (grant.permission, grant.kind) {
         (Permission::Describe, _) => &[DESCRIBE],
         (Permission::Read, _) => &[READ],
+        (Permission::Write, ResourceKind::Cluster) => &[IDEMPOTENT_WRITE],
         (Permission::Write, _) => &[WRITE],
+        (Permission::Create, _) => &[CREATE],
+        (Permission::Delete, _) => &[DELETE],
+        (Permission::Alter, _) | (Permission::Manage, ResourceKind::Transaction) => &[ALTER],
+        (Permission::Configure, _) => &[ALTER_CONFIGS],
+        (Permission::Inspect, _) => &[DESCRIBE_CONFIGS],
+        (Permission::Full, _) | (Permission::Manage, ResourceKind::Cluster) => &[ALL],
         (Permission::Manage, ResourceKind::Topic) => &[CREATE, DELETE, ALTER, ALTER_CONFIGS],
         (Permission::Manage, ResourceKind::Group) => &[DELETE, ALTER_CONFIGS],
-        (Permission::Manage, ResourceKind::Transaction) => &[ALTER],
-        (Permission::Manage, ResourceKind::Cluster) => &[ALL],
     }
 }
 
@@ -89,7 +97,7 @@ pub(crate) fn authorized(wanted: bool, ctx: &RequestContext, kind: ResourceKind,
     };
     // These operations need the same permission on the cluster as on a topic.
     let is_allowed = |operation: &&i8| {
-        permissions(ResourceKind::Topic, **operation).iter().all(|p| ctx.permits(*p, kind, name))
+        permission(ResourceKind::Topic, **operation).is_some_and(|p| ctx.permits(p, kind, name))
     };
     all.iter().filter(is_allowed).map(|operation| 1 << operation).sum()
 }
@@ -114,8 +122,8 @@ fn invalid(field: &str, found: impl std::fmt::Display, allowed: &str) -> Refusal
     Refusal(Code::INVALID_REQUEST, format!("invalid {field} {found}: expected {allowed}"))
 }
 
-/// The user of an ACL and the grants that it adds.
-pub(crate) fn grants(acl: &NewAcl) -> Result<(UserName, Vec<Grant>), Refusal> {
+/// The user of an ACL and its grant.
+pub(crate) fn grant(acl: &NewAcl) -> Result<(UserName, Grant), Refusal> {
     let user = acl.principal.strip_prefix(USER).and_then(|name| UserName::new(name).ok());
     let user =
         user.ok_or_else(|| invalid("principal", quoted(&acl.principal), "User:NAME with one user's name"))?;
@@ -130,25 +138,21 @@ pub(crate) fn grants(acl: &NewAcl) -> Result<(UserName, Vec<Grant>), Refusal> {
         invalid("resource type", acl.resource_type, "TOPIC, GROUP, TRANSACTIONAL_ID or CLUSTER")
     })?;
     let pattern = pattern(kind, &acl.resource_name, acl.pattern_type)?;
-    let permissions = match (permissions(kind, acl.operation), kind) {
-        // Whoever may write may do so idempotently.
-        (none, ResourceKind::Cluster) if acl.operation == IDEMPOTENT_WRITE => none,
-        ([], ResourceKind::Cluster) => {
-            let allowed = "DESCRIBE, which describes every resource, or ALL, which allows everything on every resource. \
-                           To allow creating topics, add CREATE on a topic prefix";
-            return Err(invalid("cluster operation", acl.operation, allowed));
+    let permission = permission(kind, acl.operation).ok_or_else(|| match kind {
+        ResourceKind::Cluster => {
+            let allowed =
+                "ALL, DESCRIBE, which includes its configuration, ALTER, CREATE or IDEMPOTENT_WRITE";
+            invalid("cluster operation", acl.operation, allowed)
         }
-        ([], _) => {
+        _ => {
             let allowed =
                 "ALL, READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS or ALTER_CONFIGS";
-            return Err(invalid("operation", acl.operation, allowed));
+            invalid("operation", acl.operation, allowed)
         }
-        (some, _) => some,
-    };
-    let grants: Vec<_> =
-        permissions.iter().map(|&permission| Grant { kind, pattern: pattern.clone(), permission }).collect();
-    grants.iter().try_for_each(Grant::check).map_err(|e| Refusal(Code::INVALID_REQUEST, e.to_string()))?;
-    Ok((user, grants))
+    })?;
+    let grant = Grant { kind, pattern, permission };
+    grant.check().map_err(|e| Refusal(Code::INVALID_REQUEST, e.to_string()))?;
+    Ok((user, grant))
 }
 
 fn pattern(kind: ResourceKind, name: &str, pattern_type: i8) -> Result<NamePattern, Refusal> {
@@ -159,12 +163,11 @@ fn pattern(kind: ResourceKind, name: &str, pattern_type: i8) -> Result<NamePatte
         _ => Ok(name.to_owned()),
     };
     match (kind, name, pattern_type) {
-        (_, WILDCARD, LITERAL) | (ResourceKind::Cluster, CLUSTER_NAME, LITERAL) => {
-            Ok(NamePattern::Prefix(String::new()))
-        }
+        (ResourceKind::Cluster, CLUSTER_NAME, LITERAL) => Ok(Grant::cluster_itself(Permission::Full).pattern),
         (ResourceKind::Cluster, ..) => {
             Err(invalid("resource name", quoted(name), "the literal kafka-cluster"))
         }
+        (_, WILDCARD, LITERAL) => Ok(NamePattern::Prefix(String::new())),
         (_, "", _) => Err(invalid("resource name", quoted(name), "a name, a prefix or *")),
         (_, _, LITERAL) => stored().map(NamePattern::Exact),
         (_, _, PREFIXED) => stored().map(NamePattern::Prefix),
@@ -172,8 +175,19 @@ fn pattern(kind: ResourceKind, name: &str, pattern_type: i8) -> Result<NamePatte
     }
 }
 
-/// Whether a filter selects a grant of `user`.
-pub(crate) fn matches(filter: &DescribeAclsRequest, user: &UserName, grant: &Grant) -> bool {
+/// What is left of a grant after some of its ACLs are deleted. Only `manage` has more than one.
+pub(crate) fn without(grant: &Grant, is_deleted: impl Fn(i8) -> bool) -> Vec<Grant> {
+    let all = operations(grant);
+    if !all.iter().any(|operation| is_deleted(*operation)) {
+        return vec![grant.clone()];
+    }
+    let left = all.iter().filter(|operation| !is_deleted(**operation));
+    let permissions = left.filter_map(|operation| permission(grant.kind, *operation));
+    permissions.map(|permission| Grant { permission, ..grant.clone() }).collect()
+}
+
+/// Whether a filter selects the ACL of `user` with this grant and one of its [`operations`].
+pub(crate) fn matches(filter: &DescribeAclsRequest, user: &UserName, grant: &Grant, operation: i8) -> bool {
     let is = |wanted: i8, found: i8| wanted == ANY || wanted == found;
     let has_name = || {
         let (_, name, pattern_type) = resource(grant);
@@ -190,7 +204,7 @@ pub(crate) fn matches(filter: &DescribeAclsRequest, user: &UserName, grant: &Gra
         && filter.host.as_ref().is_none_or(|host| host == WILDCARD)
         && is(filter.permission, ALLOW)
         && is(filter.resource_type, resource_type(grant.kind))
-        && (filter.operation == ANY || permissions(grant.kind, filter.operation).contains(&grant.permission))
+        && is(filter.operation, operation)
         && has_name()
 }
 
@@ -204,27 +218,34 @@ mod tests {
     }
 
     #[test]
-    fn each_acl_of_a_grant_creates_that_grant() {
-        for text in
-            ["all,describe:topic:a", "all:group:my%20g*", "all:transaction:*", "manage,describe:cluster"]
-        {
-            for grant in Grant::parse(text).unwrap() {
-                for operation in operations(&grant) {
-                    assert_eq!(
-                        grants(&acl(resource(&grant), *operation)).unwrap().1,
-                        std::slice::from_ref(&grant)
-                    );
-                }
+    fn every_accepted_acl_reads_back_as_itself() {
+        let mut accepted = 0;
+        for (resource_type, name, pattern_type) in [
+            (2, "a", LITERAL),
+            (3, "my g", PREFIXED),
+            (5, WILDCARD, LITERAL),
+            (4, CLUSTER_NAME, LITERAL),
+            (4, WILDCARD, LITERAL),
+        ] {
+            let given = (resource_type, name.to_owned(), pattern_type);
+            for operation in 0..=20 {
+                let Ok((_, stored)) = grant(&acl(given.clone(), operation)) else { continue };
+                assert_eq!((resource(&stored), operations(&stored)), (given.clone(), &[operation][..]));
+                accepted += 1;
             }
         }
+        assert_eq!(accepted, 3 * 9 + 5);
     }
 
     #[test]
-    fn a_narrow_operation_on_the_cluster_grants_nothing() {
-        for operation in (0..=20).filter(|operation| ![ALL, DESCRIBE].contains(operation)) {
-            let granted =
-                grants(&acl((4, CLUSTER_NAME.to_owned(), LITERAL), operation)).map(|(_, grants)| grants);
-            assert_eq!(granted.ok(), (operation == IDEMPOTENT_WRITE).then(Vec::new));
-        }
+    fn deleting_one_acl_of_manage_keeps_the_others() {
+        let left = |text: &str, deleted: i8| -> Vec<String> {
+            let stored = Grant::parse(text).unwrap().remove(0);
+            without(&stored, |operation| operation == deleted).iter().map(Grant::to_string).collect()
+        };
+        assert_eq!(left("manage:topic:t", DELETE), ["create:topic:t", "alter:topic:t", "configure:topic:t"]);
+        assert_eq!(left("manage:topic:t", ALL), ["manage:topic:t"]);
+        assert_eq!(left("read:topic:t", ALL), ["read:topic:t"]);
+        assert!(left("manage:cluster", ALL).is_empty());
     }
 }

@@ -15,8 +15,9 @@ use crate::{
     call::Call,
     connection::Closed,
     handlers::{
-        acls, configs, consumers, fetch, groups, members, metadata, offsets, positions, produce, share_fetch,
-        share_groups, share_offsets, tools, topics, transactions,
+        acls, configs, consumers, elections, fetch, groups, members, metadata, offsets, positions, produce,
+        quorum, quotas, reassignments, scram, share_fetch, share_groups, share_offsets, tools, topic_pages,
+        topics, transactions,
     },
 };
 
@@ -157,6 +158,16 @@ pub(crate) fn other(call: Call, body: &mut Reader) -> Result<Pending, Closed> {
         ApiKey::DescribeConfigs => run(call, body, configs::describe),
         ApiKey::AlterConfigs => run(call, body, configs::replace),
         ApiKey::IncrementalAlterConfigs => run(call, body, configs::alter),
+        ApiKey::ListConfigResources => run(call, body, configs::list),
+        ApiKey::DescribeTopicPartitions => run(call, body, topic_pages::describe),
+        ApiKey::AlterPartitionReassignments => run(call, body, reassignments::alter),
+        ApiKey::ListPartitionReassignments => run(call, body, reassignments::list),
+        ApiKey::ElectLeaders => run(call, body, elections::elect),
+        ApiKey::DescribeQuorum => run(call, body, quorum::describe),
+        ApiKey::DescribeClientQuotas => run(call, body, quotas::describe),
+        ApiKey::AlterClientQuotas => run(call, body, quotas::alter),
+        ApiKey::DescribeUserScramCredentials => run(call, body, scram::describe),
+        ApiKey::AlterUserScramCredentials => run(call, body, scram::alter),
         ApiKey::DescribeAcls => run(call, body, acls::describe),
         ApiKey::CreateAcls => run(call, body, acls::create),
         ApiKey::DeleteAcls => run(call, body, acls::delete),

@@ -9,6 +9,7 @@
 //! and the differences from Kafka are documented in `docs/guides/from-kafka.md`.
 
 mod acl;
+mod annotations;
 mod call;
 mod codes;
 mod connection;
@@ -18,6 +19,7 @@ mod login;
 mod metrics;
 mod names;
 mod refused_writes;
+mod replicas;
 mod sasl;
 mod server;
 mod share_sessions;

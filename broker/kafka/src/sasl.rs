@@ -4,11 +4,12 @@ use tidemill_broker_core::{
     Access, Broker, Credentials, Principal, RequestContext, RequestError, ScramExchange,
 };
 use tidemill_runtime::net::tls::Peer;
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, user::ScramHash};
 
 /// The names of the mechanisms.
-pub(crate) const MECHANISMS: [&str; 3] = [SCRAM, PLAIN, OAUTHBEARER];
-const SCRAM: &str = "SCRAM-SHA-512";
+pub(crate) const MECHANISMS: [&str; 4] = [SCRAM_SHA_512, SCRAM_SHA_256, PLAIN, OAUTHBEARER];
+const SCRAM_SHA_512: &str = "SCRAM-SHA-512";
+const SCRAM_SHA_256: &str = "SCRAM-SHA-256";
 const PLAIN: &str = "PLAIN";
 const OAUTHBEARER: &str = "OAUTHBEARER";
 /// The challenge that refuses a bearer token (RFC 7628).
@@ -20,7 +21,7 @@ pub(crate) enum Exchange {
     Bearer,
     /// Its acknowledgement of [`INVALID_TOKEN`].
     BearerRefused(RequestError),
-    ScramFirst,
+    ScramFirst(ScramHash),
     ScramProof(Box<ScramExchange>),
 }
 
@@ -41,7 +42,8 @@ pub(crate) struct Verifier<'a> {
 impl Exchange {
     pub(crate) fn start(mechanism: &str) -> Option<Self> {
         match mechanism {
-            SCRAM => Some(Self::ScramFirst),
+            SCRAM_SHA_512 => Some(Self::ScramFirst(ScramHash::Sha512)),
+            SCRAM_SHA_256 => Some(Self::ScramFirst(ScramHash::Sha256)),
             PLAIN => Some(Self::Plain),
             OAUTHBEARER => Some(Self::Bearer),
             _ => None,
@@ -71,9 +73,9 @@ impl Verifier<'_> {
                 }
             }
             Exchange::BearerRefused(error) => Err(error),
-            Exchange::ScramFirst => {
+            Exchange::ScramFirst(hash) => {
                 let (exchange, challenge) =
-                    self.broker.users().start_scram(self.peer, message).await.map_err(audited)?;
+                    self.broker.users().start_scram(self.peer, hash, message).await.map_err(audited)?;
                 Ok(Step::Continue(Exchange::ScramProof(Box::new(exchange)), challenge))
             }
             Exchange::ScramProof(exchange) => {

@@ -2,12 +2,19 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use tidemill_broker_core::{limits, quoted};
+use tidemill_broker_core::{
+    limits, quoted,
+    topic_settings::{OWNER_PARTITIONS, is_annotation},
+};
 use tidemill_kafka_wire::Code;
 use tidemill_types::{CleanupPolicy, TopicConfig};
 
-use crate::codes::Refusal;
+use crate::{annotations, codes::Refusal, replicas};
 
+/// The name of the annotation that has a key's text starts with this.
+const ANNOTATED: &str = "config.";
+const MIN_IN_SYNC: &str = "min.insync.replicas";
+const COMPRESSION_TYPES: [&str; 6] = ["producer", "uncompressed", "gzip", "lz4", "snappy", "zstd"];
 const UNLIMITED: &str = "9223372036854775807";
 /// The longest `delete.retention.ms` of the core: 10 years.
 const MAX_DELETE_RETENTION_MS: u64 = 10 * 366 * 24 * 3_600_000;
@@ -24,7 +31,7 @@ const MAPPED: [(&str, &str); 8] = [
     ("segment.ms", "roll.ms"),
 ];
 
-/// Keys that tune how Kafka stores a topic. They are accepted and have no effect.
+/// Keys that tune how Kafka stores a topic. They are accepted and read back, and have no effect.
 const IGNORED: [&str; 16] = [
     "compression.gzip.level",
     "compression.lz4.level",
@@ -45,8 +52,7 @@ const IGNORED: [&str; 16] = [
 ];
 
 /// Keys that promise behaviour which Tidemill has only for one value.
-const FIXED: [(&str, &str); 7] = [
-    ("max.compaction.lag.ms", UNLIMITED),
+const FIXED: [(&str, &str); 6] = [
     ("message.timestamp.after.max.ms", UNLIMITED),
     ("message.timestamp.before.max.ms", UNLIMITED),
     ("message.timestamp.difference.max.ms", UNLIMITED),
@@ -56,9 +62,10 @@ const FIXED: [(&str, &str); 7] = [
 ];
 
 /// Keys that the core has under the same name, with Kafka's default. That value leaves the key unset.
-const SETTINGS: [(&str, &str); 4] = [
+const SETTINGS: [(&str, &str); 5] = [
     ("local.retention.bytes", "-2"),
     ("local.retention.ms", "-2"),
+    ("max.compaction.lag.ms", UNLIMITED),
     ("message.timestamp.type", "CreateTime"),
     ("min.compaction.lag.ms", "0"),
 ];
@@ -90,6 +97,30 @@ fn invalid(key: &str, value: &str, allowed: &str) -> Refusal {
     Refusal(Code::INVALID_CONFIG, format!("invalid {key} {}: expected {allowed}", quoted(value)))
 }
 
+/// Kafka's name and the core's for a key that has an equivalent. `key` may be either.
+fn mapping(key: &str) -> Option<(&'static str, &'static str)> {
+    MAPPED.into_iter().find(|(kafka, own)| key == *kafka || key == *own)
+}
+
+/// The other name of a key that has two.
+fn alias(key: &str) -> Option<&'static str> {
+    let (kafka, own) = mapping(key)?;
+    [kafka, own].into_iter().find(|name| *name != key)
+}
+
+/// Checks the type of a value that has no effect.
+fn check_ignored(key: &str, value: &str) -> Result<(), Refusal> {
+    let (is_valid, allowed) = match key {
+        "compression.type" => (COMPRESSION_TYPES.contains(&value), COMPRESSION_TYPES.join(", ")),
+        "message.downconversion.enable" | "preallocate" | "unclean.leader.election.enable" => {
+            (value.to_ascii_lowercase().parse::<bool>().is_ok(), "true or false".to_owned())
+        }
+        _ if key == "message.format.version" || key.ends_with(".throttled.replicas") => return Ok(()),
+        _ => (value.parse::<i64>().is_ok(), "a number".to_owned()),
+    };
+    if is_valid { Ok(()) } else { Err(invalid(key, value, &allowed)) }
+}
+
 /// The core's changes for Kafka's. `None` resets a key. `current` is the topic's configuration, or the default one.
 pub(crate) fn translate(
     changes: &[(String, Option<String>)],
@@ -97,7 +128,10 @@ pub(crate) fn translate(
 ) -> Result<HashMap<String, String>, Refusal> {
     let mut out = HashMap::new();
     for (key, value) in changes {
-        let mapped = MAPPED.iter().find(|(kafka, _)| kafka == key).map(|(_, own)| *own);
+        if is_annotation(key) || key == OWNER_PARTITIONS {
+            return Err(Refusal(Code::INVALID_CONFIG, format!("{} cannot be changed here", quoted(key))));
+        }
+        let mapped = mapping(key).map(|(_, own)| own);
         let Some(value) = value
             .as_deref()
             .map(str::trim)
@@ -115,18 +149,25 @@ pub(crate) fn translate(
             if !value.eq_ignore_ascii_case(only) {
                 return Err(invalid(key, value, &format!("{only}, the only value that Tidemill supports")));
             }
-        } else if key == "min.insync.replicas" {
-            let replicas = value.parse::<u8>().ok().filter(|n| *n > 0);
-            let replicas = replicas.ok_or_else(|| invalid(key, value, "1 to the replication factor"))?;
-            if replicas > current.replication.ack_quorum {
-                out.insert("ackQuorum".to_owned(), replicas.to_string());
+        } else if key == MIN_IN_SYNC {
+            let least = value.parse::<u8>().ok().filter(|n| *n > 0);
+            let least = least.ok_or_else(|| invalid(key, value, "1 to the replication factor"))?;
+            if least > current.replication.ack_quorum {
+                out.insert("ackQuorum".to_owned(), least.to_string());
+            }
+            // The broker's `max-copies` has lowered the copies, and lowers both values again.
+            let factor = replicas::factor(current);
+            if least > current.replication.copies && least <= factor {
+                out.insert("copies".to_owned(), factor.to_string());
             }
         } else if READ_ONLY.contains(&key.as_str()) {
             return Err(Refusal(
                 Code::INVALID_CONFIG,
                 format!("{key} is read-only here; use `tidemill topic alter`"),
             ));
-        } else if !IGNORED.contains(&key.as_str()) {
+        } else if IGNORED.contains(&key.as_str()) {
+            check_ignored(key, value)?;
+        } else {
             out.insert(key.clone(), value.to_owned());
         }
     }
@@ -155,39 +196,82 @@ fn convert(key: &str, value: &str) -> Result<String, Refusal> {
     }
 }
 
-/// The changes that reset every key which Kafka clients can set.
-pub(crate) fn reset_all() -> impl Iterator<Item = (String, Option<String>)> {
-    MAPPED.into_iter().chain(SETTINGS).map(|(kafka, _)| (kafka.to_owned(), None))
+/// The value that a topic stores for a key, if it has one. An annotation applies for as long as this stays the same.
+fn stored_value(config: &TopicConfig, key: &str) -> Option<String> {
+    match mapping(key).map_or(key, |(_, own)| own) {
+        "cleanup.policy" => match config.cleanup.policy {
+            CleanupPolicy::Delete => None,
+            CleanupPolicy::Compact => Some("compact".to_owned()),
+            CleanupPolicy::CompactAndDelete => Some("compact,delete".to_owned()),
+        },
+        "delete.retention.ms" => config.cleanup.delete_horizon_ms.map(|n| n.to_string()),
+        "max.message.bytes" => config.max_message_bytes.map(|n| n.to_string()),
+        "min.cleanable.dirty.ratio" => config.cleanup.min_dirty_permille.map(|n| n.to_string()),
+        "retention.bytes" => config.retention_bytes.map(|n| n.to_string()),
+        "retention.ms" => config.retention_ms.map(|n| n.to_string()),
+        "roll.bytes" => config.roll_bytes.map(|n| n.to_string()),
+        "roll.ms" => config.roll_ms.map(|n| n.to_string()),
+        MIN_IN_SYNC => Some(config.replication.ack_quorum.to_string()),
+        own => config.settings.get(own).map(str::to_owned),
+    }
+}
+
+/// Adds the changes that make the `given` values read back as they were written. `after` is the configuration with the other
+/// changes, and `effective` has its effective values.
+pub(crate) fn annotate(
+    changes: &mut HashMap<String, String>,
+    given: &[(String, Option<String>)],
+    after: &TopicConfig,
+    effective: &HashMap<String, String>,
+) {
+    let shown = without_annotations(after, effective);
+    for (key, value) in given {
+        if let Some(alias) = alias(key) {
+            annotations::remove(changes, after, &format!("{ANNOTATED}{alias}"));
+        }
+        let name = format!("{ANNOTATED}{key}");
+        match value {
+            Some(text) if shown.get(key).is_none_or(|entry| !entry.is_set || entry.value != *text) => {
+                annotations::set(changes, &name, &stored_value(after, key).unwrap_or_default(), text);
+            }
+            _ => annotations::remove(changes, after, &name),
+        }
+    }
 }
 
 /// A topic's keys, from its stored configuration and the core's effective values.
 pub(crate) fn describe(stored: &TopicConfig, effective: &HashMap<String, String>) -> BTreeMap<String, Entry> {
-    let is_set = |key: &str| match key {
-        "cleanup.policy" => stored.cleanup.policy != CleanupPolicy::Delete,
-        "delete.retention.ms" => stored.cleanup.delete_horizon_ms.is_some(),
-        "max.message.bytes" => stored.max_message_bytes.is_some(),
-        "min.cleanable.dirty.ratio" => stored.cleanup.min_dirty_permille.is_some(),
-        "retention.bytes" => stored.retention_bytes.is_some(),
-        "retention.ms" => stored.retention_ms.is_some(),
-        "roll.bytes" => stored.roll_bytes.is_some(),
-        "roll.ms" => stored.roll_ms.is_some(),
-        _ => stored.settings.get(key).is_some(),
-    };
-    // Kafka clients see one replica, the owner.
-    let constants = FIXED
-        .into_iter()
-        .chain(SETTINGS)
-        .chain([("compression.type", "producer"), ("min.insync.replicas", "1")]);
+    let mut entries = without_annotations(stored, effective);
+    for name in annotations::names(stored) {
+        let Some(key) = name.strip_prefix(ANNOTATED) else { continue };
+        let current = stored_value(stored, key).unwrap_or_default();
+        let Some(text) = annotations::read(stored, name, &current) else { continue };
+        if let Some(other) = alias(key).and_then(|alias| entries.get_mut(alias)) {
+            other.is_set = false;
+        }
+        entries.insert(key.to_owned(), Entry { value: text.to_owned(), is_set: true, read_only: false });
+    }
+    entries
+}
+
+fn without_annotations(stored: &TopicConfig, effective: &HashMap<String, String>) -> BTreeMap<String, Entry> {
+    let constants =
+        FIXED.into_iter().chain(SETTINGS).chain([("compression.type", "producer"), (MIN_IN_SYNC, "1")]);
     let mut entries: BTreeMap<String, Entry> = constants
         .map(|(key, value)| (key.to_owned(), Entry { read_only: false, ..Entry::fixed(value) }))
         .collect();
-    for (key, value) in effective {
-        let name = MAPPED.iter().find(|(_, own)| own == key).map_or(key.as_str(), |(kafka, _)| kafka);
-        let value = if value.is_empty() { "-1" } else { value }.to_owned();
-        entries.insert(
-            name.to_owned(),
-            Entry { value, is_set: is_set(key), read_only: READ_ONLY.contains(&name) },
-        );
+    // Pins are shown as replica lists.
+    for (key, value) in effective.iter().filter(|(key, _)| *key != OWNER_PARTITIONS) {
+        let name = mapping(key).map_or(key.as_str(), |(kafka, _)| kafka);
+        let own = stored_value(stored, key);
+        let is_set = own.is_some();
+        let value = match own {
+            // The effective value also depends on the retention.
+            Some(own) if key.starts_with("roll.") => own,
+            _ if value.is_empty() => "-1".to_owned(),
+            _ => value.clone(),
+        };
+        entries.insert(name.to_owned(), Entry { value, is_set, read_only: READ_ONLY.contains(&name) });
     }
     entries
 }
@@ -220,11 +304,54 @@ mod tests {
         }
     }
 
+    /// The keys that read back as set after `given`, if the core stores `config` and shows `effective`.
+    fn read_back(
+        given: &[(&str, &str)],
+        config: &mut TopicConfig,
+        effective: &[(&str, &str)],
+    ) -> Vec<String> {
+        let given: Vec<_> = given.iter().map(|(k, v)| ((*k).to_owned(), Some((*v).to_owned()))).collect();
+        let effective: HashMap<_, _> =
+            effective.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+        let mut changes = HashMap::new();
+        annotate(&mut changes, &given, config, &effective);
+        for (key, value) in changes {
+            config.settings.set(&key, Some(value).filter(|value| !value.is_empty()));
+        }
+        let set = describe(config, &effective).into_iter().filter(|(_, entry)| entry.is_set);
+        set.map(|(key, entry)| format!("{key}={}", entry.value)).collect()
+    }
+
+    #[test]
+    fn a_value_reads_back_as_it_was_written_until_another_front_changes_it() {
+        let mut config = TopicConfig { retention_ms: Some(1), ..TopicConfig::default() };
+        let given = [("flush.ms", "5"), ("min.insync.replicas", "2"), ("retention.ms", "0")];
+        let found = read_back(&given, &mut config, &[("retention.ms", "1")]);
+        assert_eq!(found, ["flush.ms=5", "min.insync.replicas=2", "retention.ms=0"]);
+        config.retention_ms = Some(9);
+        config.replication.ack_quorum = 1;
+        assert_eq!(read_back(&[], &mut config, &[("retention.ms", "9")]), ["flush.ms=5", "retention.ms=9"]);
+    }
+
+    #[test]
+    fn a_key_with_two_names_reads_back_under_the_last_one_used() {
+        let stored = TopicConfig { roll_ms: Some(5_000), ..TopicConfig::default() };
+        let (mut config, raised) = (stored.clone(), [("roll.ms", "18900000")]);
+        assert_eq!(read_back(&[("roll.ms", "5000")], &mut config, &raised), ["roll.ms=5000"]);
+        assert_eq!(read_back(&[("segment.ms", "5000")], &mut config, &raised), ["segment.ms=5000"]);
+        assert_eq!(config, stored, "a value that reads back needs no annotation");
+    }
+
     #[test]
     fn a_promise_that_cannot_be_kept_is_refused_by_name() {
-        for (key, value) in
-            [("max.compaction.lag.ms", "5"), ("copies", "1"), ("retention.ms", "soon"), ("segment.ms", "-5")]
-        {
+        for (key, value) in [
+            ("remote.storage.enable", "true"),
+            ("copies", "1"),
+            ("retention.ms", "soon"),
+            ("segment.ms", "-5"),
+            ("compression.type", "zip"),
+            ("annotation.a", "b"),
+        ] {
             let Refusal(code, why) = one(key, Some(value)).unwrap_err();
             assert!(code == Code::INVALID_CONFIG && why.contains(key), "{why}");
         }

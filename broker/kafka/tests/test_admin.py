@@ -34,7 +34,7 @@ def test_the_configuration_of_a_streams_topic(cluster, name):
     assert config(cluster, "0", "broker")["num.partitions"] == "1"
 
 
-@pytest.mark.parametrize(("key", "value"), [("max.compaction.lag.ms", "5"), ("no.such", "1"), ("retention.ms", "x")])
+@pytest.mark.parametrize(("key", "value"), [("max.compaction.lag.ms", "0"), ("no.such", "1"), ("retention.ms", "x")])
 def test_a_refused_key_is_named_and_nothing_is_created(cluster, name, key, value):
     error = error_of(cluster.admin.create_topics([NewTopic(name, 1, config={key: value})]))
     assert error.code() == KafkaError.INVALID_CONFIG

@@ -142,7 +142,7 @@ def round_trip(cluster, name, config):
         consumer.commit(asynchronous=False)
 
 
-@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-512", "PLAIN", "OAUTHBEARER"])
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER"])
 def test_each_mechanism(cluster, name, token, mechanism):
     round_trip(cluster, name, credentials(name, token, mechanism))
 
@@ -182,7 +182,7 @@ def test_messages_have_no_header_after_version_0_of_the_handshake(cluster, name,
     assert string(name) in connection.call(METADATA, 4, ALL_TOPICS)
 
 
-@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-512", "PLAIN"])
+@pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"])
 def test_an_unknown_user_looks_like_a_wrong_password(cluster, mechanism):
     for user in ("admin", "nobody"):
         error = first_error(cluster, KafkaError._AUTHENTICATION, **credentials(user, "wrong", mechanism))
@@ -236,11 +236,11 @@ def test_acls_are_grants(cluster, name):
         )
 
     whole = (ResourceType.BROKER, "kafka-cluster", ResourcePatternType.LITERAL)
-    kept = [acl(AclOperation.WRITE), acl(AclOperation.DESCRIBE)]
+    kept = [acl(AclOperation.WRITE), acl(AclOperation.DESCRIBE), acl(AclOperation.CREATE)]
     # As kafka-acls.sh --producer --idempotent sends them.
-    producer = [*kept, acl(AclOperation.CREATE), acl(AclOperation.IDEMPOTENT_WRITE, whole)]
+    producer = [*kept, acl(AclOperation.IDEMPOTENT_WRITE, whole)]
     assert [future.result() for future in cluster.admin.create_acls(producer).values()] == [None] * 4
-    assert sorted(cluster.admin.describe_acls(matching(None)).result()) == sorted(kept)
+    assert sorted(cluster.admin.describe_acls(matching(None)).result()) == sorted(producer)
     assert cluster.admin.describe_acls(matching("other")).result() == []
     cluster.create(f"{name}-1")
     assert list(user.list_topics(timeout=WAIT).topics) == [f"{name}-1"]
@@ -248,13 +248,13 @@ def test_acls_are_grants(cluster, name):
     for refused, reason in [
         (acl(AclOperation.READ, permission=AclPermissionType.DENY), "expected ALLOW"),
         (acl(AclOperation.READ, who=(principal, "127.0.0.1")), "every host"),
-        (acl(AclOperation.READ, who=("User:nobody", "*")), "does not exist"),
-        (acl(AclOperation.CREATE, whole), "cluster operation"),
+        (acl(AclOperation.READ, who=("User:*", "*")), "one user's name"),
+        (acl(AclOperation.CLUSTER_ACTION, whole), "cluster operation"),
     ]:
         assert reason in error_of(cluster.admin.create_acls([refused])).str()
     (deleted,) = cluster.admin.delete_acls([matching(f"{name}-1")]).values()
     assert sorted(deleted.result()) == sorted(kept)
-    assert cluster.admin.describe_acls(matching(None)).result() == []
+    assert cluster.admin.describe_acls(matching(None)).result() == producer[-1:]
 
 
 def test_the_share_group_of_a_reader_does_not_keep_a_queues_topic(cluster, name):

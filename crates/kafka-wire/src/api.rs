@@ -22,6 +22,9 @@ macro_rules! throttle {
     (SaslAuthenticate) => {
         throttle!(SaslHandshake);
     };
+    (DescribeQuorum) => {
+        throttle!(SaslHandshake);
+    };
     ($other:ident) => {
         fn throttle(response: &mut Self::Response, ms: i32) {
             response.throttle_ms = ms;
@@ -113,14 +116,24 @@ apis! {
     SaslAuthenticate = 36, 0..=2, Some(2), SaslAuthenticateRequest -> SaslAuthenticateResponse;
     CreatePartitions = 37, 0..=3, Some(2), CreatePartitionsRequest -> CreatePartitionsResponse;
     DeleteGroups = 42, 0..=2, Some(2), DeleteGroupsRequest -> DeleteGroupsResponse;
+    ElectLeaders = 43, 0..=2, Some(2), ElectLeadersRequest -> ElectLeadersResponse;
     IncrementalAlterConfigs = 44, 0..=1, Some(1), IncrementalAlterConfigsRequest -> AlterConfigsResponse;
+    AlterPartitionReassignments = 45, 0..=1, Some(0), AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse;
+    ListPartitionReassignments = 46, 0..=0, Some(0), ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse;
     OffsetDelete = 47, 0..=0, None, OffsetDeleteRequest -> OffsetDeleteResponse;
+    DescribeClientQuotas = 48, 0..=1, Some(1), DescribeClientQuotasRequest -> DescribeClientQuotasResponse;
+    AlterClientQuotas = 49, 0..=1, Some(1), AlterClientQuotasRequest -> AlterClientQuotasResponse;
+    DescribeUserScramCredentials = 50, 0..=0, Some(0), DescribeUserScramCredentialsRequest -> DescribeUserScramCredentialsResponse;
+    AlterUserScramCredentials = 51, 0..=0, Some(0), AlterUserScramCredentialsRequest -> AlterUserScramCredentialsResponse;
+    DescribeQuorum = 55, 0..=2, Some(0), DescribeQuorumRequest -> DescribeQuorumResponse;
     DescribeCluster = 60, 0..=1, Some(0), DescribeClusterRequest -> DescribeClusterResponse;
     DescribeProducers = 61, 0..=0, Some(0), DescribeProducersRequest -> DescribeProducersResponse;
     DescribeTransactions = 65, 0..=0, Some(0), DescribeTransactionsRequest -> DescribeTransactionsResponse;
     ListTransactions = 66, 0..=1, Some(0), ListTransactionsRequest -> ListTransactionsResponse;
     ConsumerGroupHeartbeat = 68, 0..=1, Some(0), ConsumerGroupHeartbeatRequest -> ConsumerGroupHeartbeatResponse;
     ConsumerGroupDescribe = 69, 0..=1, Some(0), ConsumerGroupDescribeRequest -> ConsumerGroupDescribeResponse;
+    ListConfigResources = 74, 0..=1, Some(0), ListConfigResourcesRequest -> ListConfigResourcesResponse;
+    DescribeTopicPartitions = 75, 0..=0, Some(0), DescribeTopicPartitionsRequest -> DescribeTopicPartitionsResponse;
     ShareGroupHeartbeat = 76, 1..=1, Some(0), ShareGroupHeartbeatRequest -> ShareGroupHeartbeatResponse;
     ShareGroupDescribe = 77, 1..=1, Some(0), ShareGroupDescribeRequest -> ShareGroupDescribeResponse;
     ShareFetch = 78, 1..=2, Some(0), ShareFetchRequest -> ShareFetchResponse;

@@ -21,5 +21,5 @@ pub use frame::{
     RequestHeader, decode_embedded, decode_response, encode_embedded, encode_request, encode_response,
 };
 pub use reader::{DecodeError, MAX_ELEMENTS, Reader};
-pub use values::{Nullable, RecordBatch, Records, Uuid, Wire};
+pub use values::{Float, Nullable, RecordBatch, Records, Uuid, Wire};
 pub use writer::Writer;

@@ -72,7 +72,29 @@ macro_rules! integers {
     )*};
 }
 
-integers!(i8, i16, i32, i64);
+integers!(i8, i16, u16, i32, i64);
+
+/// A 64-bit floating-point number. Two are equal if their bits are.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Float(pub f64);
+
+impl PartialEq for Float {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.to_bits() == other.0.to_bits()
+    }
+}
+
+impl Eq for Float {}
+
+impl Wire for Float {
+    fn read(r: &mut Reader) -> Result<Self, DecodeError> {
+        r.fixed().map(f64::from_be_bytes).map(Self)
+    }
+
+    fn write(&self, w: &mut Writer) {
+        w.put(&self.0.to_be_bytes());
+    }
+}
 
 impl Wire for bool {
     fn read(r: &mut Reader) -> Result<Self, DecodeError> {

@@ -2,13 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tidemill_broker_core::{AuthMode, RequestError, api::UserSpec};
+use tidemill_broker_core::AuthMode;
 use tidemill_kafka_wire::{Code, messages::*};
-use tidemill_types::{
-    ErrorCode,
-    user::{Grant, Permission, ResourceKind, UserName},
-};
+use tidemill_types::user::{Grant, Permission, ResourceKind, UserName};
 
+use super::users::{refusal, users};
 use crate::{
     acl,
     call::Call,
@@ -18,16 +16,6 @@ use crate::{
 /// Each filter is compared with every grant.
 const MAX_FILTERS: usize = 1_000;
 
-fn refusal(e: &RequestError) -> Refusal {
-    let code = match e.code() {
-        ErrorCode::PermissionDenied => Code::CLUSTER_AUTHORIZATION_FAILED,
-        ErrorCode::UserClaimed => Code::POLICY_VIOLATION,
-        ErrorCode::UnknownUser | ErrorCode::InvalidArgument => Code::INVALID_REQUEST,
-        _ => codes::admin(e),
-    };
-    Refusal(code, e.to_string())
-}
-
 fn admit(call: &Call, permission: Permission) -> Result<(), Refusal> {
     if call.settings.auth == AuthMode::Off {
         return Err(Refusal(Code::SECURITY_DISABLED, "the broker's auth is off".to_owned()));
@@ -35,21 +23,22 @@ fn admit(call: &Call, permission: Permission) -> Result<(), Refusal> {
     call.check(permission, ResourceKind::Cluster, "")
 }
 
-async fn users(call: &Call) -> Result<Vec<UserSpec>, Refusal> {
-    let mut users = Vec::<UserSpec>::new();
-    loop {
-        let after = users.last().map(|user| user.name.clone());
-        let (page, more) = call.broker.users().list_users(&call.ctx, after).await.map_err(|e| refusal(&e))?;
-        users.extend(page.into_iter().map(|user| user.spec));
-        if !more {
-            return Ok(users);
-        }
-    }
-}
-
 fn entry(user: &UserName, operation: i8) -> Acl {
     let principal = format!("{}{user}", acl::USER);
     Acl { principal, host: acl::WILDCARD.to_owned(), operation, permission: acl::ALLOW }
+}
+
+/// The selected ACLs of a user's grants, each as a grant and an operation. An ACL that two grants stand for is listed once.
+fn acls_of(grants: &[Grant], is_selected: impl Fn(&Grant, i8) -> bool) -> Vec<(&Grant, i8)> {
+    let (mut seen, mut selected) = (BTreeSet::new(), Vec::new());
+    for grant in grants {
+        for &operation in acl::operations(grant) {
+            if is_selected(grant, operation) && seen.insert((acl::resource(grant), operation)) {
+                selected.push((grant, operation));
+            }
+        }
+    }
+    selected
 }
 
 pub(crate) async fn describe(call: Call, filter: DescribeAclsRequest) -> DescribeAclsResponse {
@@ -60,13 +49,10 @@ pub(crate) async fn describe(call: Call, filter: DescribeAclsRequest) -> Describ
     let found = found.await;
     let mut resources = BTreeMap::<_, Vec<Acl>>::new();
     for user in found.iter().flatten() {
-        for grant in user.grants.iter().filter(|grant| acl::matches(&filter, &user.name, grant)) {
-            let operations = match &filter.operation {
-                &acl::ANY | &acl::ALL => acl::operations(grant),
-                one => std::slice::from_ref(one),
-            };
-            let entries = operations.iter().map(|operation| entry(&user.name, *operation));
-            resources.entry(acl::resource(grant)).or_default().extend(entries);
+        for (grant, operation) in
+            acls_of(&user.grants, |grant, operation| acl::matches(&filter, &user.name, grant, operation))
+        {
+            resources.entry(acl::resource(grant)).or_default().push(entry(&user.name, operation));
         }
     }
     let resources = resources.into_iter().map(|((resource_type, resource_name, pattern_type), acls)| {
@@ -76,31 +62,20 @@ pub(crate) async fn describe(call: Call, filter: DescribeAclsRequest) -> Describ
     DescribeAclsResponse { throttle_ms: 0, error, message, resources: resources.collect() }
 }
 
-/// Who and what an ACL is about.
-fn subject(acl: &NewAcl) -> (&str, i8, &str, i8) {
-    (&acl.principal, acl.resource_type, &acl.resource_name, acl.pattern_type)
-}
-
 pub(crate) async fn create(call: Call, request: CreateAclsRequest) -> CreateAclsResponse {
-    let admitted = admit(&call, Permission::Manage);
-    let written: BTreeSet<_> =
-        request.acls.iter().filter(|a| a.operation == acl::WRITE).map(subject).collect();
+    let admitted = admit(&call, Permission::Alter);
     let (mut added, mut owners) = (BTreeMap::<UserName, Vec<Grant>>::new(), Vec::new());
     for new in &request.acls {
-        owners.push(admitted.clone().and_then(|()| acl::grants(new)).map(|(user, grants)| {
-            let all = added.entry(user.clone()).or_default();
-            // `kafka-acls.sh --producer` sends both. A producer must not get `manage`, which could delete the topic.
-            if !(new.operation == acl::CREATE && written.contains(&subject(new))) {
-                all.extend(grants);
-            }
+        owners.push(admitted.clone().and_then(|()| acl::grant(new)).map(|(user, grant)| {
+            added.entry(user.clone()).or_default().push(grant);
             user
         }));
     }
     let mut failed = BTreeMap::new();
     for (user, grants) in added {
-        if let Err(e) =
-            call.broker.users().edit_grants(&call.ctx, &user, |all| all.extend_from_slice(&grants)).await
-        {
+        let add = |all: &mut Vec<Grant>| all.extend_from_slice(&grants);
+        let edited = call.broker.users().edit_grants(&call.ctx, &user, &add).await;
+        if let Err(e) = edited {
             failed.insert(user, refusal(&e));
         }
     }
@@ -120,40 +95,44 @@ pub(crate) async fn delete(call: Call, request: DeleteAclsRequest) -> DeleteAcls
 }
 
 async fn try_delete(call: &Call, filters: &[DescribeAclsRequest]) -> Result<Vec<DeletedAcls>, Refusal> {
-    admit(call, Permission::Manage)?;
+    admit(call, Permission::Alter)?;
     if filters.len() > MAX_FILTERS {
         return Err(Refusal(Code::INVALID_REQUEST, format!("expected at most {MAX_FILTERS} filters")));
     }
     let mut results = vec![DeletedAcls::default(); filters.len()];
     for user in users(call).await? {
-        let first_match =
-            |grant: &Grant| filters.iter().position(|filter| acl::matches(filter, &user.name, grant));
-        if user.grants.iter().all(|grant| first_match(grant).is_none()) {
+        let first_match = |grant: &Grant, operation: i8| {
+            filters.iter().position(|filter| acl::matches(filter, &user.name, grant, operation))
+        };
+        let is_deleted = |grant: &Grant, operation: i8| first_match(grant, operation).is_some();
+        if acls_of(&user.grants, is_deleted).is_empty() {
             tokio::task::consume_budget().await;
             continue;
         }
-        let remove = |all: &mut Vec<Grant>| all.retain(|grant| first_match(grant).is_none());
+        let remove = |all: &mut Vec<Grant>| {
+            let left = |grant: &Grant| acl::without(grant, |operation| is_deleted(grant, operation));
+            *all = all.iter().flat_map(left).collect();
+        };
         let before =
-            call.broker.users().edit_grants(&call.ctx, &user.name, remove).await.map_err(|e| refusal(&e));
+            call.broker.users().edit_grants(&call.ctx, &user.name, &remove).await.map_err(|e| refusal(&e));
         let (error, message) = codes::outcome(before.clone());
-        for grant in before.as_ref().unwrap_or(&user.grants) {
-            let Some(result) = first_match(grant).and_then(|at| results.get_mut(at)) else { continue };
-            result.acls.extend(acl::operations(grant).iter().map(|operation| {
-                let (resource_type, resource_name, pattern_type) = acl::resource(grant);
-                let Acl { principal, host, operation, permission } = entry(&user.name, *operation);
-                let message = message.clone();
-                DeletedAcl {
-                    error,
-                    message,
-                    resource_type,
-                    resource_name,
-                    pattern_type,
-                    principal,
-                    host,
-                    operation,
-                    permission,
-                }
-            }));
+        for (grant, operation) in acls_of(before.as_ref().unwrap_or(&user.grants), is_deleted) {
+            let Some(result) = first_match(grant, operation).and_then(|at| results.get_mut(at)) else {
+                continue;
+            };
+            let (resource_type, resource_name, pattern_type) = acl::resource(grant);
+            let Acl { principal, host, operation, permission } = entry(&user.name, operation);
+            result.acls.push(DeletedAcl {
+                error,
+                message: message.clone(),
+                resource_type,
+                resource_name,
+                pattern_type,
+                principal,
+                host,
+                operation,
+                permission,
+            });
         }
     }
     Ok(results)

@@ -1,4 +1,4 @@
-//! `DescribeConfigs`, `AlterConfigs` and `IncrementalAlterConfigs`.
+//! `DescribeConfigs`, `AlterConfigs`, `IncrementalAlterConfigs` and `ListConfigResources`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,18 @@ use super::{
     topics::{self, DEFAULT_PARTITIONS},
 };
 use crate::{
+    annotations,
     call::Call,
     codes::{self, Refusal},
+    names,
     topic_config::{self, Entry},
 };
 
 /// Kinds of resources.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
+const BROKER_LOGGER: i8 = 8;
+const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 /// Kafka's number for a value that a group sets.
 const GROUP_SOURCE: i8 = 8;
@@ -117,18 +121,50 @@ pub(crate) async fn describe(call: Call, request: DescribeConfigsRequest) -> Des
     DescribeConfigsResponse { throttle_ms: 0, resources }
 }
 
-/// Sets the keys of the request, and resets all others that Kafka has.
+/// Lists what [`describe`] accepts. Version 0 lists only the subscriptions to client metrics, of which there are none.
+pub(crate) async fn list(call: Call, request: ListConfigResourcesRequest) -> ListConfigResourcesResponse {
+    let failed = |error| ListConfigResourcesResponse { error, ..Default::default() };
+    if let Err(refusal) = call.check(Permission::Describe, ResourceKind::Cluster, "") {
+        return failed(refusal.0);
+    }
+    if request.kinds.iter().any(|kind| ![TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP].contains(kind))
+    {
+        return failed(Code::UNSUPPORTED_VERSION);
+    }
+    let is_wanted =
+        |kind: i8| call.header.version > 0 && (request.kinds.is_empty() || request.kinds.contains(&kind));
+    let mut resources = Vec::new();
+    if is_wanted(TOPIC) {
+        let topics = match call.broker.admin().describe(&call.ctx, Vec::new()) {
+            Ok(all) => all.topics,
+            Err(e) => return failed(codes::admin(&e)),
+        };
+        resources
+            .extend(topics.iter().map(|t| ConfigResource { name: t.topic.name.to_string(), kind: TOPIC }));
+    }
+    if is_wanted(BROKER) {
+        let brokers = call.broker.listeners().listener_addresses(&call.ctx).await;
+        resources.extend(brokers.iter().map(|b| ConfigResource { name: b.id.to_string(), kind: BROKER }));
+    }
+    if is_wanted(GROUP) {
+        let groups = call.broker.admin().configured_groups(&call.ctx);
+        resources.extend(groups.iter().map(|g| ConfigResource { name: names::group_id(g), kind: GROUP }));
+    }
+    ListConfigResourcesResponse { resources, ..Default::default() }
+}
+
+/// Sets the keys of the request, and resets all others.
 pub(crate) async fn replace(call: Call, request: AlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     // One at a time, because the changes take far more memory than the resource in the request.
     for replaced in request.resources {
-        resources.push(altered(&call, replacement(replaced), request.validate_only).await);
+        resources.push(altered(&call, replacement(replaced), true, request.validate_only).await);
     }
     AlterConfigsResponse { throttle_ms: 0, resources }
 }
 
 fn replacement(r: ReplacedConfig) -> ConfigChanges {
-    let reset = if r.kind == GROUP { share_config::reset_all() } else { topic_config::reset_all().collect() };
+    let reset = if r.kind == GROUP { share_config::reset_all() } else { Vec::new() };
     let changes = reset.into_iter().chain(r.configs.into_iter().map(|c| (c.name, c.value)));
     let change = |(name, value): (String, Option<String>)| ConfigChange {
         name,
@@ -141,22 +177,36 @@ fn replacement(r: ReplacedConfig) -> ConfigChanges {
 pub(crate) async fn alter(call: Call, request: IncrementalAlterConfigsRequest) -> AlterConfigsResponse {
     let mut resources = Vec::new();
     for resource in request.resources {
-        resources.push(altered(&call, resource, request.validate_only).await);
+        resources.push(altered(&call, resource, false, request.validate_only).await);
     }
     AlterConfigsResponse { throttle_ms: 0, resources }
 }
 
-async fn altered(call: &Call, resource: ConfigChanges, validate_only: bool) -> AlteredResource {
-    let result = alter_one(call, &resource, validate_only).await;
+async fn altered(
+    call: &Call,
+    resource: ConfigChanges,
+    replaces: bool,
+    validate_only: bool,
+) -> AlteredResource {
+    let result = alter_one(call, &resource, replaces, validate_only).await;
     let (error, message) = codes::outcome(result.map_err(|refused| call.abridge(refused)));
     AlteredResource { error, message, kind: resource.kind, name: resource.name }
 }
 
-async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -> Result<(), Refusal> {
+async fn alter_one(
+    call: &Call,
+    resource: &ConfigChanges,
+    replaces: bool,
+    validate_only: bool,
+) -> Result<(), Refusal> {
     if resource.kind == GROUP {
         let changes = resource.configs.iter().map(|c| Ok((c.name.clone(), new_value(c, "")?)));
         let changes = changes.collect::<Result<Vec<_>, Refusal>>()?;
         return share_config::alter(call, &resource.name, &changes, validate_only).await;
+    }
+    // `kafka-reassign-partitions.sh --verify` resets the throttles of all brokers, and no broker has a key set.
+    if resource.kind == BROKER && resource.configs.iter().all(|c| c.operation == DELETE) {
+        return call.check(Permission::Alter, ResourceKind::Cluster, "");
     }
     if resource.kind != TOPIC {
         return Err(Refusal(
@@ -164,17 +214,22 @@ async fn alter_one(call: &Call, resource: &ConfigChanges, validate_only: bool) -
             "only the configuration of topics and share groups can be changed".to_owned(),
         ));
     }
-    let current = topics::unclaimed(call, &resource.name).await?.config;
-    let policy = topic_entries(call, &current).remove("cleanup.policy").map(|e| e.value).unwrap_or_default();
-    let changes: Vec<_> = resource
-        .configs
-        .iter()
-        .map(|c| Ok((c.name.clone(), new_value(c, &policy)?)))
-        .collect::<Result<_, Refusal>>()?;
-    let changes = topic_config::translate(&changes, &current)?;
-    call.broker.admin().validate_topic_changes(current, &changes)?;
+    let current = topics::unclaimed(call, Permission::Configure, &resource.name).await?.config;
+    let entries = topic_entries(call, &current);
+    let policy = entries.get("cleanup.policy").map_or("", |e| e.value.as_str());
+    let mut given: Vec<(String, Option<String>)> =
+        entries.iter().filter(|(_, e)| replaces && e.is_set).map(|(key, _)| (key.clone(), None)).collect();
+    for change in &resource.configs {
+        given.push((change.name.clone(), new_value(change, policy)?));
+    }
+    let admin = call.broker.admin();
+    let mut changes = topic_config::translate(&given, &current)?;
+    let after = admin.validate_topic_changes(current.clone(), &changes)?;
+    topic_config::annotate(&mut changes, &given, &after, &admin.effective_topic_config(&after));
+    annotations::drop_unsupported(call, &mut changes).await?;
+    admin.validate_topic_changes(current, &changes)?;
     if !validate_only && !changes.is_empty() {
-        call.broker.admin().alter_topic(&call.ctx, &resource.name, None, &changes).await?;
+        admin.alter_topic(&call.ctx, &resource.name, None, &changes).await?;
     }
     Ok(())
 }
@@ -186,7 +241,7 @@ fn new_value(change: &ConfigChange, policy: &str) -> Result<Option<String>, Refu
         (SET, Some(value)) => Ok(Some(value.clone())),
         (APPEND | SUBTRACT, Some(value)) if change.name == "cleanup.policy" => {
             let (old, given): (BTreeSet<_>, BTreeSet<_>) =
-                (policy.split(',').collect(), value.split(',').map(str::trim).collect());
+                (policy.split(',').map(str::trim).collect(), value.split(',').map(str::trim).collect());
             let new = if change.operation == APPEND { &old | &given } else { &old - &given };
             Ok(Some(Vec::from_iter(new).join(",")))
         }

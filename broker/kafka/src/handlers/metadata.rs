@@ -22,6 +22,7 @@ use crate::{
     call::Call,
     codes::{self, Refusal},
     names,
+    replicas::Replicas,
 };
 
 /// How long a request waits for the quorum about topics that this broker does not know. It then tells the client to retry.
@@ -32,7 +33,7 @@ const KAFKA_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "_
 /// The endpoint type of Kafka's controllers.
 const CONTROLLERS: i8 = 2;
 
-async fn brokers(call: &Call) -> Vec<ListenerAddress> {
+pub(super) async fn brokers(call: &Call) -> Vec<ListenerAddress> {
     call.broker.listeners().listener_addresses(&call.ctx).await
 }
 
@@ -88,7 +89,6 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
         }
     };
     let brokers = brokers(&call).await;
-    let ids: HashMap<&str, i32> = brokers.iter().map(|b| (b.name.as_str(), b.id.cast_signed())).collect();
     topics.extend(found.iter().map(|topic| MetadataTopic {
         operations: acl::authorized(
             request.include_topic_operations,
@@ -96,7 +96,7 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
             ResourceKind::Topic,
             topic.topic.name.as_str(),
         ),
-        ..describe_topic(&call, topic, &ids)
+        ..describe_topic(&call, topic, &brokers)
     }));
     MetadataResponse {
         brokers: brokers.iter().map(listed_broker).collect(),
@@ -114,7 +114,7 @@ pub(crate) async fn metadata(call: Call, request: MetadataRequest) -> MetadataRe
 }
 
 /// The topics that exist, and an error for each of the others.
-async fn find_topics(
+pub(super) async fn find_topics(
     call: &Call,
     wanted: BTreeSet<String>,
     create: bool,
@@ -148,7 +148,7 @@ async fn find_topics(
             .map(TopicName::as_str)
             .filter(|name| call.broker.metadata().find_topic_id(&call.ctx, name).is_none())
         {
-            if !create || !ctx.permits(Permission::Manage, ResourceKind::Topic, name) {
+            if !create || !ctx.permits(Permission::Create, ResourceKind::Topic, name) {
                 failed.insert(name.to_owned(), Code::UNKNOWN_TOPIC_OR_PARTITION);
             } else if let Err(error) =
                 call.broker.admin().create_topic(&ctx, name, DEFAULT_PARTITIONS, &HashMap::new(), false).await
@@ -173,17 +173,17 @@ async fn find_topics(
     (found, failed)
 }
 
-/// The owner is a partition's only replica, because the bookies that store it are not brokers.
-fn describe_topic(call: &Call, topic: &TopicInfo, ids: &HashMap<&str, i32>) -> MetadataTopic {
+pub(super) fn describe_topic(call: &Call, topic: &TopicInfo, brokers: &[ListenerAddress]) -> MetadataTopic {
+    let placed = Replicas::of(&topic.topic.config, brokers);
     let partitions = topic.partitions.iter().map(|p| {
-        let leader = p.owner.as_ref().and_then(|(name, _)| ids.get(name.as_str()).copied());
+        let (leader, replicas) = (placed.leader(p), placed.current(p));
         MetadataPartition {
             error: if leader.is_some() { Code::NONE } else { Code::LEADER_NOT_AVAILABLE },
             index: p.index.cast_signed(),
             leader: leader.unwrap_or(-1),
             leader_epoch: names::leader_epoch(p.epoch),
-            replicas: Vec::from_iter(leader),
-            in_sync: Vec::from_iter(leader),
+            in_sync: if leader.is_some() { replicas.clone() } else { Vec::new() },
+            replicas,
             offline: Vec::new(),
         }
     });

@@ -120,7 +120,7 @@ pub(super) async fn alter(
     validate_only: bool,
 ) -> Result<(), Refusal> {
     let name = group(id)?;
-    call.check_group(Permission::Manage, id)?;
+    call.check_group(Permission::Configure, id)?;
     let changes =
         changes.iter().map(|(key, value)| translate(key, value.as_deref())).collect::<Result<Vec<_>, _>>()?;
     if validate_only {

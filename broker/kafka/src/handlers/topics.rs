@@ -1,15 +1,19 @@
 //! `CreateTopics`, `DeleteTopics` and `CreatePartitions`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use tidemill_broker_core::{limits::MAX_PARTITIONS, names::topic_name, quoted};
 use tidemill_kafka_wire::{Code, messages::*};
 use tidemill_types::{Replication, TopicConfig, TopicRecord, user::Permission};
 
+use super::metadata::brokers;
 use crate::{
+    annotations,
     call::Call,
     codes::{self, Refusal},
-    names, topic_config,
+    names,
+    replicas::{self, Replicas},
+    topic_config,
 };
 
 /// The partition count of a topic that is created without one, as in Kafka.
@@ -30,8 +34,12 @@ pub(super) async fn existing(call: &Call, name: &str) -> Result<(TopicRecord, Op
 }
 
 /// A topic that Kafka clients may change: one that no object owns.
-pub(super) async fn unclaimed(call: &Call, name: &str) -> Result<TopicRecord, Refusal> {
-    call.check_topic(Permission::Manage, name)?;
+pub(super) async fn unclaimed(
+    call: &Call,
+    permission: Permission,
+    name: &str,
+) -> Result<TopicRecord, Refusal> {
+    call.check_topic(permission, name)?;
     match existing(call, name).await? {
         (topic, None) => Ok(topic),
         (_, Some(owner)) => {
@@ -52,40 +60,108 @@ pub(crate) async fn create(call: Call, request: CreateTopicsRequest) -> CreateTo
     CreateTopicsResponse { throttle_ms: 0, topics }
 }
 
-async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
-    call.check_topic(Permission::Manage, &topic.name)?;
-    // Tidemill places partitions itself, so a manual assignment only gives their number.
-    let partitions = match (topic.partitions, topic.assignments.len()) {
-        (-1, 0) => DEFAULT_PARTITIONS,
-        (-1, count) => count.try_into().unwrap_or(u32::MAX),
-        (count, _) => count.try_into().unwrap_or(0),
-    };
-    let changes: Vec<_> = topic.configs.into_iter().map(|c| (c.name, c.value)).collect();
-    let mut config = topic_config::translate(&changes, &TopicConfig::default())?;
-    match u8::try_from(topic.replication_factor) {
-        _ if topic.replication_factor == -1 => {}
-        // Sample configurations say 1, which must not cost durability.
-        Ok(copies @ 1..=Replication::MAX_COPIES) => {
-            config.insert("copies".to_owned(), copies.max(Replication::default().copies).to_string());
-        }
-        _ => {
-            let why = format!(
-                "invalid replication factor {}: expected 1 to {}, or -1",
-                topic.replication_factor,
-                Replication::MAX_COPIES
-            );
-            return Err(Refusal(Code::INVALID_REPLICATION_FACTOR, why));
+/// Adds the changes that assign `lists` to the partitions from `first` on. Returns their common length, unless there are none.
+async fn assign(
+    call: &Call,
+    changes: &mut HashMap<String, String>,
+    config: &TopicConfig,
+    first: u32,
+    lists: Vec<Vec<i32>>,
+) -> Result<Option<u8>, Refusal> {
+    if lists.is_empty() {
+        return Ok(None);
+    }
+    let brokers = brokers(call).await;
+    let (placed, mut factor) = (Replicas::of(config, &brokers), None);
+    for list in &lists {
+        let length = placed.check(list)?;
+        if *factor.get_or_insert(length) != length {
+            return Err(replicas::invalid("expected the same number of replicas for every partition"));
         }
     }
-    let (name, stored) = call.broker.admin().validate_topic(&topic.name, partitions, &config)?;
+    let lists: BTreeMap<u32, Option<Vec<i32>>> = (first..).zip(lists.into_iter().map(Some)).collect();
+    placed.assign(changes, &lists, true);
+    Ok(factor)
+}
+
+/// The changes that assign replicas to the partitions which take `topic` to `count`.
+async fn assign_added(
+    call: &Call,
+    topic: &TopicRecord,
+    count: u32,
+    assignments: Vec<NewReplicas>,
+) -> Result<HashMap<String, String>, Refusal> {
+    let (added, factor) = (count - topic.partitions, replicas::factor(&topic.config));
+    let (given, mut changes) = (assignments.len(), HashMap::new());
+    let lists = assignments.into_iter().map(|a| a.brokers).collect();
+    if let Some(length) = assign(call, &mut changes, &topic.config, topic.partitions, lists).await? {
+        if length != factor || u32::try_from(given) != Ok(added) {
+            return Err(replicas::invalid(format!(
+                "expected {added} replica lists of {factor} brokers each"
+            )));
+        }
+        annotations::drop_unsupported(call, &mut changes).await?;
+        call.broker.admin().validate_topic_changes(topic.config.clone(), &changes)?;
+    }
+    Ok(changes)
+}
+
+/// The partition count of a new topic, and the core's configuration for it.
+async fn definition(call: &Call, topic: NewTopic) -> Result<(u32, HashMap<String, String>), Refusal> {
+    let NewTopic { name, partitions, replication_factor, mut assignments, configs } = topic;
+    let partitions = match (partitions, replication_factor, assignments.len()) {
+        (-1, _, 0) => DEFAULT_PARTITIONS,
+        (count, _, 0) => count.try_into().unwrap_or(0),
+        (-1, -1, count) => count.try_into().unwrap_or(u32::MAX),
+        _ => {
+            let why = "with a replica assignment, the partition count and the replication factor must be -1";
+            return Err(Refusal(Code::INVALID_REQUEST, why.to_owned()));
+        }
+    };
+    assignments.sort_by_key(|a| a.index);
+    if assignments.iter().zip(0_i32..).any(|(a, index)| a.index != index) {
+        return Err(replicas::invalid("expected one replica list for each partition from 0 on"));
+    }
+    let given: Vec<_> = configs.into_iter().map(|c| (c.name, c.value)).collect();
+    let defaults = TopicConfig::default();
+    let mut config = topic_config::translate(&given, &defaults)?;
+    let factor = match u8::try_from(replication_factor) {
+        _ if replication_factor == -1 => {
+            let lists = assignments.into_iter().map(|a| a.brokers).collect();
+            assign(call, &mut config, &defaults, 0, lists).await?
+        }
+        Ok(factor @ 1..=Replication::MAX_COPIES) => Some(factor),
+        _ => {
+            let max = Replication::MAX_COPIES;
+            let why = format!("invalid replication factor {replication_factor}: expected 1 to {max}, or -1");
+            return Err(Refusal(Code::INVALID_REPLICATION_FACTOR, why));
+        }
+    };
+    if let Some(factor) = factor {
+        replicas::set_copies(&mut config, &defaults, factor);
+    }
+    let (_, after) = call.broker.admin().validate_topic(&name, partitions, &config)?;
+    if let Some(factor) = factor {
+        replicas::annotate_factor(&mut config, &after, factor);
+    }
+    topic_config::annotate(&mut config, &given, &after, &call.broker.admin().effective_topic_config(&after));
+    annotations::drop_unsupported(call, &mut config).await?;
+    Ok((partitions, config))
+}
+
+async fn create_one(call: &Call, topic: NewTopic, validate_only: bool) -> Result<CreatedTopic, Refusal> {
+    let asked = topic.name.clone();
+    call.check_topic(Permission::Create, &asked)?;
+    let (partitions, config) = definition(call, topic).await?;
+    let (name, stored) = call.broker.admin().validate_topic(&asked, partitions, &config)?;
+    let replication_factor = replicas::factor(&stored).into();
     let mut created =
-        CreatedTopic { partitions: partitions.cast_signed(), replication_factor: 1, ..Default::default() };
+        CreatedTopic { partitions: partitions.cast_signed(), replication_factor, ..Default::default() };
     if !validate_only {
-        let info =
-            call.broker.admin().create_topic(&call.ctx, &topic.name, partitions, &config, false).await?;
+        let info = call.broker.admin().create_topic(&call.ctx, &asked, partitions, &config, false).await?;
         created.id = names::topic_uuid(&call.broker, info.topic.id);
     } else if !call.broker.admin().current_topics(&call.ctx, &[name]).await?.is_empty() {
-        return Err(Refusal(Code::TOPIC_ALREADY_EXISTS, format!("topic {} already exists", topic.name)));
+        return Err(Refusal(Code::TOPIC_ALREADY_EXISTS, format!("topic {asked} already exists")));
     }
     let entries = topic_config::describe(&stored, &call.broker.admin().effective_topic_config(&stored));
     let entry = |(name, e): (String, topic_config::Entry)| CreatedConfig {
@@ -111,7 +187,7 @@ pub(crate) async fn delete(call: Call, request: DeleteTopicsRequest) -> DeleteTo
         let name = name.or_else(|| Some(names::topic_of(&call, id)?.0));
         let unknown_id = || Refusal(Code::UNKNOWN_TOPIC_ID, "no topic has this id".to_owned());
         let deleted = async {
-            let topic = unclaimed(&call, name.as_deref().ok_or_else(unknown_id)?).await?;
+            let topic = unclaimed(&call, Permission::Delete, name.as_deref().ok_or_else(unknown_id)?).await?;
             if by_id && names::topic_uuid(&call.broker, topic.id) != id {
                 return Err(unknown_id());
             }
@@ -126,9 +202,10 @@ pub(crate) async fn delete(call: Call, request: DeleteTopicsRequest) -> DeleteTo
 pub(crate) async fn add_partitions(call: Call, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
     let call = call.with_timeout(request.timeout_ms);
     let mut topics = Vec::new();
-    for TopicGrowth { name, count, .. } in request.topics {
+    for TopicGrowth { name, count, assignments } in request.topics {
         let grown = async {
-            let least = unclaimed(&call, &name).await?.partitions + 1;
+            let topic = unclaimed(&call, Permission::Alter, &name).await?;
+            let least = topic.partitions + 1;
             let Some(count) = u32::try_from(count).ok().filter(|n| (least..=MAX_PARTITIONS).contains(n))
             else {
                 let why = format!(
@@ -136,8 +213,9 @@ pub(crate) async fn add_partitions(call: Call, request: CreatePartitionsRequest)
                 );
                 return Err(Refusal(Code::INVALID_PARTITIONS, why));
             };
+            let changes = assign_added(&call, &topic, count, assignments.unwrap_or_default()).await?;
             if !request.validate_only {
-                call.broker.admin().alter_topic(&call.ctx, &name, Some(count), &HashMap::new()).await?;
+                call.broker.admin().alter_topic(&call.ctx, &name, Some(count), &changes).await?;
             }
             Ok(())
         };

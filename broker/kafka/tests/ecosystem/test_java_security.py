@@ -28,7 +28,8 @@ def test_acls_let_a_user_produce_and_consume(tmp_path, name):
         token = cluster.user("app")
         roles = f"--allow-principal User:app --producer --idempotent --consumer --topic {name} --group {name}"
         acls(f"--add {roles}")
-        assert sorted(re.findall(r"operation=(\w+)", acls("--list"))) == ["DESCRIBE", "READ", "READ", "WRITE"]
+        listed = sorted(re.findall(r"operation=(\w+)", acls("--list")))
+        assert listed == ["CREATE", "DESCRIBE", "IDEMPOTENT_WRITE", "READ", "READ", "WRITE"]
         tool("ConsoleProducer", "app", token, f"--topic {name}", "one\n")
         reading = f"--topic {name} --group {name} --from-beginning --max-messages 1"
         assert "one\n" in tool("consumer.ConsoleConsumer", "app", token, reading)

@@ -66,6 +66,10 @@ messages! {
     AlterConfigsResponse { throttle_ms: i32, resources: Vec<AlteredResource> }
     AlteredResource { error: Code, message: Option<String>, kind: i8, name: String }
 
+    ListConfigResourcesRequest { kinds: Vec<i8> [1..] }
+    ListConfigResourcesResponse { throttle_ms: i32, error: Code, resources: Vec<ConfigResource> }
+    ConfigResource { name: String, kind: i8 [1..] }
+
     DescribeLogDirsRequest { topics: Option<Vec<TopicPartitions>> }
     DescribeLogDirsResponse { throttle_ms: i32, error: Code [3..], dirs: Vec<LogDir> }
     LogDir { error: Code, path: String, topics: Vec<LogDirTopic>, total_bytes: i64 [4..] = -1, usable_bytes: i64 [4..] = -1 }

@@ -8,10 +8,13 @@ mod consumers;
 mod groups;
 mod log;
 mod offsets;
+mod placement;
 mod security;
 mod share;
 mod transactions;
+mod users;
 
 pub use self::{
-    admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, security::*, share::*, transactions::*,
+    admin::*, cluster::*, consumers::*, groups::*, log::*, offsets::*, placement::*, security::*, share::*,
+    transactions::*, users::*,
 };

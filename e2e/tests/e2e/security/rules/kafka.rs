@@ -220,6 +220,20 @@ fn rule(api: ApiKey, id: Uuid) -> Vec<Case> {
         ApiKey::DescribeTransactions => vec![case(of!(DescribeTransactionsRequest, transactional_ids: [TRANSACTION.to_owned()]), &[SEE_TRANSACTION])],
         ApiKey::ListTransactions => vec![case(of!(ListTransactionsRequest), &[(SEE_TRANSACTION.0, Denial::Omits(TRANSACTION))])],
 
+        ApiKey::DescribeTopicPartitions => vec![
+            case(of!(DescribeTopicPartitionsRequest, topics: [of!(TopicToDescribe, name: TOPIC)]), &[SEE_TOPIC]),
+            case(of!(DescribeTopicPartitionsRequest, partition_limit: 100), &[LIST_TOPIC]),
+        ],
+        ApiKey::ListConfigResources => vec![case(of!(ListConfigResourcesRequest), &[SEE_CLUSTER])],
+        ApiKey::DescribeQuorum => vec![case(of!(DescribeQuorumRequest), &[SEE_CLUSTER])],
+        ApiKey::ListPartitionReassignments => vec![case(of!(ListPartitionReassignmentsRequest), &[SEE_CLUSTER])],
+        ApiKey::AlterPartitionReassignments => vec![case(of!(AlterPartitionReassignmentsRequest), &[MANAGE_CLUSTER])],
+        ApiKey::ElectLeaders => vec![case(of!(ElectLeadersRequest), &[MANAGE_CLUSTER])],
+
+        ApiKey::DescribeClientQuotas => vec![case(of!(DescribeClientQuotasRequest), &[SEE_CLUSTER])],
+        ApiKey::AlterClientQuotas => vec![case(of!(AlterClientQuotasRequest, entries: [of!(QuotaChanges)]), &[MANAGE_CLUSTER])],
+        ApiKey::DescribeUserScramCredentials => vec![case(of!(DescribeUserScramCredentialsRequest), &[SEE_CLUSTER])],
+        ApiKey::AlterUserScramCredentials => vec![case(of!(AlterUserScramCredentialsRequest, deletions: [of!(ScramDeletion)]), &[MANAGE_CLUSTER])],
         ApiKey::DescribeAcls => vec![case(any, &[SEE_CLUSTER])],
         ApiKey::CreateAcls => vec![case(of!(CreateAclsRequest, acls: [of!(NewAcl)]), &[MANAGE_CLUSTER])],
         ApiKey::DeleteAcls => vec![case(of!(DeleteAclsRequest, filters: [of!(DescribeAclsRequest)]), &[MANAGE_CLUSTER])],
