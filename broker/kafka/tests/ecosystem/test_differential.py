@@ -29,7 +29,7 @@ FIRST_PRODUCE = 3
 # its cases, and the errors that Tidemill may return there, where 0 is none.
 ACCEPTED = {
     "ACLs": [
-        ("CreateAcls", "Principal=*", {42}),
+        ("CreateAcls", "Principal=*", {91}),
         ("CreateAcls", "Host=*", {42}),
         ("CreateAcls", "PermissionType=*", {42}),
     ],
