@@ -317,7 +317,7 @@ mod tests {
     async fn change_errors(users: &Users, ctx: &RequestContext, spec: &UserSpec) -> [ErrorCode; 3] {
         [
             users.apply_user(ctx, spec, CredentialAction::Keep, Precondition::None).await.unwrap_err().code(),
-            users.edit_grants(ctx, &spec.name, &Vec::clear).await.unwrap_err().code(),
+            users.edit_grants(ctx, &spec.name, &Vec::<Grant>::clear).await.unwrap_err().code(),
             users.delete_user(ctx, &spec.name, None).await.unwrap_err().code(),
         ]
     }
