@@ -5,11 +5,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_proto::meta::{ExportRequest, meta_client::MetaClient as Stub};
 use tidemill_types::{
-    RequestId, Revision, SessionId,
+    GroupName, LedgerId, RequestId, Revision, SessionId,
     meta::{Answer, Command, Query, Request},
     restore::{
         GroupOffsets, IMPORT_PIECE_LEN, ImportId, ImportScope, RESTORE_LEVEL, RestoreAnswer, RestoreCommand,
-        RestoreQuery, RestoreRecord,
+        RestoreQuery, RestoreRecord, RestoredRecord,
     },
 };
 use tonic::transport::Channel;
@@ -146,6 +146,67 @@ impl MetaClient {
                     Answer::Restore(RestoreAnswer::PendingOffsets(page)) => all.extend(page),
                     other => return Err(unexpected(&other)),
                 }
+            }
+        })
+    }
+
+    /// The restored state of a queue, unless its coordinator has stored it. Requires feature level 12.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn pending_queue<'a>(
+        &'a self,
+        queue: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Vec<RestoredRecord>, MetaError>> {
+        Box::pin(async move {
+            let (mut all, mut index) = (Vec::new(), 0);
+            loop {
+                let query = RestoreQuery::QueueRecord { queue: queue.clone(), index };
+                match self.read(&Query::Restore(query)).await?.0 {
+                    Answer::Restore(RestoreAnswer::QueueRecord(Some(record))) => all.push(record),
+                    Answer::Restore(RestoreAnswer::QueueRecord(None)) => return Ok(all),
+                    other => return Err(unexpected(&other)),
+                }
+                index += 1;
+            }
+        })
+    }
+
+    /// The ledgers whose loss was accepted in a restore. Requires feature level 12.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn lost_ledgers(&self) -> BoxFuture<'_, Result<Vec<LedgerId>, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Restore(RestoreQuery::LostLedgers)).await?.0 {
+                Answer::Restore(RestoreAnswer::LostLedgers(ledgers)) => Ok(ledgers),
+                other => Err(unexpected(&other)),
+            }
+        })
+    }
+
+    /// The tokens that the cluster has recently written to its bucket. Requires feature level 12.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn writer_tokens(&self) -> BoxFuture<'_, Result<Vec<u64>, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Restore(RestoreQuery::WriterTokens)).await?.0 {
+                Answer::Restore(RestoreAnswer::WriterTokens(tokens)) => Ok(tokens),
+                other => Err(unexpected(&other)),
+            }
+        })
+    }
+
+    /// The cluster's feature level; a linearizable read.
+    ///
+    /// # Errors
+    /// As [`MetaClient::read`].
+    pub fn cluster_level(&self) -> BoxFuture<'_, Result<u32, MetaError>> {
+        Box::pin(async move {
+            match self.read(&Query::Cluster).await?.0 {
+                Answer::Cluster(info) => Ok(info.feature_level),
+                other => Err(unexpected(&other)),
             }
         })
     }

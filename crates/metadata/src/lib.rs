@@ -23,6 +23,6 @@ pub use codec::{
     decode_watched, encode_answer, encode_positions, encode_query, encode_request, encode_result,
     encode_view, encode_watched,
 };
-pub use restore::MovedOffset;
+pub use restore::{MovedOffset, NotSaved, decode_offsets, decode_point, encode_point};
 pub use snapshot::{Pieces, SNAPSHOT_PIECE_LEN, SNAPSHOT_VERSION, Snapshot, SnapshotError};
 pub use state::{Applied, FEATURE_LEVEL, State, StateRules, needed_level, unknown_level};

@@ -37,6 +37,9 @@ pub enum StoreError {
          disks; start a new cluster with restore-from instead"
     )]
     Diverged(String),
+    /// Another deployment with this cluster's ID uses the prefix. The text says how to continue.
+    #[error("{0}")]
+    Shared(String),
     /// The store was opened for reading only.
     #[error("the cluster has no bucket to write to")]
     ReadOnly,
@@ -67,7 +70,7 @@ impl StoreError {
         match self {
             Self::NoBucket(_) | Self::WrongPrefix(_) => "BucketNotFound",
             Self::Denied(_) => "AccessDenied",
-            Self::PrefixInUse { .. } | Self::Diverged(_) => "PrefixInUse",
+            Self::PrefixInUse { .. } | Self::Diverged(_) | Self::Shared(_) => "PrefixInUse",
             _ => "Unreachable",
         }
     }
@@ -79,7 +82,9 @@ impl StoreError {
             Self::Config(_) | Self::NoBucket(_) | Self::Denied(_) | Self::NotFound(_) => {
                 ErrorCode::InvalidArgument
             }
-            Self::PrefixInUse { .. } | Self::WrongPrefix(_) | Self::Diverged(_) => ErrorCode::WrongCluster,
+            Self::PrefixInUse { .. } | Self::WrongPrefix(_) | Self::Diverged(_) | Self::Shared(_) => {
+                ErrorCode::WrongCluster
+            }
             Self::ReadOnly => ErrorCode::WrongState,
             Self::Corrupt { .. } => ErrorCode::Corrupt,
             Self::Invalid(_) => ErrorCode::Internal,

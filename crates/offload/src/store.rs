@@ -206,6 +206,11 @@ impl Store {
         })
     }
 
+    /// Stops all writes and deletions until a [probe](Self::probe) succeeds, which asks the [`Guard`] again.
+    pub fn revoke_claim(&self) {
+        self.0.claimed.store(false, Relaxed);
+    }
+
     /// Starts the upload of a ledger. Nothing is sent until a part is full or the writer finishes.
     #[must_use]
     pub fn write_ledger(&self, info: LedgerInfo) -> LedgerWriter {

@@ -3,14 +3,50 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::{StreamExt, future::BoxFuture};
 use tidemill_types::entry::crc32c;
 
 use crate::{
     ObjectKey, ObjectRef, Store, StoreError, backend::Chunks, bucket::Bucket, cache::within_timeout,
+    key::folder_of,
 };
 
 impl Store {
+    /// Checks that a ledger's object exists, with the expected size and footer. With `blocks`, it also reads all of it.
+    ///
+    /// # Errors
+    /// The store's error, or [`StoreError::Corrupt`].
+    pub fn check_ledger(
+        &self,
+        key: ObjectKey,
+        object: ObjectRef,
+        blocks: bool,
+    ) -> BoxFuture<'_, Result<(), StoreError>> {
+        Box::pin(async move {
+            match within_timeout(self.footer(key, object)).await {
+                Ok(_) if blocks => self.verify(key, object).await,
+                Ok(_) => Ok(()),
+                // Stores refuse a range after the end of an object, without saying that it is short.
+                Err(error @ StoreError::Unavailable(_)) => {
+                    Err(self.wrong_size(key, object).await?.unwrap_or(error))
+                }
+                Err(error) => Err(error),
+            }
+        })
+    }
+
+    async fn wrong_size(&self, key: ObjectKey, object: ObjectRef) -> Result<Option<StoreError>, StoreError> {
+        let (name, mut items) = (key.to_string(), self.bucket_of(key)?.list(&folder_of(key.partition())));
+        while let Some(item) = items.next().await {
+            let item = item?;
+            if item.key == name && item.size != object.size {
+                let why = format!("it has {} bytes, not {}", item.size, object.size);
+                return Ok(Some(StoreError::corrupt(&name, why)));
+            }
+        }
+        Ok(None)
+    }
+
     /// Checks the object's size, its footer and the checksum of every block. It holds one block at a time, and needs two requests.
     pub(crate) async fn verify(&self, key: ObjectKey, object: ObjectRef) -> Result<(), StoreError> {
         let (name, footer) = (key.to_string(), within_timeout(self.footer(key, object)).await?);

@@ -154,6 +154,28 @@ impl Store {
         partitions.entry(id).or_insert_with(|| Box::new(PartitionQueue::open(header, self.rules)));
     }
 
+    /// Takes over the snapshots of another cluster, each record with the end of its restored partition. Partitions that are open
+    /// keep their state. Returns the records that store the others.
+    pub fn adopt(&mut self, saved: Vec<(Record, u64)>, now: Now) -> Vec<Record> {
+        let (mut source, mut ends, mut records) = (Self::new(self.rules), BTreeMap::new(), Vec::new());
+        for (record, end) in saved {
+            ends.insert(record.partition, end);
+            source.replay(record);
+        }
+        for (name, queue) in source.queues {
+            for (id, partition) in queue.partitions {
+                if self.partition(&name, id).is_some() {
+                    continue;
+                }
+                let mut partition = partition.restored(ends.get(&id).copied().unwrap_or(u64::MAX));
+                partition.start(now);
+                pack(&name, id, partition.snapshot(), &mut records);
+                self.queues.entry(name.clone()).or_default().partitions.insert(id, Box::new(partition));
+            }
+        }
+        records
+    }
+
     /// Forgets a partition, and returns the record that stores this.
     pub fn close(&mut self, name: &GroupName, id: PartitionId) -> Option<Record> {
         let partitions = &mut self.queues.get_mut(name)?.partitions;

@@ -46,7 +46,7 @@ pub struct RestoreSource {
     pub location: String,
     /// Ledgers with a lower ID are stored there, or in an older source.
     pub next_ledger: LedgerId,
-    /// Quorum time of the catalog that was used, ms since the Unix epoch.
+    /// Quorum time of the recovery point that was used, or else of the catalog, ms since the Unix epoch.
     pub catalog_ms: i64,
 }
 
@@ -97,6 +97,15 @@ pub struct SavedOffset {
     pub metadata: String,
 }
 
+/// A record of the queue state topic that a restore has brought back.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoredRecord {
+    /// The end of the restored partition that the record is about.
+    pub end: Offset,
+    /// The record's value.
+    pub bytes: Vec<u8>,
+}
+
 /// A step of a restore. Each is idempotent and needs no session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreCommand {
@@ -116,8 +125,15 @@ pub enum RestoreCommand {
         /// What is imported.
         scope: ImportScope,
     },
-    /// The coordinators of these groups have stored their restored offsets.
+    /// The coordinators of these groups have stored their restored offsets or queue state.
     OffsetsStored(Vec<GroupName>),
+    /// Adds a writer token, before it replaces the one in the bucket. Requires feature level 12.
+    AddWriterToken {
+        /// The token that the bucket has. It stays known, however often its replacement fails.
+        current: u64,
+        /// A new random number.
+        next: u64,
+    },
 }
 
 /// What an import takes from a snapshot.
@@ -139,6 +155,17 @@ pub enum RestoreQuery {
         /// Start after this group.
         after: Option<GroupName>,
     },
+    /// One record of a queue's restored state that its coordinator has not stored yet. Requires feature level 12.
+    QueueRecord {
+        /// The queue.
+        queue: GroupName,
+        /// The position of the record, from 0.
+        index: u32,
+    },
+    /// The ledgers whose loss was accepted in a restore. Requires feature level 12.
+    LostLedgers,
+    /// The tokens that this cluster has recently written to its bucket, oldest first. Requires feature level 12.
+    WriterTokens,
 }
 
 /// The response to a [`RestoreQuery`].
@@ -148,4 +175,10 @@ pub enum RestoreAnswer {
     Record(RestoreRecord),
     /// `PendingOffsets`. An empty page is the last.
     PendingOffsets(Vec<GroupOffsets>),
+    /// `QueueRecord`. `None` after the last one.
+    QueueRecord(Option<RestoredRecord>),
+    /// `LostLedgers`.
+    LostLedgers(Vec<LedgerId>),
+    /// `WriterTokens`.
+    WriterTokens(Vec<u64>),
 }

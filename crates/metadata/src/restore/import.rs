@@ -3,15 +3,20 @@
 use std::sync::Arc;
 
 use tidemill_types::meta::{Change, MAX_BATCH, Rejection, Reply};
+use tidemill_types::recovery::RECOVERY_LEVEL;
 use tidemill_types::restore::{IMPORT_PIECE_LEN, ImportId, ImportScope, RestoreCommand};
 use tidemill_types::tier::Garbage;
+use tidemill_types::user::{MAX_USERS, UserRecord};
 
 use crate::State;
 use crate::cow::CowMap;
 use crate::reject::{conflict, invalid};
+use crate::users::Users;
 
 /// The largest snapshot that is imported, in pieces: 2 GiB.
 const MAX_PIECES: u32 = 2_048;
+/// Writer tokens that are remembered, so that a delayed write of an earlier one is recognised.
+const MAX_WRITER_TOKENS: usize = 64;
 
 impl State {
     pub(crate) fn restore(
@@ -30,10 +35,32 @@ impl State {
             RestoreCommand::OffsetsStored(groups) => {
                 for group in groups {
                     self.restore.offsets.remove(group);
+                    let mut key = (group.clone(), 0);
+                    while self.restore.queues.remove(&key).is_some() {
+                        key.1 += 1;
+                    }
                 }
             }
+            RestoreCommand::AddWriterToken { current, next } => self.add_writer_token(*current, *next)?,
         }
         Ok(Reply::Done)
+    }
+
+    fn add_writer_token(&mut self, current: u64, next: u64) -> Result<(), Rejection> {
+        let level = self.counters.feature_level;
+        if level < RECOVERY_LEVEL {
+            return Err(Rejection::FeatureLevel { needed: RECOVERY_LEVEL, level });
+        }
+        let tokens = &mut self.restore.writer_tokens;
+        if !tokens.contains(&next) {
+            tokens.push(next);
+        }
+        if tokens.len() > MAX_WRITER_TOKENS
+            && let Some(oldest) = tokens.iter().position(|token| *token != current)
+        {
+            tokens.remove(oldest);
+        }
+        Ok(())
     }
 
     /// IDs of topics and ledgers are taken from the snapshot, so none may have been allocated here.
@@ -110,7 +137,25 @@ impl State {
         self.tiers = from.tiers;
         self.groups = from.groups;
         self.restore = from.restore;
+        // Members of an earlier level import no users.
+        if self.counters.feature_level >= RECOVERY_LEVEL {
+            self.import_users(&from.users);
+        }
         Ok(())
+    }
+
+    /// The new cluster's own users keep their names and identities. Claims are dropped, as those of topics are.
+    fn import_users(&mut self, from: &Users) {
+        let taken: Vec<_> = self.users.records.iter().flat_map(|(_, user)| user.identities.clone()).collect();
+        for (name, user) in from.records.iter() {
+            if self.users.records.contains(name) || self.users.records.len() >= MAX_USERS {
+                continue;
+            }
+            self.users.version += 1;
+            let mut user = UserRecord { version: self.users.version, claim: None, ..UserRecord::clone(user) };
+            user.identities.retain(|identity| !taken.contains(identity));
+            self.users.records.insert(name.clone(), Arc::new(user));
+        }
     }
 
     fn import_quorum(&mut self, mut from: Self) -> Result<(), Rejection> {

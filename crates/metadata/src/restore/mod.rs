@@ -1,13 +1,15 @@
 //! Restores. A client prepares the state of a backup (`prepare`), and sends it to a new quorum in pieces (`import`).
 
 mod import;
+mod point;
 mod prepare;
 
 use std::{ops::Bound, sync::Arc};
 
-use tidemill_types::GroupName;
-use tidemill_types::restore::{GroupOffsets, RestoreAnswer, RestoreQuery, RestoreRecord};
+use tidemill_types::restore::{GroupOffsets, RestoreAnswer, RestoreQuery, RestoreRecord, RestoredRecord};
+use tidemill_types::{GroupName, LedgerId};
 
+pub use self::point::{NotSaved, decode_offsets, decode_point, encode_point};
 pub use self::prepare::MovedOffset;
 use crate::State;
 use crate::cow::CowMap;
@@ -21,12 +23,18 @@ pub(crate) struct Restore {
     pub(crate) record: RestoreRecord,
     /// The pieces of [`RestoreRecord::importing`], by index.
     pub(crate) pieces: CowMap<u32, Arc<Vec<u8>>>,
-    /// Restored offsets that no coordinator has stored yet.
+    /// Restored offsets that no coordinator has stored yet. An entry without offsets stands for a queue in `queues`.
     pub(crate) offsets: CowMap<GroupName, Arc<GroupOffsets>>,
+    /// Restored queue state that no coordinator has stored yet. The records of each queue are numbered from 0.
+    pub(crate) queues: CowMap<(GroupName, u32), Arc<RestoredRecord>>,
+    /// Ledgers whose objects were missing at a restore. They read as lost records.
+    pub(crate) lost: CowMap<LedgerId, ()>,
+    /// The tokens that the cluster has recently written to its bucket, oldest first.
+    pub(crate) writer_tokens: Vec<u64>,
 }
 
 impl Restore {
-    /// Pieces and offsets exist only together with a record.
+    /// Everything but the writer tokens exists only together with a record.
     pub(crate) fn is_empty(&self) -> bool {
         self.record == RestoreRecord::default()
     }
@@ -37,6 +45,18 @@ impl State {
     #[must_use]
     pub fn restore_record(&self) -> &RestoreRecord {
         &self.restore.record
+    }
+
+    /// Whether the loss of a ledger was accepted in a restore.
+    #[must_use]
+    pub fn is_lost(&self, ledger: LedgerId) -> bool {
+        self.restore.lost.contains(&ledger)
+    }
+
+    /// The number of users.
+    #[must_use]
+    pub fn user_count(&self) -> usize {
+        self.users.records.len()
     }
 
     pub(crate) fn restore_query(&self, query: &RestoreQuery) -> RestoreAnswer {
@@ -56,6 +76,14 @@ impl State {
                 }
                 RestoreAnswer::PendingOffsets(page)
             }
+            RestoreQuery::QueueRecord { queue, index } => {
+                let found = self.restore.queues.get(&(queue.clone(), *index));
+                RestoreAnswer::QueueRecord(found.map(|record| RestoredRecord::clone(record)))
+            }
+            RestoreQuery::LostLedgers => {
+                RestoreAnswer::LostLedgers(self.restore.lost.iter().map(|(id, ())| *id).collect())
+            }
+            RestoreQuery::WriterTokens => RestoreAnswer::WriterTokens(self.restore.writer_tokens.clone()),
         }
     }
 }

@@ -1,9 +1,11 @@
 //! Turns the state of a backup into the state that is imported. The result depends only on the arguments, so several brokers
 //! that restore one catalog send the same bytes.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use tidemill_types::restore::{GroupOffsets, RestoreSource, SkippedLedgers};
+use tidemill_types::recovery::{RecoveryPoint, SavedQueueRecord};
+use tidemill_types::restore::{GroupOffsets, RestoreSource, RestoredRecord, SkippedLedgers};
+use tidemill_types::tier::TierSegment;
 use tidemill_types::{
     Epoch, GroupMode, GroupName, GroupRecord, LedgerId, Offset, PartitionId, PartitionRecord,
     QUEUE_STATE_TOPIC, SessionId, StartAt, TopicControl, TopicId, TopicName,
@@ -35,19 +37,46 @@ pub struct MovedOffset {
 }
 
 impl State {
-    /// Prepares a catalog's state for a new cluster that reads the ledgers at `location`.
+    /// Prepares a catalog's state for a new cluster that reads the ledgers at `location`, if there is no recovery point.
     ///
     /// Partitions end with their last offloaded ledger. Internal topics are dropped, and topics are no longer claimed, because
     /// their owners belonged to the old cluster. Returns the offsets that had to be moved back.
     pub fn prepare_restore(&mut self, location: &str, offsets: Vec<GroupOffsets>) -> Vec<MovedOffset> {
+        self.restart_queues();
+        self.keep_only_offloaded();
+        self.hand_over(location, offsets, self.counters.wall_ms)
+    }
+
+    /// Like [`Self::prepare_restore`], but records, offsets and queues are those of a recovery point.
+    pub fn prepare_recovery(&mut self, location: &str, point: RecoveryPoint) -> Vec<MovedOffset> {
+        self.rewind(&point.partitions);
+        let moved = self.hand_over(location, point.offsets, point.time_ms);
+        self.add_pending_queues(point.queues);
+        moved
+    }
+
+    /// Accepts the loss of a ledger, or of a manifest with all its ledgers, in a prepared state.
+    pub fn give_up(&mut self, partition: PartitionId, ledger: LedgerId) {
+        self.restore.lost.insert(ledger, ());
+        let mut tier = self.tier_record(partition);
+        let manifest = tier.segments.iter_mut().find(|s| s.ledger == ledger && s.manifest.is_some());
+        if let Some((segment, epoch)) = manifest.zip(self.partition(partition).map(|p| p.epoch)) {
+            *segment = TierSegment { manifest: None, ..*segment };
+            self.put_ledger(segment.ledger_record(partition, epoch));
+            self.put_tier(tier);
+        }
+    }
+
+    /// Removes what belonged to the old cluster, and records the restore.
+    fn hand_over(&mut self, location: &str, offsets: Vec<GroupOffsets>, time_ms: i64) -> Vec<MovedOffset> {
         let internal: Vec<TopicId> = self.topics().filter(|t| t.name.is_internal()).map(|t| t.id).collect();
         for topic in internal {
             // It fails only for a topic that does not exist.
             let _exists = self.remove_topic(topic, &mut Vec::new());
         }
-        self.restart_queues();
-        self.keep_only_offloaded();
         self.disown_partitions(0);
+        self.restore.queues = CowMap::default();
+        self.restore.writer_tokens.clear();
         let claimed: Vec<TopicControl> =
             self.topic_controls().filter(|c| c.claim.is_some()).cloned().collect();
         for control in claimed {
@@ -59,7 +88,7 @@ impl State {
         record.sources.push(RestoreSource {
             location: location.to_owned(),
             next_ledger: LedgerId(self.counters.next_ledger),
-            catalog_ms: self.counters.wall_ms,
+            catalog_ms: time_ms,
         });
         record.skipped.clear();
         record.offsets_moved = moved.len() as u64;
@@ -129,6 +158,23 @@ impl State {
         }
         self.restore.pieces = CowMap::default();
         self.restore.record.importing = None;
+    }
+
+    fn add_pending_queues(&mut self, records: Vec<SavedQueueRecord>) {
+        let mut counts: BTreeMap<GroupName, u32> = BTreeMap::new();
+        for SavedQueueRecord { queue, partition, bytes } in records {
+            if self.group(&queue).is_none_or(|g| g.config.mode == GroupMode::Stream) {
+                continue;
+            }
+            // The coordinator drops the state of a partition that no longer exists, and keeps its counts.
+            let end = self.closed_end(partition).unwrap_or(Offset(i64::MAX));
+            let count = counts.entry(queue.clone()).or_default();
+            self.restore.queues.insert((queue, *count), Arc::new(RestoredRecord { end, bytes }));
+            *count += 1;
+        }
+        for group in counts.into_keys() {
+            self.restore.offsets.insert(group.clone(), Arc::new(GroupOffsets { group, offsets: Vec::new() }));
+        }
     }
 
     /// Offsets that the old cluster had not stored yet after its own restore are kept.

@@ -50,6 +50,9 @@ const BUCKET_URL: u8 = 15;
 const RESTORE: u8 = 20;
 const IMPORT_PIECES: u8 = 21;
 const PENDING_OFFSETS: u8 = 22;
+const PENDING_QUEUES: u8 = 23;
+const LOST_LEDGERS: u8 = 24;
+const WRITER_TOKENS: u8 = 25;
 const USERS_VERSION: u8 = 30;
 const USERS: u8 = 31;
 
@@ -58,6 +61,7 @@ fn version_of(state: &State) -> u16 {
     let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
     let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
     let plain = plain && state.bucket_url.is_none();
+    let plain = plain && state.restore.writer_tokens.is_empty();
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }
 

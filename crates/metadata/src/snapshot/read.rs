@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use tidemill_types::entry::crc32c;
-use tidemill_types::restore::GroupOffsets;
+use tidemill_types::restore::{GroupOffsets, RestoredRecord};
 use tidemill_types::tier::{Garbage, TierRecord};
 use tidemill_types::{
     GroupRecord, LedgerRecord, Member, PartitionRecord, SessionId, TopicControl, TopicRecord,
@@ -259,6 +259,14 @@ impl State {
                 (PENDING_OFFSETS, n) => {
                     state.restore.offsets = p.records(n, |g: GroupOffsets| (g.group.clone(), Arc::new(g)))?;
                 }
+                (super::PENDING_QUEUES, n) => {
+                    type Stored = (tidemill_types::GroupName, u32, RestoredRecord);
+                    state.restore.queues = p.records(n, |(queue, i, r): Stored| ((queue, i), Arc::new(r)))?;
+                }
+                (super::LOST_LEDGERS, n) => {
+                    state.restore.lost = p.records(n, |id: tidemill_types::LedgerId| (id, ()))?;
+                }
+                (super::WRITER_TOKENS, 1) => state.restore.writer_tokens = p.record()?,
                 (super::USERS_VERSION, 1) => state.users.version = p.record()?,
                 (super::USERS, n) => {
                     state.users.records =

@@ -35,6 +35,8 @@ enum At {
     Restore,
     ImportPieces(Option<u32>),
     PendingOffsets(Option<GroupName>),
+    PendingQueues(Option<(GroupName, u32)>),
+    LostLedgers(Option<LedgerId>),
     UsersVersion,
     Users(Option<tidemill_types::user::UserName>),
     End,
@@ -166,14 +168,32 @@ impl Pieces {
                 })?
                 .then_some(At::PendingOffsets(None))
             }
-            At::PendingOffsets(_) if state.restore.offsets.len() == 0 => Some(At::UsersVersion),
+            At::PendingOffsets(_) if state.restore.offsets.len() == 0 => Some(At::PendingQueues(None)),
             At::PendingOffsets(after) => {
                 walk(buffer, full, PENDING_OFFSETS, &state.restore.offsets, after, |_, g, b| {
                     record(b, g.as_ref())
                 })?
+                .then_some(At::PendingQueues(None))
+            }
+            At::PendingQueues(_) if state.restore.queues.len() == 0 => Some(At::LostLedgers(None)),
+            At::PendingQueues(after) => {
+                walk(buffer, full, super::PENDING_QUEUES, &state.restore.queues, after, |key, r, b| {
+                    record(b, &(&key.0, key.1, r.as_ref()))
+                })?
+                .then_some(At::LostLedgers(None))
+            }
+            At::LostLedgers(_) if state.restore.lost.len() == 0 => Some(At::UsersVersion),
+            At::LostLedgers(after) => {
+                walk(buffer, full, super::LOST_LEDGERS, &state.restore.lost, after, |id, (), b| {
+                    record(b, id)
+                })?
                 .then_some(At::UsersVersion)
             }
             At::UsersVersion => {
+                if !state.restore.writer_tokens.is_empty() {
+                    section(buffer, super::WRITER_TOKENS, 1);
+                    record(buffer, &state.restore.writer_tokens)?;
+                }
                 if state.users.version > 0 {
                     section(buffer, super::USERS_VERSION, 1);
                     record(buffer, &state.users.version)?;

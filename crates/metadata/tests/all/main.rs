@@ -19,6 +19,7 @@ mod members;
 mod ownership;
 mod queries;
 mod random;
+mod recovery;
 mod repair;
 mod restore;
 mod sessions;

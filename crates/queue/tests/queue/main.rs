@@ -8,6 +8,7 @@ mod holders;
 mod known_bugs;
 mod memory;
 mod replay;
+mod restore;
 mod retries;
 mod rules;
 mod scale;

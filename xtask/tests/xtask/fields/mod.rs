@@ -58,6 +58,8 @@ It lists every type in the quorum's commands, responses, events and snapshots. [
             "Garbage",
             "RestoreRecord",
             "GroupOffsets",
+            "RestoredRecord",
+            "RecoveryPoint",
             "UserRecord",
         ],
     },

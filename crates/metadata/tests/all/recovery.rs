@@ -1,0 +1,157 @@
+//! Recovery points, accepted gaps, restored users and writer tokens.
+
+use std::collections::BTreeMap;
+
+use tidemill_metadata::{NotSaved, State, decode_point, encode_point, needed_level};
+use tidemill_types::meta::{Answer, Command, ControlAction, Query};
+use tidemill_types::recovery::{
+    PartitionEnd, RECOVERY_LEVEL, RecoveryPoint, SavedPartition, SavedQueueRecord,
+};
+use tidemill_types::restore::*;
+use tidemill_types::{ClusterId, EntryId, GroupConfig, GroupMode, Offset, StartAt};
+use uuid::Uuid;
+
+use crate::harness::*;
+use crate::tier::tiered_cluster;
+use crate::users;
+
+/// The chain has a manifest of offsets 0 to 11, and ledgers of 12 to 14, 15 to 16 and 17 to 20. The last is not uploaded.
+fn save(c: &Cluster, element: usize, end: i64) -> Result<SavedPartition, NotSaved> {
+    let partition = c.partition(0);
+    let end = PartitionEnd {
+        partition: p(0),
+        epoch: partition.epoch,
+        log_start: Offset(0),
+        end: Offset(end),
+        ledger: Some(partition.chain[element].ledger),
+        last_entry: Some(EntryId(4)),
+        last_append_ms: 11,
+        max_timestamp_ms: 22,
+    };
+    let saved = c.state.save_partitions(&BTreeMap::from([(p(0), end)]), |_| false)?;
+    Ok(saved.into_iter().find(|s| s.partition == p(0)).unwrap())
+}
+
+fn import(state: &State, before: impl FnOnce(&mut Cluster)) -> Cluster {
+    let mut c = Cluster::empty();
+    c.lead(Command::Init { cluster: ClusterId(Uuid::from_u128(0xfeed)) });
+    c.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });
+    before(&mut c);
+    let bytes = state.snapshot().encode().unwrap();
+    let id = ImportId::of(&bytes);
+    c.lead(Command::Restore(RestoreCommand::Piece { id, index: 0, bytes }));
+    c.lead(Command::Restore(RestoreCommand::Finish { id, scope: ImportScope::Data }));
+    c.state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
+    c
+}
+
+fn ask(c: &Cluster, query: RestoreQuery) -> RestoreAnswer {
+    match c.state.query(&Query::Restore(query)) {
+        Answer::Restore(answer) => answer,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_partition_is_saved_up_to_its_end_once_that_is_uploaded() {
+    let c = tiered_cluster();
+    let segments = save(&c, 1, 14).unwrap().segments;
+    assert_eq!(segments.iter().map(|s| s.end().0).collect::<Vec<_>>(), [12, 14]);
+    let last = segments[1];
+    assert_eq!((last.last_entry, last.last_append_ms, last.max_timestamp_ms), (EntryId(4), 11, 22));
+    assert_eq!(save(&c, 2, 17).unwrap().segments[2].last_entry, EntryId(9), "a whole ledger stays whole");
+    assert!(matches!(save(&c, 3, 19), Err(NotSaved::Uploading { partitions: 1, offsets: 2, .. })));
+    assert!(matches!(save(&c, 2, 14), Err(NotSaved::Rewritten(_))));
+}
+
+#[test]
+fn an_excluded_topic_has_what_was_uploaded_and_a_later_one_is_empty() {
+    let state = tiered_cluster().state;
+    let ends = |excluded| {
+        let saved = state.save_partitions(&BTreeMap::new(), |_| excluded).unwrap();
+        saved[0].segments.iter().map(|s| s.end().0).collect::<Vec<_>>()
+    };
+    assert_eq!((ends(true), ends(false)), (vec![12, 15, 17], vec![]));
+}
+
+#[test]
+fn a_restore_has_the_records_of_the_recovery_point_and_the_queues_until_they_are_stored() {
+    let mut old = tiered_cluster();
+    let config =
+        GroupConfig { mode: GroupMode::Queue, start_at: Some(StartAt::Latest), ..GroupConfig::default() };
+    old.ok(old.session(11), Command::ConfigureGroup { name: group_name("q"), version: None, config });
+    let record =
+        |queue, byte| SavedQueueRecord { queue: group_name(queue), partition: p(0), bytes: vec![byte] };
+    let point = RecoveryPoint {
+        time_ms: 777,
+        partitions: vec![save(&old, 1, 14).unwrap()],
+        offsets: Vec::new(),
+        queues: vec![record("q", 1), record("deleted", 2), record("q", 3)],
+    };
+    assert_eq!(decode_point(&encode_point(&point).unwrap()).unwrap(), point);
+    let mut state = old.state.clone();
+    assert_eq!(state.prepare_recovery("s3://old", point), []);
+
+    let mut new = import(&state, |_| ());
+    assert_eq!((new.state.closed_end(p(0)), new.state.garbage().count()), (Some(Offset(14)), 0));
+    assert_eq!(new.state.restore_record().sources[0].catalog_ms, 777);
+    assert_eq!(new.state.group(&group_name("q")).unwrap().config.start_at, Some(StartAt::Latest));
+    let pending = vec![GroupOffsets { group: group_name("q"), offsets: Vec::new() }];
+    assert_eq!(
+        ask(&new, RestoreQuery::PendingOffsets { after: None }),
+        RestoreAnswer::PendingOffsets(pending)
+    );
+    let second = RestoreQuery::QueueRecord { queue: group_name("q"), index: 1 };
+    let stored = RestoredRecord { end: Offset(14), bytes: vec![3] };
+    assert_eq!(ask(&new, second.clone()), RestoreAnswer::QueueRecord(Some(stored)));
+    new.lead(Command::Restore(RestoreCommand::OffsetsStored(vec![group_name("q")])));
+    assert_eq!(ask(&new, second), RestoreAnswer::QueueRecord(None));
+}
+
+#[test]
+fn a_lost_manifest_becomes_one_lost_ledger_with_the_same_offsets() {
+    let mut state = tiered_cluster().state;
+    state.prepare_restore("s3://old", Vec::new());
+    let manifest = state.tier_record(p(0)).segments[0];
+    state.give_up(p(0), manifest.ledger);
+    let new = import(&state, |_| ());
+    assert_eq!(ask(&new, RestoreQuery::LostLedgers), RestoreAnswer::LostLedgers(vec![manifest.ledger]));
+    let ledger = new.ledger(manifest.ledger);
+    assert_eq!((ledger.is_manifest(), ledger.records), (false, Some(12)));
+}
+
+#[test]
+fn users_are_restored_without_claims_and_do_not_replace_those_of_the_new_cluster() {
+    let mut old = Cluster::new();
+    old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });
+    let user = users::full();
+    old.control(users::put(user.clone()));
+    old.control(users::put(tidemill_types::user::UserRecord {
+        grants: user.grants.clone(),
+        ..users::plain("both")
+    }));
+    old.state.prepare_restore("s3://old", Vec::new());
+
+    let new = import(&old.state, |c| drop(c.control(users::put(users::plain("both")))));
+    let restored = users::get(&new.state, user.name.as_str()).unwrap();
+    assert_eq!(
+        (&restored.grants, &restored.credential, &restored.claim),
+        (&user.grants, &user.credential, &None)
+    );
+    assert_eq!(users::get(&new.state, "both").unwrap().grants, []);
+    assert_eq!(users::page(&new.state, None, None).version, 2, "brokers load the table again");
+}
+
+#[test]
+fn the_token_in_the_bucket_stays_known_however_many_replacements_fail() {
+    let add = |next| Command::Restore(RestoreCommand::AddWriterToken { current: 1, next });
+    assert_eq!(needed_level(&add(1)), RECOVERY_LEVEL);
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });
+    for next in 1..=100 {
+        c.lead(add(next));
+    }
+    c.state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
+    let expected = std::iter::once(1).chain(38..=100).collect();
+    assert_eq!(ask(&c, RestoreQuery::WriterTokens), RestoreAnswer::WriterTokens(expected));
+}
