@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     access::Access,
     admin::Admin,
-    bucket::{Bucket, Offload},
+    bucket::{Bucket, Offload, recovery::Recovery},
     control::Control,
     error::RequestError,
     fetch::Reads,
@@ -50,6 +50,7 @@ struct Parts {
     control: Arc<Control>,
     queues: Arc<Queues>,
     offload: Arc<Offload>,
+    recovery: Arc<Recovery>,
     diagnostics: Arc<Diagnostics>,
 }
 
@@ -135,6 +136,7 @@ impl Broker {
             groups.clone(),
             bucket,
         ));
+        let recovery = Arc::new(Recovery::new(offload.clone(), transactions.clone(), queues.clone()));
         let diagnostics = Arc::new(Diagnostics::new(
             node.clone(),
             access,
@@ -163,6 +165,7 @@ impl Broker {
             control,
             queues,
             offload,
+            recovery,
             diagnostics,
         }))
     }
@@ -253,6 +256,12 @@ impl Broker {
     #[must_use]
     pub fn offload(&self) -> &Arc<Offload> {
         &self.0.offload
+    }
+
+    /// Takes the consistent points that a restore returns to.
+    #[must_use]
+    pub fn recovery(&self) -> &Arc<Recovery> {
+        &self.0.recovery
     }
 
     /// Finds out why requests keep failing.

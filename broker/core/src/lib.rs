@@ -5,7 +5,7 @@
 //! listener        accepts connections, authenticates and meters requests
 //!    │  RequestContext and the types in `api`
 //! Broker          assembles the parts and hands them out
-//!    ├── Queues, Messages, Admin, Control, Offload, Diagnostics, Users
+//!    ├── Queues, Messages, Admin, Control, Offload, Recovery, Diagnostics, Users
 //!    ├── Writes, Transactions, Groups, Reads
 //!    ├── Ownership ──> PartitionLog ──> bookies
 //!    ├── Router ──> Peers ──> other brokers
@@ -69,7 +69,7 @@ pub use access::{
 pub use access::{PendingSignature, SignatureError, SignatureFault, SignedHead, next_connection};
 pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
-pub use bucket::Offload;
+pub use bucket::{Offload, recovery::Recovery};
 pub use config::{AuthMode, BrokerConfig, ConfigError, ConsoleMode};
 pub use control::Control;
 pub use deadline::{Deadline, Expired};

@@ -156,7 +156,9 @@ impl Lifecycle {
         self.tasks.spawn_until_stop("bucket", bucket::monitor::run(broker.offload().clone()));
         self.tasks.spawn_until_stop("bucket cleaner", bucket::cleaner::run(broker.offload().clone()));
         self.tasks
-            .spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.offload().clone()));
+            .spawn_until_stop("restored offsets", bucket::restore::store_offsets(broker.recovery().clone()));
+        self.tasks
+            .spawn_until_stop("recovery points", bucket::recovery::schedule::run(broker.recovery().clone()));
         self.tasks.spawn_until_stop("diagnostics", crate::health::run(broker.diagnostics().clone()));
         self.tasks.health().has(&self.key("quorum"));
         let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);

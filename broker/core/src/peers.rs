@@ -154,6 +154,15 @@ pub trait Peers: Send + Sync + 'static {
         partition: u32,
     ) -> Forwarded<'a, Vec<tidemill_types::restore::GroupOffsets>>;
 
+    /// [`Recovery::serve_step`](crate::Recovery::serve_step) on another broker. The core encodes the request and
+    /// the response.
+    fn recovery_step<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: Bytes,
+    ) -> Forwarded<'a, Bytes>;
+
     /// [`Offload::partition_tiers`](crate::Offload::partition_tiers) on another broker.
     fn partition_tiers<'a>(
         &'a self,

@@ -409,6 +409,23 @@ impl Peers for GrpcPeers {
         })
     }
 
+    fn recovery_step<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: Bytes,
+    ) -> Forwarded<'a, Bytes> {
+        // The snapshot of one queue is not split, and a recovery point has at most this size.
+        const MAX_SNAPSHOT: usize = 2 << 30;
+        Box::pin(async move {
+            let send = |c, r| async {
+                AdminClient::new(c).max_decoding_message_size(MAX_SNAPSHOT).run_recovery_step(r).await
+            };
+            let request = v1::RecoveryStep { payload: request.into() };
+            Ok(self.call(ctx, address, request, send).await?.payload.into())
+        })
+    }
+
     fn partition_tiers<'a>(
         &'a self,
         ctx: &'a RequestContext,

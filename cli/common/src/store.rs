@@ -27,17 +27,22 @@ fn source(text: &str) -> Result<String, String> {
 }
 
 impl StoreArgs {
-    /// Opens a prefix for reading.
-    pub fn open(&self, location: &Location) -> Result<Store, CliError> {
-        let config = StoreConfig {
+    /// How to reach the store, with the credentials in this process's environment.
+    #[must_use]
+    pub fn config(&self) -> StoreConfig {
+        StoreConfig {
             endpoint: self.offload_endpoint.clone(),
             region: self.offload_region.clone(),
             credentials: self.offload_credentials.as_deref().and_then(|s| s.parse().ok()).unwrap_or_default(),
             ca_file: self.offload_ca_file.as_ref().filter(|text| !text.is_empty()).map(Into::into),
             env: StoreConfig::process_env(),
             ..StoreConfig::default()
-        };
-        Store::open_read_only(&config, location).map_err(|e| store_failed(location, &e))
+        }
+    }
+
+    /// Opens a prefix for reading.
+    pub fn open(&self, location: &Location) -> Result<Store, CliError> {
+        Store::open_read_only(&self.config(), location).map_err(|e| store_failed(location, &e))
     }
 }
 

@@ -71,6 +71,7 @@ pub(super) const EXAMPLES: &[(&str, &str)] = &[
     ("ledger inspect", "42"),
     ("partition describe", "orders 0"),
     ("offload inspect", "s3://my-bucket/prod --topic orders --records"),
+    ("offload verify", "s3://my-bucket/prod"),
     ("admin bookie lost", "0198c5c4-7b1e-7c3a-9d52-6f0a1b2c3d4e"),
     ("admin bookie retire", "0198c5c4-7b1e-7c3a-9d52-6f0a1b2c3d4e"),
     ("admin ledger force-close", "42"),

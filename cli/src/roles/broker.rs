@@ -136,6 +136,11 @@ impl Role for Broker {
             "restore-from",
             "Prefix of another cluster that a new cluster is restored from; give it to all brokers",
         ),
+        ("restore-accept-gaps", "Restore even if objects are missing or damaged; their records are lost"),
+        (
+            "offload-site",
+            "Name of this deployment in the bucket; a copy of its disks with another name never writes there [default: the quorum's addresses]",
+        ),
         ("takeover-concurrency", "Maximum number of partitions that are opened concurrently"),
         ("console", "What the web console at /ui/ on the HTTP port allows: off, read-only or actions"),
         ("drain-deadline-ms", "Time limit for handing over partitions at shutdown"),

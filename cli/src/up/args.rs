@@ -101,6 +101,9 @@ pub(crate) struct BucketArgs {
     /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
     #[arg(long, value_name = "URL")]
     pub(super) restore_from: Option<Location>,
+    /// With --restore-from, continue if objects are missing or damaged. Their records are lost, and consumers get a gap.
+    #[arg(long, requires = "restore_from")]
+    pub(super) restore_accept_gaps: bool,
     /// Rebuild this cluster's lost metadata quorum from an exported file, or from its bucket. [default: none]
     #[arg(long, value_name = "FILE|URL", conflicts_with = "restore_from")]
     pub(super) restore_metadata: Option<String>,

@@ -2,7 +2,6 @@
 
 use tidemill_cli_common::{error::CliError, output, store::store_failed};
 use tidemill_offload::{Store, StoreError};
-use tidemill_types::ErrorCode;
 
 use super::{args::BucketArgs, members::config, plan::Plan};
 use crate::roles::broker::Broker;
@@ -19,6 +18,7 @@ impl BucketArgs {
             ("offload-kms-key", self.offload_kms_key.clone()),
             ("offload-checksums", self.offload_checksums.clone()),
             ("restore-from", self.restore_from.as_ref().map(ToString::to_string)),
+            ("restore-accept-gaps", self.restore_accept_gaps.then(|| true.to_string())),
         ];
         keys.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?)))
     }
@@ -32,17 +32,8 @@ pub(super) async fn check(plan: &Plan, is_new: bool) -> Result<(), CliError> {
     let usage = |e: tidemill_broker::ConfigError| CliError::usage("configuration", e.to_string());
     let store_config = config.store_config();
     if let Some(source) = config.restore_location().map_err(usage)?.filter(|_| is_new) {
-        let failed = |e| store_failed(&source, &e);
-        let store = Store::open_read_only(&store_config, &source).map_err(failed)?;
-        let Some(key) = store.latest_catalog().await.map_err(failed)? else {
-            return Err(CliError::new(
-                format!("restore from {source}"),
-                "there is no catalog",
-                ErrorCode::InvalidArgument,
-            )
-            .help("give the URL that the old cluster had as --offload"));
-        };
-        store.get_catalog(key).await.map_err(failed)?;
+        tidemill_cli_admin::offload::check_restore(&store_config, &source, config.restore_accept_gaps)
+            .await?;
     }
     if let Some(own) = config.offload_location().map_err(usage)? {
         let failed = |e| store_failed(&own, &e);

@@ -58,6 +58,9 @@ impl Plan {
             let mut keys = vec![("meta".to_owned(), meta_list.clone())];
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
             keys.extend(args.bucket.broker_keys());
+            // Ports change when another program takes them, and a copy of the directory has the same ones.
+            let site = std::fs::canonicalize(layout.root()).unwrap_or_else(|_| layout.root().to_owned());
+            keys.push(("offload-site".to_owned(), site.display().to_string()));
             if args.secure {
                 keys.extend(super::secure_files::Files::of(layout.root()).broker_keys());
             }

@@ -30,7 +30,7 @@ pub struct RecoveryStatus {
     pub point_ms: Option<i64>,
     /// The next recovery point has been due for too long.
     pub stalled: bool,
-    /// What the next recovery point waits for. Empty if none is due.
+    /// What the next recovery point waits for. Empty if nothing does.
     pub held_back_by: String,
     /// The first 100 topics with `offload.enabled=false`. They never hold the recovery point back, and a restore lacks their records.
     pub excluded_topics: Vec<String>,

@@ -10,6 +10,7 @@ use tidemill_partition_log::tier;
 use tidemill_types::{
     ErrorCode, OFFSETS_TOPIC,
     meta::{Answer, Query},
+    recovery::RECOVERY_LEVEL,
     restore::{GroupOffsets, RESTORE_LEVEL},
 };
 
@@ -41,6 +42,18 @@ pub(super) enum CatalogError {
     Cluster(RequestError),
 }
 
+impl std::fmt::Display for CatalogError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Deferred(partition) => {
+                write!(f, "the catalog waits until the compacted ledgers of {partition} are uploaded")
+            }
+            Self::Store(error) => write!(f, "{error}"),
+            Self::Cluster(error) => write!(f, "{error}"),
+        }
+    }
+}
+
 impl From<StoreError> for CatalogError {
     fn from(error: StoreError) -> Self {
         Self::Store(error)
@@ -54,29 +67,32 @@ impl From<RequestError> for CatalogError {
 }
 
 impl Offload {
-    /// Writes a catalog now, so that a restore includes everything that was offloaded and committed before the call.
+    /// Writes a catalog and a recovery point now, so that a restore includes everything that was written and committed before
+    /// the call. Below feature level 12 there is no recovery point, and a restore includes only what was offloaded.
     ///
     /// # Errors
     /// `UNSUPPORTED` without a bucket, `FEATURE_LEVEL_TOO_LOW`, the store's error, or `NOT_READY` while a coordinator is unavailable
-    /// or the output of a compaction is being uploaded.
+    /// or records are being uploaded.
     pub fn write_catalog<'a>(
         &'a self,
         ctx: &'a RequestContext,
     ) -> BoxFuture<'a, Result<CatalogKey, RequestError>> {
         Box::pin(async move {
             self.metadata.admit_admin(ctx, Permission::Manage, Resource::Cluster).await?;
-            let written =
-                ctx.deadline.bound(self.upload_catalog(self.writable_bucket()?, Allow::default())).await;
-            written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
-                CatalogError::Deferred(partition) => RequestError::new(
-                    ErrorCode::NotReady,
-                    format!("the catalog waits until the compacted ledgers of {partition} are uploaded"),
-                ),
-                CatalogError::Store(e) => {
-                    RequestError::new(e.code(), format!("cannot write the catalog: {e}"))
-                }
-                CatalogError::Cluster(e) => e,
-            })
+            let bucket = self.writable_bucket()?;
+            let written = ctx.deadline.bound(self.upload_catalog(bucket, Allow::default())).await;
+            let key =
+                written.map_err(|_| RequestError::deadline_unknown())?.map_err(|error| match error {
+                    CatalogError::Deferred(_) => RequestError::new(ErrorCode::NotReady, error.to_string()),
+                    CatalogError::Store(e) => {
+                        RequestError::new(e.code(), format!("cannot write the catalog: {e}"))
+                    }
+                    CatalogError::Cluster(e) => e,
+                })?;
+            if self.has_recovery_points().await? {
+                bucket.request_point(ctx.deadline).await?;
+            }
+            Ok(key)
         })
     }
 
@@ -115,6 +131,11 @@ impl Offload {
     ) -> Result<CatalogKey, CatalogError> {
         let _writing = bucket.writing.lock().await;
         self.check_offload_level().await?;
+        // The stamp is replaced only in a prefix that the cluster has claimed.
+        bucket.store.probe().await?;
+        if let Some(fence) = &bucket.fence {
+            fence.renew(&bucket.store).await?;
+        }
         let offsets = match self.all_offsets().await {
             Ok(offsets) => offsets,
             Err(error) => match bucket.store.latest_catalog().await?.filter(|_| allow.old_offsets) {
@@ -153,7 +174,19 @@ impl Offload {
         Ok(key)
     }
 
+    pub(super) async fn has_recovery_points(&self) -> Result<bool, RequestError> {
+        let level = self.metadata.client().cluster_level().await;
+        Ok(level.map_err(|e| RequestError::quorum("read the feature level", &e))? >= RECOVERY_LEVEL)
+    }
+
     async fn all_offsets(&self) -> Result<Bytes, RequestError> {
+        let encoded = postcard::to_stdvec(&self.committed_offsets().await?);
+        encoded
+            .map(Bytes::from)
+            .map_err(|e| RequestError::internal("encode committed offsets", &e.to_string()))
+    }
+
+    pub(super) async fn committed_offsets(&self) -> Result<Vec<GroupOffsets>, RequestError> {
         // They might be in neither the coordinators' responses nor the later snapshot.
         if self.groups.is_restoring() {
             return Err(RequestError::not_ready("committed offsets are being restored"));
@@ -162,11 +195,7 @@ impl Offload {
         // The offsets topic is created with the first group.
         let partitions = self.metadata.topic(OFFSETS_TOPIC).map_or(0, |topic| topic.count.get());
         let requests = stream::iter(0..partitions).map(|index| self.groups.export_offsets(&ctx, index));
-        let groups: Vec<GroupOffsets> = requests.buffered(CONCURRENCY).try_concat().await?;
-        let encoded = postcard::to_stdvec(&groups);
-        encoded
-            .map(Bytes::from)
-            .map_err(|e| RequestError::internal("encode committed offsets", &e.to_string()))
+        requests.buffered(CONCURRENCY).try_concat().await
     }
 }
 

@@ -1,6 +1,9 @@
 //! Keeps a cluster from writing to a prefix that does not match its metadata.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use futures::{FutureExt, future::BoxFuture};
 use tidemill_meta_client::MetaClient;
@@ -12,10 +15,13 @@ use tidemill_types::{
     restore::{RESTORE_LEVEL, RestoreRecord},
 };
 
+use super::{catalog::CatalogError, fence::Fence};
+
 /// O8. The metadata does not record the prefix, so it is recognised by its content.
 pub(super) struct PrefixGuard {
     client: MetaClient,
     record: RestoreRecord,
+    fence: Arc<Fence>,
     /// It stays set, because the quorum's revision passes that of the catalog in time.
     diverged: AtomicBool,
 }
@@ -26,6 +32,13 @@ impl Guard for PrefixGuard {
             let location = store.location().map(ToString::to_string).unwrap_or_default();
             if !is_claimed && self.has_offloaded().await? {
                 return Err(StoreError::WrongPrefix(location));
+            }
+            // O9. It comes first, because the deployment that has the prefix must learn of a copy even if that is behind.
+            if is_claimed {
+                self.fence.verify(store).await.map_err(|error| match error {
+                    CatalogError::Store(error) => error,
+                    other => unknown(other),
+                })?;
             }
             if is_claimed && (self.diverged.load(Relaxed) || self.is_behind(store).await?) {
                 self.diverged.store(true, Relaxed);
@@ -38,8 +51,8 @@ impl Guard for PrefixGuard {
 }
 
 impl PrefixGuard {
-    pub(super) fn new(client: MetaClient, record: RestoreRecord) -> Self {
-        Self { client, record, diverged: AtomicBool::new(false) }
+    pub(super) fn new(client: MetaClient, record: RestoreRecord, fence: Arc<Fence>) -> Self {
+        Self { client, record, fence, diverged: AtomicBool::new(false) }
     }
 
     /// Whether the metadata names an object in the cluster's own prefix.

@@ -3,10 +3,12 @@
 
 mod catalog;
 pub(crate) mod cleaner;
+mod fence;
 mod guard;
 pub(crate) mod monitor;
 pub(crate) mod open;
 mod progress;
+pub(crate) mod recovery;
 pub(crate) mod restore;
 #[cfg(test)]
 mod tests;
@@ -16,7 +18,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use parking_lot::Mutex;
 use tidemill_offload::{BlockCache, CatalogKey, Store};
-use tidemill_types::{GroupName, restore::RestoreRecord};
+use tidemill_types::{GroupName, LedgerId, restore::RestoreRecord};
 
 use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
@@ -28,6 +30,11 @@ pub(crate) struct Bucket {
     pub(crate) record: RestoreRecord,
     /// The groups whose restored offsets were not stored yet when the bucket was opened.
     pub(crate) pending_groups: BTreeSet<GroupName>,
+    /// The ledgers whose loss was accepted in a restore.
+    lost_ledgers: Arc<BTreeSet<LedgerId>>,
+    /// `None` if the cluster has no prefix of its own.
+    fence: Option<Arc<fence::Fence>>,
+    point_requests: recovery::Requests,
     health: Mutex<Health>,
     /// Held while a catalog is written.
     writing: tokio::sync::Mutex<()>,

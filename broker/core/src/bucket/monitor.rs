@@ -88,6 +88,9 @@ async fn check(
     if !bucket.store.is_writable() {
         return Ok(());
     }
+    if let Some(fence) = &bucket.fence {
+        fence.verify(&bucket.store).await?;
+    }
     let latest = bucket.store.latest_catalog().await?;
     bucket.health.lock().catalog = latest;
     let (is_first, now_ms) = {
@@ -104,7 +107,7 @@ async fn check(
         offload.upload_catalog(bucket, allow).await?;
         *due = started + interval;
     }
-    Ok(())
+    super::fence::check_no_conflict(&bucket.store).await
 }
 
 fn note(offload: &Offload, bucket: &Bucket, problem: Option<Problem>) {

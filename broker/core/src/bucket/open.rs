@@ -1,11 +1,13 @@
 //! Opens the bucket when the broker starts, after restoring from it if that is configured.
 
+use std::sync::Arc;
+
 use parking_lot::Mutex;
 use tidemill_meta_client::{MetaClient, MetaError};
 use tidemill_offload::{BlockCache, Source, Store, StoreError};
-use tidemill_types::ClusterId;
+use tidemill_types::{ClusterId, recovery::RECOVERY_LEVEL};
 
-use super::{Bucket, guard::PrefixGuard, restore};
+use super::{Bucket, fence::Fence, guard::PrefixGuard, recovery, restore};
 use crate::config::{BrokerConfig, ConfigError};
 
 /// Why the bucket was not opened.
@@ -56,12 +58,18 @@ pub(crate) async fn open(
         sources.push(Source { location: source.location.parse()?, next_ledger: source.next_ledger });
     }
     let pending = if sources.is_empty() { Vec::new() } else { client.pending_offsets().await? };
-    let guard = PrefixGuard::new(client.clone(), record.clone());
+    let may_have_gaps = !sources.is_empty() && client.cluster_level().await? >= RECOVERY_LEVEL;
+    let lost = if may_have_gaps { client.lost_ledgers().await? } else { Vec::new() };
+    let fence = Fence::new(config, client.clone(), &record);
+    let guard = PrefixGuard::new(client.clone(), record.clone(), fence.clone());
     Ok(Some(Bucket {
         store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard),
         cache: BlockCache::new(config.block_cache_bytes()),
         record,
         pending_groups: pending.into_iter().map(|g| g.group).collect(),
+        lost_ledgers: Arc::new(lost.into_iter().collect()),
+        fence: own.is_some().then_some(fence),
+        point_requests: recovery::Requests::default(),
         health: Mutex::default(),
         writing: tokio::sync::Mutex::default(),
     }))

@@ -20,8 +20,8 @@ pub(super) struct Progress {
     pub(super) point_ms: Option<i64>,
     /// Since when the next one is due, and what it waits for.
     pub(super) waiting: Option<(Instant, String)>,
-    /// The feature level is too low for recovery points.
-    pub(super) needs_level: bool,
+    /// Why the next one is not due yet, if it would include anything new.
+    pub(super) postponed: String,
 }
 
 impl Progress {
@@ -36,12 +36,18 @@ impl Progress {
         self.waiting.as_ref().is_some_and(|(since, _)| since.elapsed() >= limit)
     }
 
-    fn held_back_by(&self) -> String {
-        match &self.waiting {
-            Some((_, why)) => why.clone(),
-            None if self.needs_level => "recovery points need feature level 12".to_owned(),
-            None => String::new(),
-        }
+    /// Notes that a recovery point is due, and keeps the reason why the last attempt failed.
+    pub(super) fn begin(&mut self) {
+        self.waiting.get_or_insert_with(|| (Instant::now(), "it is being taken".to_owned()));
+    }
+
+    /// Notes that no recovery point is due.
+    pub(super) fn postpone(&mut self, why: String) {
+        (self.waiting, self.postponed) = (None, why);
+    }
+
+    pub(super) fn held_back_by(&self) -> String {
+        self.waiting.as_ref().map_or(&self.postponed, |(_, why)| why).clone()
     }
 }
 

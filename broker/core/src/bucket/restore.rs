@@ -1,17 +1,18 @@
-//! Restores a new cluster from the newest catalog of another one. Every broker runs this; the first import wins.
+//! Restores a new cluster from the bucket of another one. Every broker runs this; the first import wins.
 
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use tidemill_meta_client::MetaClient;
-use tidemill_metadata::State;
-use tidemill_offload::{Location, Store};
+use tidemill_offload::Location;
+use tidemill_partition_log::tier::restore::{PlanError, RestorePlan};
 use tidemill_types::{
     meta::{Answer, MAX_BATCH, Query},
+    recovery::RECOVERY_LEVEL,
     restore::{GroupOffsets, ImportScope, RestoreCommand},
 };
 
-use super::{Offload, open::OpenError};
+use super::{open::OpenError, recovery::Recovery};
 use crate::{config::BrokerConfig, error::RequestError};
 
 /// Delay between attempts to store the restored offsets.
@@ -36,39 +37,66 @@ pub(super) async fn run(
         }
         None => {}
     }
-    let store = Store::open_read_only(&config.store_config(), source)?;
-    let key = store.latest_catalog().await?.ok_or_else(|| fatal(&"there is no catalog under this prefix"))?;
-    let catalog = store.get_catalog(key).await?;
-    let mut state = State::decode(&catalog.snapshot).map_err(|e| fatal(&e))?;
-    let offsets: Vec<GroupOffsets> = postcard::from_bytes(&catalog.offsets).map_err(|e| fatal(&e))?;
-    let moved = state.prepare_restore(&url, offsets);
-    let snapshot = state.snapshot().encode().map_err(|e| fatal(&e))?;
-    client.import(&snapshot, ImportScope::Data).await?.map_err(|e| OpenError::Retry(e.to_string()))?;
-    for m in &moved {
-        tracing::warn!(group = %m.group, topic = %m.topic, partition = m.partition, from = %m.from, to = %m.to,
-            "a committed offset was after the last restored record, and was moved to the end of the partition");
+    let level = client.cluster_level().await?;
+    if level < RECOVERY_LEVEL {
+        let why = format!("a restore needs feature level {RECOVERY_LEVEL}, and the cluster is at {level}");
+        return Err(OpenError::Retry(why));
     }
-    tracing::info!(source = url, catalog = %key, topics = state.topics().count(), "the cluster is restored");
+    let store_config = config.store_config();
+    let plan = RestorePlan::read(&store_config, source, false).await.map_err(|error| match error {
+        PlanError::Store(error) => OpenError::from(error),
+        other => fatal(&other),
+    })?;
+    if let Some(gaps) = plan.describe_gaps().filter(|_| !config.restore_accept_gaps) {
+        return Err(fatal(&format_args!(
+            "{gaps}; put them back, or set restore-accept-gaps to lose their records"
+        )));
+    }
+    let snapshot = plan.state.snapshot().encode().map_err(|e| fatal(&e))?;
+    client.import(&snapshot, ImportScope::Data).await?.map_err(|e| OpenError::Retry(e.to_string()))?;
+    if plan.recovery_point_ms.is_none() {
+        tracing::warn!(
+            "the bucket has no recovery point, so the restored topics and groups may not be consistent"
+        );
+    }
+    for what in &plan.left_out {
+        tracing::info!(what, "left out of the restore");
+    }
+    for gap in &plan.gaps {
+        tracing::warn!(%gap, "records are lost: the restore accepted a gap");
+    }
+    tracing::info!(source = url, catalog = %plan.catalog, recovery_point_ms = plan.recovery_point_ms,
+        topics = plan.state.topics().count(), users = plan.state.user_count(), "the cluster is restored");
     Ok(())
 }
 
-/// Hands the restored offsets to the coordinators on this broker. Ends when all brokers have done so.
-pub(crate) async fn store_offsets(offload: Arc<Offload>) {
-    while offload.groups.is_restoring() {
-        if let Err(error) = store_pending(&offload).await {
+/// Hands the restored offsets and queues to the coordinators on this broker. Ends when all brokers have done so.
+pub(crate) async fn store_offsets(recovery: Arc<Recovery>) {
+    while recovery.offload.groups.is_restoring() {
+        if let Err(error) = store_pending(&recovery).await {
             tracing::debug!(%error, "cannot store the restored offsets yet");
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-async fn store_pending(offload: &Offload) -> Result<(), RequestError> {
+/// An entry without offsets stands for a queue.
+async fn store(recovery: &Recovery, group: &GroupOffsets) -> Result<(), RequestError> {
+    if group.offsets.is_empty() {
+        Box::pin(recovery.queues.store_restored_queue(&group.group)).await
+    } else {
+        Box::pin(recovery.offload.groups.store_restored_offsets(group)).await
+    }
+}
+
+async fn store_pending(recovery: &Recovery) -> Result<(), RequestError> {
     const ACTION: &str = "restore committed offsets";
+    let offload = &recovery.offload;
     let pending =
         offload.metadata.client().pending_offsets().await.map_err(|e| RequestError::quorum(ACTION, &e))?;
     offload.groups.set_restoring(pending.iter().map(|g| g.group.clone()).collect());
     for groups in pending.chunks(MAX_BATCH) {
-        let results = join_all(groups.iter().map(|group| offload.groups.store_restored_offsets(group))).await;
+        let results = join_all(groups.iter().map(|group| store(recovery, group))).await;
         // The others have their coordinator on another broker, or none yet.
         let stored: Vec<_> =
             groups.iter().zip(results).filter(|(_, r)| r.is_ok()).map(|(g, _)| g.group.clone()).collect();

@@ -31,6 +31,9 @@ fn bucket(folder: Option<&TempPath>) -> Bucket {
         cache: BlockCache::new(4 << 20),
         record: RestoreRecord::default(),
         pending_groups: BTreeSet::new(),
+        lost_ledgers: Arc::default(),
+        fence: None,
+        point_requests: super::recovery::Requests::default(),
         health: parking_lot::Mutex::default(),
         writing: tokio::sync::Mutex::default(),
     }

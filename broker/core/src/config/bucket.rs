@@ -7,6 +7,8 @@ use crate::limits;
 
 /// The smallest cache that has room for a few blocks.
 const MIN_CACHE_BYTES: u64 = 4 << 20;
+/// The longest path on Linux, because `tidemill up` uses its data directory.
+const MAX_SITE_BYTES: usize = 4_096;
 
 fn location(key: &'static str, text: Option<&str>) -> Result<Option<Location>, ConfigError> {
     let parsed = text.filter(|text| !text.is_empty()).map(str::parse::<Location>).transpose();
@@ -63,6 +65,9 @@ pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {
     }
     if let Some(Err(e)) = config.store_config().kms_key.as_deref().map(StoreConfig::check_kms_key) {
         return refuse("offload-kms-key", e.to_string());
+    }
+    if config.offload_site.as_ref().is_some_and(|site| site.len() > MAX_SITE_BYTES) {
+        return refuse("offload-site", format!("expected at most {MAX_SITE_BYTES} bytes"));
     }
     if !(100..=limits::MAX_MS).contains(&config.offload_catalog_ms) {
         return refuse("offload-catalog-ms", format!("expected 100 to {}", limits::MAX_MS));

@@ -149,6 +149,11 @@ pub struct BrokerConfig {
     pub offload_collapse_after: usize,
     /// The prefix of another cluster, from which a new cluster is restored.
     pub restore_from: Option<String>,
+    /// A restore continues if objects are missing or damaged, and consumers get a gap for their records.
+    pub restore_accept_gaps: bool,
+    /// Names this deployment in the bucket, so that a copy of its disks in another place does not write there. Without it, the
+    /// addresses of the quorum do.
+    pub offload_site: Option<String>,
     /// Number of partitions that are taken over at the same time.
     pub takeover_concurrency: usize,
     /// What the web console allows.
@@ -221,6 +226,8 @@ impl Default for BrokerConfig {
             offload_min_free_bytes: tier.min_free_bytes,
             offload_collapse_after: tier.collapse_after,
             restore_from: None,
+            restore_accept_gaps: false,
+            offload_site: None,
             takeover_concurrency: 256,
             internal_partitions: defaults::INTERNAL_PARTITIONS,
             drain_deadline_ms: 20_000,

@@ -74,10 +74,10 @@ impl Groups {
         Ok(())
     }
 
-    /// Fails while a group's restored offsets are not stored yet.
-    pub(super) fn check_restored(&self, group: &GroupName) -> Result<(), RequestError> {
+    /// Fails while a group's restored offsets, or a queue's restored state, are not stored yet.
+    pub(crate) fn check_restored(&self, group: &GroupName) -> Result<(), RequestError> {
         if self.restoring.lock().contains(group) {
-            return Err(RequestError::not_ready("the group's committed offsets are being restored"));
+            return Err(RequestError::not_ready("the group's position is being restored"));
         }
         Ok(())
     }

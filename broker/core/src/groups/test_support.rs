@@ -99,6 +99,7 @@ impl Peers for NoPeers {
         commit_offsets(CommitRequest) -> Vec<Result<CommitDone, RequestError>>;
         transaction(Bytes) -> Bytes;
         fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
+        recovery_step(Bytes) -> Bytes;
         export_offsets(u32) -> Vec<GroupOffsets>;
         partition_tiers(&'a str, u32, bool) -> PartitionTiers;
     }

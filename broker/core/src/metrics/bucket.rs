@@ -23,6 +23,8 @@ struct Inner {
     healthy: AtomicBool,
     uploads_fail: AtomicBool,
     catalog_ms: AtomicI64,
+    recovery_point_ms: AtomicI64,
+    recovery_stalled: AtomicBool,
 }
 
 impl BucketMetrics {
@@ -36,6 +38,11 @@ impl BucketMetrics {
 
     pub(crate) fn note_uploads(&self, fail: bool) {
         self.0.uploads_fail.store(fail, Relaxed);
+    }
+
+    pub(crate) fn note_recovery(&self, status: &crate::api::RecoveryStatus) {
+        self.0.recovery_point_ms.store(status.point_ms.unwrap_or(0), Relaxed);
+        self.0.recovery_stalled.store(status.stalled, Relaxed);
     }
 
     pub(crate) fn note(&self, healthy: bool, catalog_ms: i64) {
@@ -85,6 +92,16 @@ impl Collector for BucketMetrics {
             ),
             ("store_cache_bytes", "Memory held by blocks from the object store", cached),
             ("store_catalog_timestamp_seconds", "Time of the newest catalog in the bucket", catalog_seconds),
+            (
+                "store_recovery_point_timestamp_seconds",
+                "Time that a restore from the bucket returns to",
+                self.0.recovery_point_ms.load(Relaxed) / 1_000,
+            ),
+            (
+                "store_recovery_point_stalled",
+                "Whether the next recovery point has been due for too long",
+                self.0.recovery_stalled.load(Relaxed).into(),
+            ),
         ] {
             ConstGauge::new(value).encode(encoder.encode_descriptor(
                 name,

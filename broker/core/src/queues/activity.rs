@@ -138,6 +138,7 @@ impl Queues {
         name: &GroupName,
         deadline: Deadline,
     ) -> Result<Arc<Activity>, RequestError> {
+        self.groups.check_restored(name)?;
         let deadline = deadline.at_most(COORDINATOR_TIMEOUT);
         let (topic, log) = self.state_log(name, deadline).await?;
         match self.coordinators.get(&log, &name_of(&topic, log.id()), deadline).await {

@@ -102,7 +102,7 @@ async fn inspect_all(queues: &Arc<Queues>) -> Result<BTreeMap<GroupName, QueueAc
         (serving(queues), BTreeMap::<u32, Vec<(GroupName, Vec<PartitionId>)>>::new());
     for record in records {
         let index = state_topic::partition_of(&topic, &record.name).index;
-        if handles.contains_key(&index) {
+        if handles.contains_key(&index) && queues.groups.check_restored(&record.name).is_ok() {
             let queue = Definition::of(queues, record);
             by_partition.entry(index).or_default().push((queue.name().clone(), queue.partitions().collect()));
         }

@@ -12,6 +12,7 @@
 mod activity;
 mod admin;
 mod admission;
+pub(crate) mod backup;
 mod bodies;
 mod body_cache;
 mod call;

@@ -114,6 +114,10 @@ async fn free(queues: &Arc<Queues>, log: &Arc<PartitionLog>, limit: Offset) -> R
         let since_ms = queues.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
         end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
     }
+    // C4: a recovery point that is being saved may have these messages as not acknowledged.
+    if queues.ownership.logs().tier.holds_history() {
+        return Ok(());
+    }
     let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
     if floor > log.log_start() {
         log.advance_log_start(floor).await.map_err(failed)?;

@@ -100,11 +100,12 @@ impl StateMachine for TransactionMachine {
     // T3: markers are sent only from here.
     fn durable(&mut self, effects: &Effects) {
         for completion in &effects.completions {
-            self.completions.spawn(markers::complete(
-                self.transactions.clone(),
-                self.partition,
-                completion.clone(),
-            ));
+            let active = completion.marker.commit.then(|| self.transactions.gate.begin_markers());
+            let completing = markers::complete(self.transactions.clone(), self.partition, completion.clone());
+            self.completions.spawn(async move {
+                completing.await;
+                drop(active);
+            });
         }
     }
 

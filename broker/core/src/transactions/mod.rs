@@ -7,6 +7,7 @@
 //! ```
 
 mod calls;
+mod gate;
 mod local;
 mod machine;
 mod markers;
@@ -47,6 +48,7 @@ pub struct Transactions {
     router: Arc<Router>,
     groups: Arc<Groups>,
     known_producers: KnownProducers,
+    gate: gate::Gate,
     coordinators: Coordinators<TransactionMachine>,
 }
 
@@ -61,6 +63,7 @@ impl Transactions {
     ) -> Self {
         Self {
             known_producers: KnownProducers::default(),
+            gate: gate::Gate::default(),
             coordinators: Coordinators::default(),
             node,
             metadata,

@@ -153,6 +153,10 @@ impl CoordinatorRequest for EndTransaction {
     fn run(self, local: Local<'_>) -> Forwarded<'_, Producer> {
         Box::pin(async move {
             let (producer, decision, flow) = (self.producer, self.decision, self.flow);
+            let admitted = match decision {
+                tidemill_transaction::Decision::Commit => Some(local.transactions.gate.admit().await),
+                tidemill_transaction::Decision::Abort => None,
+            };
             let connection = local.ctx.connection;
             let next = local.run(Ok(self.id.clone()), move |c, id, fresh, now| {
                 if let Some(connection) = connection {
@@ -162,6 +166,7 @@ impl CoordinatorRequest for EndTransaction {
                 c.end(id, producer, decision, fresh, now)
             });
             let next = next.await?;
+            drop(admitted);
             if self.wait_for_markers {
                 local.markers_confirmed(&self.id).await;
             }

@@ -214,6 +214,14 @@ impl Admin for AdminService {
         .await
     }
 
+    async fn run_recovery_step(&self, request: Request<v1::RecoveryStep>) -> Reply<v1::RecoveryStep> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let payload = broker.recovery().serve_step(&ctx, r.payload.into()).await?;
+            Ok(v1::RecoveryStep { payload: payload.into() })
+        })
+        .await
+    }
+
     async fn export_offsets(
         &self,
         request: Request<v1::ExportOffsetsRequest>,

@@ -106,7 +106,7 @@ pub(super) fn json(rows: &[Row]) -> Value {
     rows.iter().map(one).collect()
 }
 
-/// Starts the upload of everything in a topic. With `wait`, it returns when that and a new catalog are in the bucket.
+/// Starts the upload of everything in a topic. With `wait`, it returns when that and a new recovery point are in the bucket.
 pub(super) async fn offload(
     global: &Global,
     client: &Client,
@@ -123,12 +123,29 @@ pub(super) async fn offload(
     let mut tiers: Vec<_> = requests.buffered(CONCURRENCY).try_collect().await.map_err(|e| failed(&e))?;
     if wait {
         wait_for_uploads(global, client, name, &mut tiers).await?;
-        admin.write_catalog().await.map_err(|e| failed(&e))?;
+        wait_for_recovery_point(client).await?;
     } else if !global.quiet {
         output::note(&format!("the upload has started; `tidemill topic describe {name}` shows its progress"));
     }
     let rows: Vec<Row> = (0..).zip(tiers.into_iter().map(Some)).collect();
     table::object(form, name, &text(&rows), &json!({ "name": name, "tiers": json(&rows) }))
+}
+
+/// A recovery point also needs the new records of all other topics. This waits for as long as their uploads make progress.
+async fn wait_for_recovery_point(client: &Client) -> Result<(), CliError> {
+    let (admin, mut before) = (client.admin(), None);
+    loop {
+        let Err(error) = admin.write_catalog().await else { return Ok(()) };
+        // The reason has the number of offsets that are left.
+        let status =
+            admin.offload_status().await.ok().flatten().filter(|s| s.healthy && !s.recovery_point_stalled);
+        let reason = status.map(|s| s.recovery_point_held_back_by).filter(|why| !why.is_empty());
+        let may_pass = error.retryable || error.code == Some(ErrorCode::DeadlineExceeded);
+        if !may_pass || reason.is_none() || reason == before {
+            return Err(failed(&error));
+        }
+        before = reason;
+    }
 }
 
 /// Waits for as long as the uploads work. It fails once they have had errors and no progress for `--timeout`.

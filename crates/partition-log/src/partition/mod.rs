@@ -318,6 +318,20 @@ impl PartitionLog {
         Box::pin(async move { self.offloader().offload_now().await })
     }
 
+    /// Where the log ends now, without proof of ownership. `None` unless it is serving.
+    #[must_use]
+    pub fn current_end(&self) -> Option<tidemill_types::recovery::PartitionEnd> {
+        self.appender.end()
+    }
+
+    /// Seals the open ledger if it has records before `end` and the topic is offloaded, so that they are uploaded.
+    pub fn seal_before(&self, end: Offset) {
+        let has_records = self.appender.open_ledger().is_some_and(|open| open.base < end);
+        if has_records && crate::tier::is_enabled(&self.appender.config()) {
+            self.appender.request_ledger(end);
+        }
+    }
+
     /// The offsets and bytes in each tier, from the metadata quorum.
     ///
     /// # Errors

@@ -96,6 +96,12 @@ impl Tail {
         self.inner.lock().lac
     }
 
+    /// The position after the last acknowledged record, and the open ledger with its last acknowledged entry.
+    pub(super) fn acked_entry(&self) -> (LogPosition, Option<(LedgerId, EntryId)>) {
+        let t = self.inner.lock();
+        (t.acked, t.ledger.map(|ledger| (ledger, t.lac)))
+    }
+
     /// Entries in flight.
     pub(super) fn in_flight(&self) -> usize {
         self.in_flight.load(Ordering::Acquire)

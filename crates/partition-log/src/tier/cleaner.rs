@@ -50,6 +50,17 @@ impl Tier {
     /// # Errors
     /// [`TierError`]. The records of the remaining objects stay, so the next call continues.
     pub fn delete_garbage(&self, revision: Revision) -> BoxFuture<'_, Result<(), TierError>> {
+        self.delete_garbage_if(Box::new(move |garbage: &Garbage| garbage.revision <= revision))
+    }
+
+    /// [`Self::delete_garbage`] for the objects that `is_unused` selects.
+    ///
+    /// # Errors
+    /// As [`Self::delete_garbage`].
+    pub fn delete_garbage_if<'a>(
+        &'a self,
+        mut is_unused: Box<dyn FnMut(&Garbage) -> bool + Send + 'a>,
+    ) -> BoxFuture<'a, Result<(), TierError>> {
         Box::pin(async move {
             let (Some(bucket), Some(now_ms)) = (self.writable(), self.meta.quorum_time_ms()) else {
                 return Ok(());
@@ -57,7 +68,7 @@ impl Tier {
             let before_ms = now_ms.saturating_sub(millis(bucket.config.garbage_delay));
             let mut after = None;
             while let Some(mut page) = self.next_garbage(&mut after).await? {
-                page.retain(|g| g.revision <= revision && g.since_ms <= before_ms);
+                page.retain(|g| is_unused(g) && g.since_ms <= before_ms);
                 if page.is_empty() {
                     continue;
                 }

@@ -1,8 +1,8 @@
 //! The settings of offloading: those of a broker, and those of a topic.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use tidemill_types::TopicConfig;
+use tidemill_types::{LedgerId, TopicConfig};
 
 /// Smallest ledger that is sealed for its size, bytes.
 const LEAST_SEAL_BYTES: u64 = 1 << 20;
@@ -28,6 +28,8 @@ pub struct TierConfig {
     pub garbage_delay: Duration,
     /// An object that the metadata does not name is deleted at this age.
     pub orphan_age: Duration,
+    /// The ledgers whose loss was accepted in a restore. They have no object, and read as lost records.
+    pub lost_ledgers: Arc<BTreeSet<LedgerId>>,
 }
 
 impl Default for TierConfig {
@@ -43,6 +45,7 @@ impl Default for TierConfig {
             collapse_after: 32,
             garbage_delay: Duration::from_mins(1),
             orphan_age: Duration::from_hours(24),
+            lost_ledgers: Arc::default(),
         }
     }
 }

@@ -3,9 +3,12 @@
 
 mod cleaner;
 mod config;
+mod hold;
 mod lookup;
+mod lost;
 pub mod manifest;
 pub mod plan;
+pub mod restore;
 mod source;
 mod space;
 mod status;
@@ -96,6 +99,7 @@ pub struct Tier {
     /// The cluster is known to have the feature level, which is never lowered.
     supported: AtomicBool,
     compaction_held: AtomicBool,
+    holds: hold::Holds,
     manifests: Manifests,
     waits: Waits,
     space: Mutex<Space>,
@@ -113,6 +117,7 @@ impl Tier {
             uploads: Semaphore::new(uploads),
             verifications: Semaphore::new(uploads),
             compaction_held: AtomicBool::new(false),
+            holds: hold::Holds::default(),
             bucket,
             supported: AtomicBool::new(false),
             manifests: Manifests::default(),
@@ -135,7 +140,7 @@ impl Tier {
     }
 
     pub(crate) fn holds_compaction_of(&self, topic: &TopicConfig) -> bool {
-        self.compaction_held.load(Ordering::Relaxed) && is_enabled(topic)
+        (self.compaction_held.load(Ordering::Relaxed) || self.holds_history()) && is_enabled(topic)
     }
 
     pub(crate) fn bucket(&self) -> Result<&Bucket, TierError> {

@@ -24,6 +24,14 @@ impl LedgerSource for TieredSource {
         if self.tier.bucket.is_none() && !record.is_tier_only() {
             return self.bookies.open_up_to(record, last);
         }
+        if self.tier.bucket.as_ref().is_some_and(|bucket| bucket.config.lost_ledgers.contains(&record.id)) {
+            return Arc::new(super::lost::LostLedger::new(
+                self.tier.clone(),
+                record.partition,
+                record.id,
+                last,
+            ));
+        }
         Arc::new(Handle {
             tier: self.tier.clone(),
             partition: record.partition,

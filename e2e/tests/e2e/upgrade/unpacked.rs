@@ -37,6 +37,10 @@ impl Unpacked {
     /// Starts the release's cluster with further arguments for `tidemill up`. Its bucket is the folder `bucket`, if that exists.
     pub(super) fn start(&self, args: &[&str]) -> Result<Cluster> {
         let bucket = self.path("bucket");
+        // The cluster has moved here from where it was recorded.
+        if bucket.join("writer").exists() {
+            std::fs::remove_file(bucket.join("writer"))?;
+        }
         let offload = bucket.is_dir().then(|| format!("broker.offload={}", bucket.display()));
         // Taking over 200 partitions on a busy machine can outlast the default session, and would then start again and again.
         // The start waits this long for the session of the recorded broker to expire.

@@ -103,6 +103,28 @@ impl Appender {
         })
     }
 
+    /// Where the log ends now. `None` unless it is serving.
+    pub(super) fn end(&self) -> Option<tidemill_types::recovery::PartitionEnd> {
+        // Entries are submitted under this lock, so the tail has applied every acknowledgement that it has seen.
+        let state = self.state.lock();
+        if state.phase != LogState::Serving {
+            return None;
+        }
+        let (position, open) = self.tail.acked_entry();
+        drop(state);
+        let ledger = self.chain.ledger_of(Offset(position.next_offset.0 - 1)).map(|element| element.ledger);
+        Some(tidemill_types::recovery::PartitionEnd {
+            partition: self.owner.id,
+            epoch: self.owner.epoch,
+            log_start: self.chain.log_start(),
+            end: position.next_offset,
+            ledger,
+            last_entry: open.filter(|(open, _)| Some(*open) == ledger).map(|(_, entry)| entry),
+            last_append_ms: position.append_time_ms,
+            max_timestamp_ms: position.max_timestamp_ms,
+        })
+    }
+
     /// If `ledger` is the open one: its record as the writer knows it, and its last acknowledged entry.
     pub(super) fn readable_part(&self, ledger: LedgerId) -> Option<(LedgerRecord, EntryId)> {
         let writer = self.state.lock().open.as_ref().filter(|open| open.ledger == ledger)?.writer.clone();

@@ -238,7 +238,11 @@ impl<'a> Offloader<'a> {
             let facts = Facts {
                 view: &view,
                 tier: &record,
-                policy: seen.policy,
+                // C4. A manifest that is postponed here is written when the chain next changes.
+                policy: Policy {
+                    collapse_after: seen.policy.collapse_after.filter(|_| !tier.holds_history()),
+                    ..seen.policy
+                },
                 open_bytes,
                 open_has_snapshot: last.is_some() && seen.open == last,
                 now_ms: self.now_ms(),

@@ -1,0 +1,64 @@
+//! Recovery points (`docs/protocol/recovery.md`, whose rules are named C1 to C5 here). The live broker with the lowest ID takes
+//! them on schedule, and any broker takes one on request.
+//!
+//! ```text
+//! schedule ──> cut ──> steps, on every broker
+//!     └──────> save ──> the bucket
+//! ```
+
+mod cut;
+mod save;
+pub(crate) mod schedule;
+mod steps;
+
+use std::{sync::Arc, time::Duration};
+
+use tidemill_types::ErrorCode;
+use tokio::sync::watch;
+
+use super::{Bucket, Offload};
+use crate::{deadline::Deadline, error::RequestError, queues::Queues, transactions::Transactions};
+
+/// The longest that a request waits for its recovery point.
+const MAX_REQUEST_WAIT: Duration = Duration::from_secs(60);
+
+/// Takes the consistent points that a restore returns to.
+pub struct Recovery {
+    pub(super) offload: Arc<Offload>,
+    pub(super) queues: Arc<Queues>,
+    transactions: Arc<Transactions>,
+}
+
+impl Recovery {
+    pub(crate) fn new(offload: Arc<Offload>, transactions: Arc<Transactions>, queues: Arc<Queues>) -> Self {
+        Self { offload, queues, transactions }
+    }
+}
+
+/// Counts the requests for a recovery point on this broker.
+#[derive(Default)]
+pub(super) struct Requests {
+    made: watch::Sender<u64>,
+    /// The requests that were made before the last saved recovery point was begun.
+    served: watch::Sender<u64>,
+}
+
+impl Bucket {
+    /// Returns once the bucket has a recovery point that was begun after the call.
+    pub(super) async fn request_point(&self, deadline: Deadline) -> Result<(), RequestError> {
+        let mut number = 0;
+        self.point_requests.made.send_modify(|made| {
+            *made += 1;
+            number = *made;
+        });
+        // Leaves time to respond with the reason.
+        let wait = deadline.remaining().map_or(MAX_REQUEST_WAIT, |left| MAX_REQUEST_WAIT.min(left * 3 / 4));
+        let mut served = self.point_requests.served.subscribe();
+        let waiting = async { served.wait_for(|served| *served >= number).await.is_ok() };
+        if matches!(tokio::time::timeout(wait, waiting).await, Ok(true)) {
+            return Ok(());
+        }
+        let why = self.health.lock().recovery.held_back_by();
+        Err(RequestError::new(ErrorCode::NotReady, format!("the recovery point is not saved yet: {why}")))
+    }
+}
