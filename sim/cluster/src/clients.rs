@@ -44,6 +44,8 @@ pub(crate) struct Clients {
     pub(crate) stage: watch::Sender<Stage>,
     pub(crate) seen: watch::Receiver<Stage>,
     pub(crate) trace: Trace,
+    /// Set if the plan has a restore.
+    pub(crate) disaster: Option<load::restore::Disaster>,
 }
 
 /// What a topic is used for while faults come.
@@ -79,9 +81,11 @@ impl Grouped {
 impl Clients {
     /// Records that were sent, and copies that were compared.
     pub(crate) async fn run(mut self) -> Result<(usize, u64)> {
-        self.form().await.context("the cluster does not come up")?;
+        let metas = self.plan.metas().iter().map(|m| format!("{m}:{PORT}")).collect();
+        let id = ClusterId(uuid::Uuid::from_u64_pair(self.plan.seed, 1));
+        form(metas, id).await.context("the cluster does not come up")?;
         let brokers: Vec<String> = self.plan.broker_names().iter().map(|b| format!("{b}:{PORT}")).collect();
-        let client = self.connect(&brokers).await.context("no broker serves")?;
+        let client = connect(&brokers, self.plan.bookies).await.context("no broker serves")?;
         let topics = Topic::all(&self.plan);
         for topic in &topics {
             topic.create(&client).await.with_context(|| format!("topic {}", topic.name))?;
@@ -94,6 +98,9 @@ impl Clients {
         }
         if self.plan.mixed {
             Box::pin(load::mixed::create(&client)).await.context("the mixed scenario")?;
+        }
+        if self.disaster.is_some() {
+            Box::pin(load::restore::create(&client)).await.context("the topics for the restore")?;
         }
         self.stage.send_replace(Stage::Loaded);
         let loaded = crate::now();
@@ -138,6 +145,10 @@ impl Clients {
         if self.plan.mixed {
             let own = load::client(&brokers).await?;
             others.spawn(load::mixed::run(own, self.plan.clone(), loaded, stop.clone(), trace.clone()));
+        }
+        if let Some(disaster) = self.disaster.take() {
+            let own = load::client(&brokers).await?;
+            others.spawn(load::restore::run(own, self.plan.clone(), disaster, trace.clone()));
         }
         self.seen.wait_for(|s| *s == Stage::Healed).await?;
         if let Some(group) = &group {
@@ -217,56 +228,53 @@ impl Clients {
             tokio::spawn(group::watch(own, self.plan.partitions, steps.clone(), ends, settle::PATIENCE));
         Ok(Grouped { steps, members, watching, calm, stop })
     }
+}
 
-    /// Makes a quorum of the empty members.
-    async fn form(&self) -> Result<()> {
-        let sup = Supervisor::new(Health::new());
-        let addresses: Vec<String> = self.plan.metas().iter().map(|m| format!("{m}:{PORT}")).collect();
-        let client = MetaClient::connect(MetaClientConfig::new(addresses.clone()), &sup);
-        let end = Instant::now() + UP;
-        let id = ClusterId(uuid::Uuid::from_u64_pair(self.plan.seed, 1));
-        loop {
-            let tried = client.initialize(id, &addresses).await;
-            match tried {
-                Ok(()) => break,
-                Err(e) if Instant::now() >= end => return Err(e.into()),
-                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-            }
+/// Makes a quorum of the empty members.
+pub(crate) async fn form(addresses: Vec<String>, id: ClusterId) -> Result<()> {
+    let sup = Supervisor::new(Health::new());
+    let client = MetaClient::connect(MetaClientConfig::new(addresses.clone()), &sup);
+    let end = Instant::now() + UP;
+    loop {
+        let tried = client.initialize(id, &addresses).await;
+        match tried {
+            Ok(()) => break,
+            Err(e) if Instant::now() >= end => return Err(e.into()),
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
-        loop {
-            match client.raise_feature_level(0, false).await {
-                Ok(_) => break,
-                Err(e) if Instant::now() >= end => return Err(e.into()),
-                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-            }
-        }
-        sup.stop().await;
-        Ok(())
     }
+    loop {
+        match client.raise_feature_level(0, false).await {
+            Ok(_) => break,
+            Err(e) if Instant::now() >= end => return Err(e.into()),
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+        }
+    }
+    sup.stop().await;
+    Ok(())
+}
 
-    /// Waits for the brokers and for all bookies.
-    async fn connect(&self, brokers: &[String]) -> Result<tidemill_client::Client> {
-        let end = Instant::now() + UP;
-        let client = loop {
-            match load::client(brokers).await {
-                Ok(client) => break client,
-                Err(e) if Instant::now() >= end => return Err(e),
-                Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
-            }
-        };
-        loop {
-            let status = client.admin().cluster_status().await;
-            let up = status
-                .as_ref()
-                .is_ok_and(|s| s.members.iter().filter(|m| m.role == "bookie").count() == self.plan.bookies);
-            if up {
-                break;
-            }
-            if Instant::now() >= end {
-                bail!("not all members are there: {status:?}");
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+/// Waits for the brokers and for all bookies.
+pub(crate) async fn connect(brokers: &[String], bookies: usize) -> Result<tidemill_client::Client> {
+    let end = Instant::now() + UP;
+    let client = loop {
+        match load::client(brokers).await {
+            Ok(client) => break client,
+            Err(e) if Instant::now() >= end => return Err(e),
+            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
-        Ok(client)
+    };
+    loop {
+        let status = client.admin().cluster_status().await;
+        let up =
+            status.as_ref().is_ok_and(|s| s.members.iter().filter(|m| m.role == "bookie").count() == bookies);
+        if up {
+            break;
+        }
+        if Instant::now() >= end {
+            bail!("not all members are there: {status:?}");
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    Ok(client)
 }

@@ -73,6 +73,8 @@ pub struct Settings {
     pub late: bool,
     /// The object store, if brokers offload.
     pub bucket: Option<crate::bucket::Bucket>,
+    /// The prefix that brokers restore from.
+    pub restore_from: Option<String>,
 }
 
 impl Host {
@@ -265,6 +267,7 @@ impl Host {
                     internal_partitions: 1,
                     drain_deadline_ms: 3_000,
                     offload: self.bucket().map(|bucket| bucket.0.location().to_string()),
+                    restore_from: self.settings.restore_from.clone(),
                     offload_max_wait_ms: 1_000,
                     offload_deletion_lag_ms: 1_000,
                     offload_min_free_bytes: 0,

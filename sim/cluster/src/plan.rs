@@ -46,6 +46,8 @@ pub struct Plan {
     pub queues: bool,
     /// Brokers offload to an object store that fails too.
     pub offload: bool,
+    /// A second cluster is restored from the bucket as it was at a random moment. It needs `offload`.
+    pub restore: bool,
     /// Transactional producers and a pipeline run as well.
     pub transactions: bool,
     /// The clients run the mixed scenario.
@@ -87,6 +89,7 @@ impl Plan {
             churn: faults && seed % 4 == 2,
             queues: faults && seed % 7 == 1,
             offload: faults && seed % 6 == 4,
+            restore: faults && seed % 6 == 4,
             // Not drawn from `rng`, and true for none of the kept seeds, so that those keep their runs.
             transactions: faults && seed % 5 == 1,
             mixed: false,

@@ -11,6 +11,7 @@ use crate::{
     faults::Faults,
     hosts::{CLIENT, Host, PORT, Role, Settings},
     lines::Lines,
+    load::restore::{self, Disaster},
     plan::Plan,
     trace::Trace,
     world::{Delay, Machines, Simulated},
@@ -54,6 +55,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         snapshot_every: plan.snapshot_every,
         late: plan.late,
         bucket: plan.offload.then(crate::bucket::Bucket::new),
+        restore_from: None,
     };
     let mut hosts = BTreeMap::new();
     for (name, role) in roles(plan) {
@@ -66,9 +68,30 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         });
         hosts.insert(name, host);
     }
+    let disaster = settings.bucket.clone().filter(|_| plan.restore).map(Disaster::new);
+    if let Some(disaster) = &disaster {
+        let settings = Settings {
+            meta: vec![format!("{}:{PORT}", restore::META)],
+            late: false,
+            bucket: None,
+            restore_from: Some(disaster.remains.location().to_string()),
+            ..settings.clone()
+        };
+        for (seed, (name, role)) in (plan.seed..).zip(restore::HOSTS) {
+            let (host, happened) =
+                (Host::new(name, role, seed, &settings, &machines, trace), disaster.happened.clone());
+            sim.host(name, move || {
+                let (host, happened) = (host.clone(), happened.clone());
+                async move {
+                    happened.cancelled().await;
+                    Ok(host.run().await?)
+                }
+            });
+        }
+    }
     let (stage, seen) = watch::channel(Stage::Boot);
     let done = Arc::new(Mutex::new(None));
-    let clients = Clients { plan: plan.clone(), stage: stage.clone(), seen, trace: trace.clone() };
+    let clients = Clients { plan: plan.clone(), stage: stage.clone(), seen, trace: trace.clone(), disaster };
     let (result, lines) = (done.clone(), Lines::new(plan.late));
     let own = lines.clone();
     sim.client(CLIENT, async move {

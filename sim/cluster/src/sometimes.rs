@@ -47,6 +47,7 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("ledger offloaded", "offloaded a ledger"),
     ("ledger dropped from the bookies", "dropped an offloaded ledger"),
     ("manifest written", "collapsed ledgers into a manifest"),
+    ("cluster restored", "restore: checked"),
     ("offloading failed", "offloading failed"),
     ("operator of an old epoch refused", "operator: the first is refused"),
     ("bookie retired", " is retired"),

@@ -53,10 +53,20 @@ fn a_lost_cluster_comes_back_from_its_folder_with_the_same_offsets() -> Result<(
     assert!(offloaded.len() == 3_000 && records(&old, "orders")? == offloaded);
     assert!(attempt(&old, "topic offload local", "")?.stderr.contains("offload.enabled"));
 
-    // These records stay on the bookies, but the commits after them reach the next catalog.
-    produce(&old, "orders", 3_000..3_100, 8)?;
-    assert_eq!(cli(&old, "consume orders --group ahead --until-end")?.lines().count(), 3_100);
+    assert_eq!(cli(&old, "consume orders --group ahead --until-end")?.lines().count(), 3_000);
+    assert_eq!(cli(&old, "consume local --group local --until-end")?.lines().count(), 10);
     cli(&old, "topic offload empty --wait")?;
+    // These records stay on the bookies. The commits after them reach the next catalog, but no recovery point.
+    produce(&old, "orders", 3_000..3_100, 8)?;
+    assert_eq!(cli(&old, "consume orders --group ahead --until-end")?.lines().count(), 100);
+    wait_until(&old, "the status names what the recovery point lacks", || {
+        let status = json(&old, "cluster status")?["offload"].take();
+        let names_orders =
+            status["recoveryPointHeldBackBy"].as_str().is_some_and(|why| why.contains("topic orders"));
+        Ok(names_orders
+            && status["excludedTopics"][0] == "local"
+            && status["recoveryPointMs"].as_i64() > Some(0))
+    })?;
     old.kill_all()?;
     let source = files(&first)?;
 
@@ -79,7 +89,7 @@ fn a_lost_cluster_comes_back_from_its_folder_with_the_same_offsets() -> Result<(
     assert_eq!(cli(&new, "consume orders --group behind --until-end")?.lines().count(), 2_000);
     assert!(records(&new, "orders")? == offloaded && records(&new, "local")?.is_empty());
     assert_eq!(json(&new, "topic describe orders")?["config"]["retention.ms"], "7776000000");
-    assert_eq!(json(&new, "cluster status")?["offload"]["offsetsMoved"], 2);
+    assert_eq!(json(&new, "cluster status")?["offload"]["offsetsMoved"], 1, "that of the excluded topic");
     produce(&new, "orders", 5_000..5_050, 8)?;
     assert_eq!(cli(&new, "consume orders --group ahead --until-end")?.lines().count(), 50);
     let continued = records(&new, "orders")?;

@@ -1,5 +1,7 @@
 //! A real S3-compatible server. These tests need `minio` on the path.
 
+mod disaster;
+
 use std::{
     fs,
     net::SocketAddr,

@@ -3,6 +3,7 @@
 mod folder;
 mod lost_quorum;
 mod minio;
+mod restore;
 
 use std::{
     ops::Range,

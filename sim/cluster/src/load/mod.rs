@@ -9,6 +9,7 @@ mod produce;
 pub(crate) mod queues;
 mod read;
 pub mod record;
+pub(crate) mod restore;
 pub(crate) mod rotation;
 pub mod topic;
 pub(crate) mod transactions;

@@ -21,8 +21,16 @@ use crate::{settle::PATIENCE, trace::Trace};
 
 const SOURCE: Topic = Topic { name: "transactional", partitions: 3, producers: 2, keys: 0, kept_bytes: 0 };
 const COPY: Topic = Topic { name: "copied", ..SOURCE };
-const GROUP: &str = "copiers";
+const ROUTE: Route = Route { source: SOURCE.name, target: COPY.name, group: "copiers", id: "copier" };
 const PAUSE: Duration = Duration::from_millis(400);
+
+/// What a pipeline copies, and the names of its group and its transactional id.
+pub(super) struct Route {
+    pub(super) source: &'static str,
+    pub(super) target: &'static str,
+    pub(super) group: &'static str,
+    pub(super) id: &'static str,
+}
 
 pub(crate) async fn create_topics(client: &Client) -> Result<()> {
     SOURCE.create(client).await?;
@@ -48,7 +56,7 @@ pub(crate) async fn run(client: Client, seed: u64, stop: CancellationToken, trac
     let mut reader_ends = known.clone();
     let reader = read(&client, &SOURCE, &mut reader_ends, PATIENCE);
     let ((sent, transactions), live, ()) =
-        tokio::try_join!(biased; writers, reader, copy(&client, known, &trace))?;
+        tokio::try_join!(biased; writers, reader, copy(&client, &ROUTE, known, &trace))?;
 
     let history = History { sent, live, last: read_all(&client, &SOURCE).await? };
     let violations = check_transactions(&history, &transactions).violations;
@@ -85,11 +93,11 @@ pub(crate) async fn run(client: Client, seed: u64, stop: CancellationToken, trac
 }
 
 /// Reading up to these waits for all markers, and a transaction that never ends shows as a stalled read.
-async fn high_watermarks(client: &Client, topic: &Topic) -> Result<Vec<i64>> {
+pub(super) async fn high_watermarks(client: &Client, topic: &Topic) -> Result<Vec<i64>> {
     offsets(&client.with_isolation(Isolation::ReadUncommitted), topic, At::Latest).await
 }
 
-async fn read_all(client: &Client, topic: &Topic) -> Result<Views> {
+pub(super) async fn read_all(client: &Client, topic: &Topic) -> Result<Views> {
     let (_ends, mut known) = watch::channel(Some(high_watermarks(client, topic).await?));
     read(client, topic, &mut known, PATIENCE).await
 }
@@ -207,14 +215,19 @@ impl Writer<'_> {
 }
 
 /// Copies the source until its `ends` are known and committed. The pipeline is dropped and replaced now and then.
-async fn copy(client: &Client, ends: watch::Receiver<Option<Vec<i64>>>, trace: &Trace) -> Result<()> {
+pub(super) async fn copy(
+    client: &Client,
+    route: &Route,
+    ends: watch::Receiver<Option<Vec<i64>>>,
+    trace: &Trace,
+) -> Result<()> {
     let group = GroupConsumerConfig {
         session_timeout: Some(Duration::from_secs(6)),
-        ..GroupConsumerConfig::new(GROUP, [SOURCE.name])
+        ..GroupConsumerConfig::new(route.group, [route.source])
     };
     loop {
-        let mut pipeline = retried(|| client.pipeline(group.clone(), config("copier"))).await?;
-        let target = retried(|| pipeline.topic(COPY.name)).await?;
+        let mut pipeline = retried(|| client.pipeline(group.clone(), config(route.id))).await?;
+        let target = retried(|| pipeline.topic(route.target)).await?;
         let crash_at = Instant::now() + Duration::from_secs(9);
         while Instant::now() < crash_at {
             match step(&mut pipeline, &target, trace).await {
