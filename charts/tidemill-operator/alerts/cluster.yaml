@@ -187,3 +187,12 @@ groups:
         annotations:
           summary: "Ledgers have waited for upload for more than three hours."
           runbook_url: docs/ops/alerts.md#tidemilloffloadisbehind
+      - alert: TidemillRecoveryPointStalled
+        expr: >-
+          max by (namespace, tidemill_dev_cluster) (tidemill_broker_store_recovery_point_stalled) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The recovery point is not advancing, so a restore would lose more and more."
+          runbook_url: docs/ops/alerts.md#tidemillrecoverypointstalled

@@ -21,14 +21,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// each attempt pauses commits.
 const QUICK_RETRIES: u32 = 8;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The longest rest after a recovery point that was slow.
-const MAX_REST: Duration = Duration::from_mins(10);
+/// The rest after a slow recovery point is one catalog interval, but long enough for every partition to start a compaction.
+const MIN_REST: Duration = Duration::from_secs(2);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last recovery point that this broker saved.
 struct Saved {
     began: Instant,
-    /// The next one is not begun earlier, so that compaction gets at least half of the time.
+    /// The next one is not begun earlier, so that compaction gets its turn.
     rest_until: Instant,
     ends: Ends,
 }
@@ -119,7 +119,7 @@ impl Recovery {
             tracing::debug!(why, "cannot end the hold of a recovery point; it will expire");
         }
         let (time_ms, ends) = taken?;
-        let rest = began.elapsed().min(MAX_REST);
+        let rest = began.elapsed().min(self.offload.catalog_interval().max(MIN_REST));
         let rest_until = (Instant::now() + rest).max(began + self.offload.catalog_interval());
         *saved = Some(Saved { began, rest_until, ends });
         bucket.health.lock().recovery.point_ms = Some(time_ms);
