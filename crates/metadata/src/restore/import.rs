@@ -144,7 +144,8 @@ impl State {
         Ok(())
     }
 
-    /// The new cluster's own users keep their names and identities. Claims are dropped, as those of topics are.
+    /// The new cluster's own users keep their names and identities. Claims stay: they name their owner, and
+    /// the operator cannot adopt a user that has none.
     fn import_users(&mut self, from: &Users) {
         let taken: Vec<_> = self.users.records.iter().flat_map(|(_, user)| user.identities.clone()).collect();
         for (name, user) in from.records.iter() {
@@ -152,7 +153,7 @@ impl State {
                 continue;
             }
             self.users.version += 1;
-            let mut user = UserRecord { version: self.users.version, claim: None, ..UserRecord::clone(user) };
+            let mut user = UserRecord { version: self.users.version, ..UserRecord::clone(user) };
             user.identities.retain(|identity| !taken.contains(identity));
             self.users.records.insert(name.clone(), Arc::new(user));
         }

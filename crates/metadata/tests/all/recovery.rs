@@ -121,7 +121,7 @@ fn a_lost_manifest_becomes_one_lost_ledger_with_the_same_offsets() {
 }
 
 #[test]
-fn users_are_restored_without_claims_and_do_not_replace_those_of_the_new_cluster() {
+fn users_are_restored_whole_and_do_not_replace_those_of_the_new_cluster() {
     let mut old = Cluster::new();
     old.control(ControlAction::RaiseFeatureLevel { level: RECOVERY_LEVEL });
     let user = users::full();
@@ -136,7 +136,7 @@ fn users_are_restored_without_claims_and_do_not_replace_those_of_the_new_cluster
     let restored = users::get(&new.state, user.name.as_str()).unwrap();
     assert_eq!(
         (&restored.grants, &restored.credential, &restored.claim),
-        (&user.grants, &user.credential, &None)
+        (&user.grants, &user.credential, &user.claim)
     );
     assert_eq!(users::get(&new.state, "both").unwrap().grants, []);
     assert_eq!(users::page(&new.state, None, None).version, 2, "brokers load the table again");

@@ -124,8 +124,17 @@ impl PartitionQueue {
         }
         // The topic was not offloaded. New records reuse the offsets after its end, so the rest is read again.
         let cursor = self.first().map_or(end, |first| first.min(end));
-        let header = Header { fifo: self.header.fifo, cursor, next_token: self.header.next_token, ..Header::default() };
-        Self { queue_id: self.queue_id, stores_tally: self.stores_tally, ..Self::new(header, self.backlog.rules) }
+        let header = Header {
+            fifo: self.header.fifo,
+            cursor,
+            next_token: self.header.next_token,
+            ..Header::default()
+        };
+        Self {
+            queue_id: self.queue_id,
+            stores_tally: self.stores_tally,
+            ..Self::new(header, self.backlog.rules)
+        }
     }
 
     /// The next offset to read from the partition.

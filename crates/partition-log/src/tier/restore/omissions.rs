@@ -15,8 +15,7 @@ fn line<T: ToString>(what: &str, names: impl IntoIterator<Item = T>) -> Option<S
 
 const EXCLUDED: &str =
     "records of topics with offload.enabled=false, even if their transactions are restored";
-const ALWAYS: &str =
-    "open transactions, transactional ids, the members of groups, and the claims of Kubernetes resources";
+const ALWAYS: &str = "open transactions, transactional ids, the members of groups, and the claims on topics";
 
 /// `catalog` is the state of the newest catalog, before it is prepared.
 pub(super) fn of_point(catalog: &State, point: &RecoveryPoint) -> Vec<String> {
