@@ -50,12 +50,19 @@ pub fn encode_response(header: &RequestHeader, body: &dyn Wire) -> Vec<Bytes> {
 /// Encodes a request without a client id.
 #[must_use]
 pub fn encode_request<R: Request>(version: i16, correlation_id: i32, body: &R) -> Vec<Bytes> {
-    let mut w = Writer::new(version, false);
-    (R::API as i16).write(&mut w);
-    version.write(&mut w);
-    correlation_id.write(&mut w);
-    None::<String>.write(&mut w);
-    w.flexible = R::API.is_flexible(version);
+    let header = RequestHeader { api: R::API, version, correlation_id, client_id: String::new() };
+    encode_request_with(&header, body)
+}
+
+/// Encodes a request whose `body` belongs to the header's API. An empty client id is sent as null.
+#[must_use]
+pub fn encode_request_with(header: &RequestHeader, body: &dyn Wire) -> Vec<Bytes> {
+    let mut w = Writer::new(header.version, false);
+    (header.api as i16).write(&mut w);
+    header.version.write(&mut w);
+    header.correlation_id.write(&mut w);
+    (!header.client_id.is_empty()).then(|| header.client_id.clone()).write(&mut w);
+    w.flexible = header.api.is_flexible(header.version);
     w.tagged(&[]);
     body.write(&mut w);
     w.into_frame()
@@ -66,7 +73,7 @@ pub fn encode_request<R: Request>(version: i16, correlation_id: i32, body: &R) -
 /// # Errors
 /// The response is malformed, or is followed by more bytes.
 pub fn decode_response<R: Request>(version: i16, frame: Bytes) -> Result<(i32, R::Response), DecodeError> {
-    let mut r = Reader::new(frame, version, R::API.is_flexible(version));
+    let mut r = Reader::of_response(frame, version, R::API.is_flexible(version));
     let correlation_id = i32::read(&mut r)?;
     if R::API != ApiKey::ApiVersions {
         r.tagged(&mut |_, _| Ok(()))?;

@@ -18,7 +18,8 @@ mod writer;
 pub use api::{ApiKey, Request};
 pub use codes::Code;
 pub use frame::{
-    RequestHeader, decode_embedded, decode_response, encode_embedded, encode_request, encode_response,
+    RequestHeader, decode_embedded, decode_response, encode_embedded, encode_request, encode_request_with,
+    encode_response,
 };
 pub use reader::{DecodeError, MAX_ELEMENTS, Reader};
 pub use values::{Float, Nullable, RecordBatch, Records, Uuid, Wire};

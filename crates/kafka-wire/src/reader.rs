@@ -2,8 +2,10 @@
 
 use bytes::{Buf, Bytes};
 
-/// Maximum number of array elements in one message, over all its arrays.
+/// Maximum number of array elements in one request, over all its arrays.
 pub const MAX_ELEMENTS: usize = 200_000;
+/// The same for a response. The metadata of a large cluster has about seven for each partition.
+const MAX_RESPONSE_ELEMENTS: usize = 10 * MAX_ELEMENTS;
 /// Maximum length of a string, in bytes. Versions without compact lengths cannot express more.
 pub(crate) const MAX_STRING: usize = 32_767;
 
@@ -41,6 +43,7 @@ pub struct Reader {
     rest: Bytes,
     pub(crate) version: i16,
     pub(crate) flexible: bool,
+    elements: usize,
     elements_left: usize,
     max_elements: usize,
     /// The length of the latest string of the current structure, until an array follows it.
@@ -54,11 +57,17 @@ impl Reader {
             rest: frame,
             version,
             flexible,
+            elements: 0,
             elements_left: MAX_ELEMENTS,
             max_elements: MAX_ELEMENTS,
             name_len: 0,
             repeated_bytes: 0,
         }
+    }
+
+    pub(crate) fn of_response(frame: Bytes, version: i16, flexible: bool) -> Self {
+        let most = MAX_RESPONSE_ELEMENTS;
+        Self { elements_left: most, max_elements: most, ..Self::new(frame, version, flexible) }
     }
 
     /// Allows fewer than [`MAX_ELEMENTS`] array elements.
@@ -69,7 +78,7 @@ impl Reader {
     /// The number of array elements that have been read.
     #[must_use]
     pub fn elements(&self) -> usize {
-        MAX_ELEMENTS - self.elements_left
+        self.elements
     }
 
     pub(crate) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
@@ -118,7 +127,8 @@ impl Reader {
             return Err(DecodeError::Truncated);
         }
         self.elements_left = self.elements_left.checked_sub(count).ok_or(DecodeError::TooManyElements)?;
-        if self.elements() > self.max_elements {
+        self.elements += count;
+        if self.elements > self.max_elements {
             return Err(DecodeError::OverLimit(self.max_elements));
         }
         let name_len = std::mem::take(&mut self.name_len);

@@ -38,7 +38,10 @@ impl<T: Wire> Wire for Nullable<T> {
     }
 }
 
-/// The record batches of one partition in a fetch response. They are never null.
+/// The record batches of one partition in a fetch response. Null is read as none, and never written.
+///
+/// Kafka cuts the last batch off at the size limit, and that part is left out. A batch with an impossible length ends the list
+/// and has no bytes, so that it affects only its own partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Records(pub Vec<RecordBatch>);
 
@@ -56,6 +59,8 @@ pub struct RecordBatch {
 impl RecordBatch {
     /// Bytes before the magic byte: base offset, length and leader epoch.
     pub const PREFIX: usize = 16;
+    /// The smallest [`Self::rest`] in any format: an empty message of format 0.
+    const MIN_REST: usize = 10;
 }
 
 macro_rules! integers {
@@ -208,13 +213,19 @@ impl<T: Wire> Wire for Vec<T> {
 
 impl Wire for Records {
     fn read(r: &mut Reader) -> Result<Self, DecodeError> {
-        let len = r.length(false)?.ok_or(DecodeError::Length)?;
+        let len = r.length(false)?.unwrap_or(0);
         let mut r = Reader::new(r.take(len)?, 0, false);
         let mut batches = Vec::new();
-        while !r.is_empty() {
-            let base_offset = i64::read(&mut r)?;
-            let len = r.length(false)?.and_then(|len| len.checked_sub(4)).ok_or(DecodeError::Length)?;
-            batches.push(RecordBatch { base_offset, leader_epoch: i32::read(&mut r)?, rest: r.take(len)? });
+        while let (Ok(base_offset), Ok(len), Ok(leader_epoch)) =
+            (i64::read(&mut r), i32::read(&mut r), i32::read(&mut r))
+        {
+            let len = usize::try_from(len).unwrap_or(0).saturating_sub(4);
+            if len < RecordBatch::MIN_REST {
+                batches.push(RecordBatch { base_offset, leader_epoch, rest: Bytes::new() });
+                break;
+            }
+            let Ok(rest) = r.take(len) else { break };
+            batches.push(RecordBatch { base_offset, leader_epoch, rest });
         }
         Ok(Self(batches))
     }

@@ -72,6 +72,42 @@ fn fetched_batches_are_shared_and_not_copied() {
 }
 
 #[test]
+fn records_may_be_null_or_end_inside_a_batch() {
+    let read = |bytes: &[u8]| {
+        let field = [&i32::try_from(bytes.len()).unwrap().to_be_bytes()[..], bytes].concat();
+        let batches = decode_embedded::<Records>(field.into()).unwrap().0;
+        batches.iter().map(|batch| (batch.base_offset, batch.rest.len())).collect::<Vec<_>>()
+    };
+    let batch = |base_offset| RecordBatch { base_offset, leader_epoch: 0, rest: vec![2; 50].into() };
+    let mut two = encode_embedded(&Records(vec![batch(5), batch(6)]))[4..].to_vec();
+    assert_eq!(read(&two), [(5, 50), (6, 50)]);
+    for cut in 66..two.len() {
+        assert_eq!(read(&two[..cut]), [(5, 50)]);
+    }
+    two[74] = 0xff;
+    assert_eq!(read(&two), [(5, 50), (6, 0)], "a negative length");
+    assert_eq!(decode_embedded(Bytes::from_static(&[0xff; 4])), Ok(Records::default()));
+}
+
+#[test]
+fn a_request_can_have_a_client_id() {
+    for version in [0, 4] {
+        let sent = RequestHeader { client_id: "mirror".into(), ..header(ApiKey::Heartbeat, version) };
+        let frame = body(&encode_request_with(&sent, &HeartbeatRequest::default()));
+        assert_eq!(RequestHeader::decode(ApiKey::Heartbeat, frame).unwrap().0, sent);
+    }
+}
+
+#[test]
+fn a_response_may_have_more_elements_than_a_request() {
+    let partitions = vec![MetadataPartition { replicas: vec![0; MAX_ELEMENTS], ..Default::default() }];
+    let topics = vec![MetadataTopic { partitions, ..Default::default() }];
+    let response = MetadataResponse { topics, ..Default::default() };
+    let frame = body(&encode_response(&header(ApiKey::Metadata, 4), &response));
+    assert!(decode_response::<MetadataRequest>(4, frame).is_ok());
+}
+
+#[test]
 fn counts_and_lengths_are_bounded() {
     let groups =
         |version, bytes: &[u8]| decode::<DeleteGroupsRequest>(frame(ApiKey::DeleteGroups, version, bytes));
