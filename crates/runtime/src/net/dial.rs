@@ -15,7 +15,7 @@ use super::{
 };
 use crate::world::{self, BoxIo};
 
-/// Opens gRPC connections. The default uses plain text.
+/// Opens gRPC connections, and byte streams for other protocols. The default uses plain text.
 #[derive(Clone, Debug, Default)]
 pub struct Dialer(pub(super) Option<Connector>);
 
@@ -70,6 +70,20 @@ impl Dialer {
                 self.with_scheme(endpoint).connect_with_connector(self.connector()).await
             } else {
                 endpoint.connect().await
+            }
+        })
+    }
+
+    /// A byte stream for a protocol other than gRPC. The caller sets the time limit, and must flush what it writes.
+    ///
+    /// # Errors
+    /// The connection or its TLS handshake failed.
+    pub fn stream<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, io::Result<BoxIo>> {
+        Box::pin(async move {
+            let io = dial_host(host, port).await?;
+            match &self.0 {
+                Some(tls) => tls.handshake_without_alpn(bare_host(host), io).await,
+                None => Ok(io),
             }
         })
     }
@@ -138,11 +152,15 @@ async fn dial(uri: &Uri) -> io::Result<BoxIo> {
     let refuse = |why| io::Error::new(io::ErrorKind::InvalidInput, format!("{uri}: {why}"));
     let host = uri.host().ok_or_else(|| refuse("the address has no host"))?;
     let port = uri.port_u16().ok_or_else(|| refuse("the address has no port"))?;
+    dial_host(host, port).await
+}
+
+async fn dial_host(host: &str, port: u16) -> io::Result<BoxIo> {
     let simulated = world::current().map(|world| world.connect(host.to_owned(), port));
     if let Some(answer) = simulated {
         return answer.await;
     }
-    if let Some(addr) = on_loopback(uri) {
+    if let Some(addr) = loopback::address(host, port) {
         return Ok(Box::new(loopback::connect(addr).await?));
     }
     let stream = TcpStream::connect((bare_host(host), port)).await?;

@@ -24,7 +24,7 @@ pub struct ClientTls {
     pub server_name: Option<String>,
 }
 
-/// Runs the handshake of gRPC connections.
+/// Runs the handshake of outgoing connections.
 #[derive(Clone, Debug)]
 pub(in crate::net) struct Connector {
     config: Arc<Reloading<ClientConfig>>,
@@ -49,10 +49,21 @@ impl Connector {
 
     /// The error has the kind `Unsupported` if the server does not speak TLS.
     pub(in crate::net) async fn handshake(&self, host: &str, io: BoxIo) -> io::Result<BoxIo> {
+        self.handshake_with(self.config.current(), host, io).await
+    }
+
+    /// As [`Self::handshake`], without asking for HTTP/2.
+    pub(in crate::net) async fn handshake_without_alpn(&self, host: &str, io: BoxIo) -> io::Result<BoxIo> {
+        let mut config = ClientConfig::clone(&self.config.current());
+        config.alpn_protocols.clear();
+        self.handshake_with(Arc::new(config), host, io).await
+    }
+
+    async fn handshake_with(&self, config: Arc<ClientConfig>, host: &str, io: BoxIo) -> io::Result<BoxIo> {
         let name =
             self.server_name.clone().map_or_else(|| server_name(host), Ok).map_err(io::Error::other)?;
         let io = BufReader::with_capacity(READ_BUFFER, io);
-        let connecting = TlsConnector::from(self.config.current())
+        let connecting = TlsConnector::from(config)
             .connect_with(name, io, |connection| connection.set_buffer_limit(Some(WRITE_BUFFER)));
         Ok(Box::new(Box::pin(connecting).await.map_err(explain)?))
     }
