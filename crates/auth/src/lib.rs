@@ -5,6 +5,7 @@
 pub mod credential;
 pub mod jwt;
 pub mod scram;
+pub mod scram_client;
 pub mod sigv4;
 
 /// Why credentials were not accepted. The text never contains a secret.

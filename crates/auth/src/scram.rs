@@ -61,19 +61,19 @@ impl SessionCallback for Keys {
     }
 }
 
-fn mechanism(hash: ScramHash) -> &'static Mechanism {
+pub(crate) fn mechanism(hash: ScramHash) -> &'static Mechanism {
     match hash {
         ScramHash::Sha256 => &SCRAM_SHA256,
         ScramHash::Sha512 => &SCRAM_SHA512,
     }
 }
 
-fn rejected(why: &str) -> AuthError {
+pub(crate) fn rejected(why: &str) -> AuthError {
     AuthError::Rejected(why.to_owned())
 }
 
 /// The parts of a message. They are checked before the library sees them, because it panics on a part of one byte or none.
-fn parts(message: &[u8]) -> Vec<&str> {
+pub(crate) fn parts(message: &[u8]) -> Vec<&str> {
     str::from_utf8(message).unwrap_or_default().split(',').collect()
 }
 
