@@ -74,6 +74,7 @@ pub use admin::Admin;
 pub use broker::{Broker, BrokerSlot};
 pub use bucket::{Offload, recovery::Recovery};
 pub use config::{AuthMode, BrokerConfig, ConfigError, ConsoleMode};
+pub use config::{SaslMechanism, SourceConfig, SourceSasl, SourceTls};
 pub use control::Control;
 pub use deadline::{Deadline, Expired};
 pub use error::{ErrorDetails, RequestError, quoted};

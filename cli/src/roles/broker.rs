@@ -145,6 +145,10 @@ impl Role for Broker {
             "offload-site",
             "Name of this deployment in the bucket; a copy of its disks with another name never writes there [default: the quorum's addresses]",
         ),
+        (
+            "mirror-sources",
+            "Clusters that mirrors may copy from, as a JSON list of name, bootstrap-servers, tls and sasl [default: none]",
+        ),
         ("takeover-concurrency", "Maximum number of partitions that are opened concurrently"),
         ("console", "What the web console at /ui/ on the HTTP port allows: off, read-only or actions"),
         ("drain-deadline-ms", "Time limit for handing over partitions at shutdown"),

@@ -3,6 +3,7 @@
 mod auth_mode;
 mod bucket;
 mod console;
+mod sources;
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -10,7 +11,11 @@ use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_runtime::defaults;
 use tidemill_types::{Endpoint, ErrorCode, Replication};
 
-pub use self::{auth_mode::AuthMode, console::ConsoleMode};
+pub use self::{
+    auth_mode::AuthMode,
+    console::ConsoleMode,
+    sources::{SaslMechanism, SourceConfig, SourceSasl, SourceTls},
+};
 use crate::limits;
 
 /// A configuration value is not allowed.
@@ -162,6 +167,9 @@ pub struct BrokerConfig {
     /// Names this deployment in the bucket, so that a copy of its disks in another place does not write there. Without it, the
     /// addresses of the quorum do.
     pub offload_site: Option<String>,
+    /// The clusters that mirrors may copy from.
+    #[serde(with = "sources")]
+    pub mirror_sources: Vec<SourceConfig>,
     /// Number of partitions that are taken over at the same time.
     pub takeover_concurrency: usize,
     /// What the web console allows.
@@ -240,6 +248,7 @@ impl Default for BrokerConfig {
             restore_from: None,
             restore_accept_gaps: false,
             offload_site: None,
+            mirror_sources: Vec::new(),
             takeover_concurrency: 256,
             internal_partitions: defaults::INTERNAL_PARTITIONS,
             drain_deadline_ms: 20_000,
@@ -282,6 +291,7 @@ impl BrokerConfig {
         }
         self.listener_addresses()?;
         bucket::check(self)?;
+        sources::check(&self.mirror_sources)?;
         let largest = limits::MAX_PRODUCE_BYTES as u64;
         for (key, value, min, max) in [
             ("memory-bytes", self.memory_bytes, 8 * largest, u64::MAX / 2),

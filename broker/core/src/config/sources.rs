@@ -1,0 +1,215 @@
+//! The clusters that mirrors may copy from. An address and its credentials belong together, so a mirror only names a source.
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use serde_json::Value;
+use tidemill_types::Endpoint;
+
+use super::{ConfigError, parse_endpoint};
+
+const MAX_SOURCES: usize = 32;
+const MAX_SERVERS: usize = 32;
+/// That of a DNS label, because the operator names volumes after sources.
+const MAX_NAME_BYTES: usize = 63;
+
+/// One item of the key `mirror-sources`. Its files are read for each connection, and need not exist when the broker starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct SourceConfig {
+    /// The name by which a mirror refers to it.
+    pub name: String,
+    /// The `host:port` of some of its brokers.
+    pub bootstrap_servers: Vec<String>,
+    /// Without it, connections use plain text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<SourceTls>,
+    /// Without it, the source sees an anonymous client, or the client certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sasl: Option<SourceSasl>,
+}
+
+/// How a source is verified, and the certificate that it is shown. All files are PEM.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub struct SourceTls {
+    /// The CAs to trust. Defaults to those of the system.
+    pub ca_file: Option<PathBuf>,
+    /// The client certificate.
+    pub certificate_file: Option<PathBuf>,
+    /// Its key.
+    pub key_file: Option<PathBuf>,
+    /// The name that the certificate of every source broker must have. Defaults to the host that is dialled.
+    pub server_name: Option<String>,
+}
+
+/// How brokers log in to a source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct SourceSasl {
+    /// The mechanism.
+    pub mechanism: SaslMechanism,
+    /// The user's name.
+    pub username: Option<String>,
+    /// A file with the user's name, instead of `username`.
+    pub username_file: Option<PathBuf>,
+    /// A file with the password.
+    pub password_file: Option<PathBuf>,
+    /// A file with the token, for `OAUTHBEARER`.
+    pub token_file: Option<PathBuf>,
+}
+
+/// A SASL mechanism.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SaslMechanism {
+    /// RFC 7677.
+    #[serde(rename = "SCRAM-SHA-256")]
+    ScramSha256,
+    /// The same with SHA-512.
+    #[serde(rename = "SCRAM-SHA-512")]
+    ScramSha512,
+    /// It sends the password, and therefore needs TLS.
+    #[serde(rename = "PLAIN")]
+    Plain,
+    /// It sends a token, and therefore needs TLS.
+    #[serde(rename = "OAUTHBEARER")]
+    OauthBearer,
+}
+
+impl SaslMechanism {
+    /// Its registered name.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::ScramSha256 => "SCRAM-SHA-256",
+            Self::ScramSha512 => "SCRAM-SHA-512",
+            Self::Plain => "PLAIN",
+            Self::OauthBearer => "OAUTHBEARER",
+        }
+    }
+}
+
+impl SourceConfig {
+    /// The addresses in `bootstrap_servers`.
+    #[must_use]
+    pub fn bootstrap_endpoints(&self) -> Vec<Endpoint> {
+        self.bootstrap_servers.iter().filter_map(|text| parse_endpoint(text)).collect()
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b".-_".contains(&b);
+        if !(1..=MAX_NAME_BYTES).contains(&self.name.len()) || !self.name.bytes().all(is_allowed) {
+            return Err(format!("name: expected 1 to {MAX_NAME_BYTES} letters, digits, '.', '-' or '_'"));
+        }
+        if !(1..=MAX_SERVERS).contains(&self.bootstrap_servers.len()) {
+            return Err(format!("bootstrap-servers: expected 1 to {MAX_SERVERS} addresses"));
+        }
+        if let Some(text) = self.bootstrap_servers.iter().find(|text| parse_endpoint(text).is_none()) {
+            return Err(format!("bootstrap-servers: {text:?} is not host:port"));
+        }
+        if self.tls.as_ref().is_some_and(|tls| tls.certificate_file.is_some() != tls.key_file.is_some()) {
+            return Err("tls: expected both certificate-file and key-file, or neither".to_owned());
+        }
+        self.sasl.as_ref().map_or(Ok(()), |sasl| sasl.check(self.tls.is_some()))
+    }
+}
+
+impl SourceSasl {
+    fn check(&self, has_tls: bool) -> Result<(), String> {
+        let name = self.mechanism.name();
+        if !has_tls && matches!(self.mechanism, SaslMechanism::Plain | SaslMechanism::OauthBearer) {
+            return Err(format!("sasl: {name} sends its secret to the source, and needs tls"));
+        }
+        let users = usize::from(self.username.is_some()) + usize::from(self.username_file.is_some());
+        let given = (users, self.password_file.is_some(), self.token_file.is_some());
+        let (expected, keys) = match self.mechanism {
+            SaslMechanism::OauthBearer => ((0, false, true), "token-file"),
+            _ => ((1, true, false), "password-file and either username or username-file"),
+        };
+        if given == expected { Ok(()) } else { Err(format!("sasl: {name} takes {keys}, and no other key")) }
+    }
+}
+
+pub(super) fn check(sources: &[SourceConfig]) -> Result<(), ConfigError> {
+    let invalid = |why| ConfigError { key: "mirror-sources", why };
+    if sources.len() > MAX_SOURCES {
+        return Err(invalid(format!("expected at most {MAX_SOURCES} sources")));
+    }
+    let mut names = BTreeSet::new();
+    for source in sources {
+        source.check().map_err(|why| invalid(format!("source {:?}: {why}", source.name)))?;
+        if !names.insert(&source.name) {
+            return Err(invalid(format!("two sources have the name {:?}", source.name)));
+        }
+    }
+    Ok(())
+}
+
+/// An empty list becomes null. A key whose default is a list would have its text split at commas.
+pub(super) fn serialize<S: Serializer>(sources: &[SourceConfig], serializer: S) -> Result<S::Ok, S::Error> {
+    (!sources.is_empty()).then_some(sources).serialize(serializer)
+}
+
+/// A list in a file, or the same list as JSON text in a flag or a variable.
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SourceConfig>, D::Error> {
+    parse(Value::deserialize(deserializer)?).map_err(D::Error::custom)
+}
+
+fn parse(given: Value) -> Result<Vec<SourceConfig>, String> {
+    let list = match given {
+        Value::Null => return Ok(Vec::new()),
+        Value::String(text) if text.trim().is_empty() => return Ok(Vec::new()),
+        Value::String(text) => serde_json::from_str::<Value>(&text).map_err(|e| {
+            format!(r#"expected JSON such as [{{"name":"old","bootstrap-servers":["kafka:9092"]}}] ({e})"#)
+        })?,
+        list => list,
+    };
+    serde_json::from_value(list).map_err(|e| e.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_runtime::config::Layers;
+
+    use super::*;
+    use crate::config::BrokerConfig;
+
+    fn from_flag(text: &str) -> Result<Vec<SourceConfig>, String> {
+        let mut layers = Layers::new(&BrokerConfig::default()).unwrap();
+        layers.flag("mirror-sources", text).unwrap();
+        let config = layers.build::<BrokerConfig>().map_err(|e| e.to_string())?;
+        config.check().map_err(|e| e.to_string())?;
+        Ok(config.mirror_sources)
+    }
+
+    #[test]
+    fn a_flag_has_the_sources_as_json() {
+        let text = r#"[{"name":"old","bootstrap-servers":["a:1","[::1]:2"],"tls":{},
+            "sasl":{"mechanism":"PLAIN","username":"u","password-file":"/p"}}]"#;
+        let sources = from_flag(text).unwrap();
+        let hosts: Vec<_> = sources[0].bootstrap_endpoints().into_iter().map(|e| e.host).collect();
+        assert_eq!(hosts, ["a", "::1"]);
+        assert_eq!(sources[0].tls, Some(SourceTls::default()));
+        assert_eq!(parse(serde_json::to_value(&sources).unwrap()), Ok(sources));
+        assert_eq!(from_flag(""), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn an_invalid_source_is_named_with_what_is_allowed() {
+        let source = |rest: &str| format!(r#"{{"name":"old","bootstrap-servers":["a:1"]{rest}}}"#);
+        for (item, expected) in [
+            ("a:1".to_owned(), "expected JSON"),
+            (r#"{"name":"a b","bootstrap-servers":["a:1"]}"#.to_owned(), "name: expected"),
+            (r#"{"name":"old","bootstrap-servers":["a"]}"#.to_owned(), "is not host:port"),
+            (source(r#","password":"p""#), "unknown field"),
+            (source(r#","tls":{"key-file":"/k"}"#), "expected both"),
+            (source(r#","sasl":{"mechanism":"PLAIN","username":"u","password-file":"/p"}"#), "needs tls"),
+            (source(r#","sasl":{"mechanism":"OAUTHBEARER","token-file":"/t"}"#), "needs tls"),
+            (source(r#","sasl":{"mechanism":"SCRAM-SHA-512","username":"u"}"#), "takes password-file"),
+            (format!("{0},{0}", source("")), "two sources"),
+        ] {
+            let error = from_flag(&format!("[{item}]")).unwrap_err();
+            assert!(error.contains("mirror-sources") && error.contains(expected), "{error}");
+        }
+    }
+}
