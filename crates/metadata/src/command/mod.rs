@@ -21,6 +21,7 @@ mod recovery;
 mod repair;
 mod report;
 mod session;
+pub(crate) mod set_log_start;
 pub(crate) mod settings;
 pub(crate) mod tier;
 pub(crate) mod topic;

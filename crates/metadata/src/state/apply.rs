@@ -57,6 +57,7 @@ fn sender(command: &Command) -> Sender {
         | Command::Append(_)
         | Command::AdvanceLogStart { .. }
         | Command::DropChain { .. }
+        | Command::SetLogStart { .. }
         | Command::AllocateProducerIds { .. }
         | Command::ConfigureGroup { .. }
         | Command::RemoveGroup { .. }
@@ -178,6 +179,9 @@ impl State {
             }
             Command::AdvanceLogStart { partition, epoch, to } => {
                 self.advance_log_start(session, *partition, *epoch, *to, out)
+            }
+            Command::SetLogStart { partition, epoch, to } => {
+                self.set_log_start(session, *partition, *epoch, *to, out)
             }
             Command::AllocateProducerIds { count } => self.allocate_producer_ids(*count),
             Command::RemoveLedger { ledger, version } => self.remove_ledger(*ledger, *version),

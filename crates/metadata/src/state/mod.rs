@@ -161,6 +161,7 @@ pub fn needed_level(command: &Command) -> u32 {
         Command::Restore(_) => tidemill_types::restore::RESTORE_LEVEL,
         Command::Evict(_) => EVICTION_LEVEL,
         Command::DropChain { .. } => crate::command::drop_chain::DROP_CHAIN_LEVEL,
+        Command::SetLogStart { .. } => crate::command::set_log_start::SET_LOG_START_LEVEL,
         Command::ForceClose(_) => FORCE_CLOSE_LEVEL,
         Command::Tier(_) => TIER_LEVEL,
         Command::Queues(_) => tidemill_types::meta::QUEUE_CHANGES_LEVEL,

@@ -356,6 +356,26 @@ fn log_start_of_an_empty_chain() {
     c.ok(s, trim(epoch, 0));
 }
 
+#[test]
+fn a_partition_that_was_never_written_starts_anywhere_once() {
+    let mut c = Cluster::new();
+    c.acquire(11, 0);
+    let (s, epoch) = c.owner(0);
+    let start = |epoch, to| Command::SetLogStart { partition: p(0), epoch, to: Offset(to) };
+    assert!(matches!(c.no(s, start(epoch, 70)), Rejection::FeatureLevel { needed: 15, .. }));
+    c.control(tidemill_types::meta::ControlAction::RaiseFeatureLevel { level: 15 });
+    assert_eq!(c.no(s, start(Epoch(0), 70)), Rejection::EpochMismatch { current: epoch });
+    assert_invalid(&c.no(s, start(epoch, -1)), "to");
+    let set = partition(c.ok(s, start(epoch, 70)));
+    assert_eq!(set.log_start, Offset(70));
+    assert_eq!(partition(c.ok(s, start(epoch, 70))), set, "a repeated command changes nothing");
+    assert!(matches!(c.no(s, start(epoch, 80)), Rejection::Conflict { .. }));
+    let first = c.create(0);
+    c.no(s, append(epoch, None, first, 0));
+    c.ok(s, append(epoch, None, first, 70));
+    assert!(matches!(c.no(s, start(epoch, 70)), Rejection::Conflict { .. }));
+}
+
 /// R9: a retried `Roll` whose first try committed gets that answer; the ledger is closed once.
 #[test]
 fn a_retried_roll_gets_its_answer() {

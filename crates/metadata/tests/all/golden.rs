@@ -47,7 +47,7 @@ names!(name_of_command, Command:
     BookieBoot OpenSession ReportBookies Assign Acquire Release CreateLedger ChangeEnsemble TakeOver Roll Append
         StartRepair FinishRepair Control StartRecoveries Compact Evict ForceClose Tier Restore Queues;
     Init ExpireSession Tick SetMemberState CreateTopic AlterTopic DeleteTopic StartRecovery Close AdvanceLogStart
-        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession DropChain);
+        AllocateProducerIds RemoveLedger MarkChecked ConfigureGroup RemoveGroup EndSession DropChain SetLogStart);
 names!(name_of_reply, Reply:
     Done;
     Topic Acquired Each Ledger Partition Group Control Ledgers;
@@ -76,7 +76,7 @@ names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
 const VARIANTS: [(&str, usize); 11] = [
-    ("command", 39),
+    ("command", 40),
     ("reply", 13),
     ("rejection", 19),
     ("change", 12),
@@ -261,6 +261,7 @@ fn commands(s: &mut Samples) {
         ("", Command::EndSession { session: SessionId(9), member: member(4), incarnation: Incarnation(77) }),
         ("", Command::AdvanceLogStart { partition, epoch, to: Offset(300) }),
         ("", Command::DropChain { partition, epoch, last: ledger }),
+        ("", Command::SetLogStart { partition, epoch, to: Offset(300) }),
         ("", Command::AllocateProducerIds { count: 1_000 }),
         ("", Command::RemoveLedger { ledger, version }),
         ("", Command::StartRepair(start)),

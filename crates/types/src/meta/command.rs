@@ -212,6 +212,16 @@ pub enum Command {
     Restore(crate::restore::RestoreCommand),
     /// Creates and deletes queues. Each element is validated independently. Requires feature level 13.
     Queues(Vec<super::QueueChange>),
+    /// Makes a partition that was never written start at an offset other than 0. A mirror's owner sends it before the first
+    /// copy. Requires feature level 15.
+    SetLogStart {
+        /// The partition. Its chain must be empty, and its log start 0 or `to`.
+        partition: PartitionId,
+        /// The owner's epoch.
+        epoch: Epoch,
+        /// The log start, and the base offset of the first ledger.
+        to: Offset,
+    },
 }
 
 /// Partitions to revoke from the session that owns them.
