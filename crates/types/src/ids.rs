@@ -106,6 +106,14 @@ number!(
     EntryId(i64)
 );
 
+impl TopicId {
+    /// An ID that also differs between clusters: the first half of the cluster's ID, and then this one.
+    #[must_use]
+    pub fn in_cluster(self, cluster: ClusterId) -> Uuid {
+        Uuid::from_u64_pair(cluster.0.as_u64_pair().0, self.0)
+    }
+}
+
 impl SessionId {
     /// No session: bootstrap and admin commands sent by the quorum itself.
     pub const NONE: Self = Self(0);

@@ -17,6 +17,7 @@ pub mod ledger;
 pub mod listeners;
 pub mod member;
 pub mod meta;
+pub mod mirror;
 pub mod partition;
 pub mod quorum;
 pub mod recovery;

@@ -11,6 +11,8 @@ mod group_overview;
 mod groups;
 mod health;
 mod messages;
+mod mirror_source;
+mod mirrors;
 mod offload;
 mod produce;
 mod queue;
@@ -24,6 +26,6 @@ pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
     admin::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*, group_overview::*, groups::*,
-    health::*, messages::*, offload::*, produce::*, queue::*, redrive::*, share::*, statistics::*,
-    transactions::*, users::*,
+    health::*, messages::*, mirror_source::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*,
+    share::*, statistics::*, transactions::*, users::*,
 };

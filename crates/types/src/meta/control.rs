@@ -71,6 +71,13 @@ pub enum ControlAction {
     ChangeRouting(Vec<super::RoutingChange>),
     /// Changes tenants, or reports what they use. Requires feature level 14.
     ChangeTenants(crate::tenant::TenantChange),
+    /// Changes a mirror or its topics. Requires feature level 15.
+    ChangeMirror {
+        /// The mirror's name.
+        name: String,
+        /// The change.
+        change: crate::mirror::MirrorChange,
+    },
 }
 
 /// The policy for a topic that already exists and is unclaimed.
@@ -154,6 +161,8 @@ pub enum ControlReply {
         /// The result for each element.
         results: Vec<Result<super::RoutingDone, Rejection>>,
     },
+    /// `ChangeMirror` with `Put`, `Resync` or `SetSourceCluster`.
+    Mirror(Box<crate::mirror::MirrorApplied>),
 }
 
 /// The action taken to reach a topic's desired state.
@@ -234,6 +243,13 @@ pub enum ControlQuery {
     Bucket,
     /// The tenant with this name, or all tenants. Requires feature level 14.
     Tenants(Option<String>),
+    /// A page of the mirrors and their topics. Requires feature level 15.
+    Mirrors {
+        /// Start after this topic.
+        after: Option<TopicId>,
+        /// Return an empty page if the table has this version.
+        unless_version: Option<Version>,
+    },
 }
 
 /// The response to a control query.
@@ -257,6 +273,8 @@ pub enum ControlAnswer {
     Bucket(crate::tier::KnownBucket),
     /// `Tenants`, in order of name.
     Tenants(Vec<crate::tenant::TenantStatus>),
+    /// `Mirrors`.
+    Mirrors(crate::mirror::MirrorPage),
 }
 
 /// Counts from the ledger records about a bookie and its peers.

@@ -187,4 +187,10 @@ pub enum Rejection {
         /// The tenant, its limit and its current use.
         why: String,
     },
+    /// The topic is read-only or a mirror topic. From feature level 15.
+    #[error("{why}")]
+    ReadOnly {
+        /// The topic, and what makes it writable.
+        why: String,
+    },
 }

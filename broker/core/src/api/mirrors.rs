@@ -1,0 +1,220 @@
+//! What users ask of mirrors, and the status that they see.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tidemill_types::{
+    Claim, Offset, TopicName,
+    meta::Adoption,
+    mirror::{MirrorRecord, MirrorSpec, MirrorTopic, PromotionMode, StopReason},
+};
+
+use super::MissingBroker;
+
+/// The number of problems that a [`MirrorStatus`] lists.
+pub const MAX_MIRROR_PROBLEMS: usize = 20;
+
+/// Creates or replaces a mirror.
+#[derive(Clone, Debug)]
+pub struct ApplyMirror {
+    /// Its name.
+    pub name: String,
+    /// Its desired state.
+    pub spec: MirrorSpec,
+    /// The requester's claim.
+    pub claim: Option<Claim>,
+    /// The policy for a mirror that exists and is unclaimed.
+    pub adoption: Adoption,
+    /// Returns the result and changes nothing.
+    pub dry_run: bool,
+}
+
+/// What kind of problem a mirror has. The order of the variants is part of the format between brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum MirrorProblemKind {
+    /// The source does not respond, refuses the login, or is not configured.
+    SourceUnreachable,
+    /// A topic has stopped, or cannot be adopted, for this reason.
+    Stopped(StopReason),
+    /// A local topic with the same name has records or extra partitions, or belongs to another mirror.
+    TopicExists,
+    /// A topic cannot be created, changed, resynced or appended to.
+    CopyFailed,
+    /// The positions of a group or a queue cannot be copied.
+    OffsetsNotCopied,
+    /// A promotion is waiting.
+    PromotionBlocked,
+    /// The source has records after the end at which a topic was promoted.
+    SourceWritten,
+    /// The source deleted records before they were copied.
+    RecordsLost,
+    /// Some of the source's settings are not copied.
+    SettingsSkipped,
+    /// The source has no topic IDs, so a re-created topic may go unnoticed.
+    NoTopicIds,
+}
+
+impl MirrorProblemKind {
+    /// Its name in a status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::SourceUnreachable => "SourceUnreachable",
+            Self::Stopped(reason) => reason.name(),
+            Self::TopicExists => "TopicExists",
+            Self::CopyFailed => "CopyFailed",
+            Self::OffsetsNotCopied => "OffsetsNotCopied",
+            Self::PromotionBlocked => "PromotionBlocked",
+            Self::SourceWritten => "SourceWritten",
+            Self::RecordsLost => "RecordsLost",
+            Self::SettingsSkipped => "SettingsSkipped",
+            Self::NoTopicIds => "NoTopicIds",
+        }
+    }
+
+    /// Whether the mirror is ready all the same.
+    #[must_use]
+    pub fn is_warning(self) -> bool {
+        matches!(self, Self::SourceWritten | Self::RecordsLost | Self::SettingsSkipped | Self::NoTopicIds)
+    }
+}
+
+/// A problem of a mirror. Its text stays the same for as long as its cause does, so it can be stored in a resource's status.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct MirrorProblem {
+    /// Its kind.
+    pub kind: MirrorProblemKind,
+    /// The topic that it concerns, if it is about one.
+    pub topic: Option<TopicName>,
+    /// What is wrong, and what to do.
+    pub message: String,
+}
+
+/// A lag, coarse enough not to change in a steady state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LagBucket {
+    /// Less than 10 seconds.
+    Seconds,
+    /// Less than 5 minutes.
+    Minutes,
+    /// 5 minutes or more.
+    Longer,
+}
+
+impl LagBucket {
+    /// The bucket of a lag.
+    #[must_use]
+    pub fn of(lag: Duration) -> Self {
+        match lag.as_secs() {
+            ..10 => Self::Seconds,
+            10..300 => Self::Minutes,
+            _ => Self::Longer,
+        }
+    }
+
+    /// Its name in a status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Seconds => "<10s",
+            Self::Minutes => "<5m",
+            Self::Longer => ">=5m",
+        }
+    }
+}
+
+/// How many of a mirror's topics are in each state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MirrorTopicCounts {
+    /// `Mirroring`.
+    pub mirroring: u32,
+    /// `Stopped`.
+    pub stopped: u32,
+    /// `Promoting`.
+    pub promoting: u32,
+    /// `Promoted`.
+    pub promoted: u32,
+}
+
+/// A partition that follows its source, as its owner reports it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirrorPartitionStatus {
+    /// Its index.
+    pub partition: u32,
+    /// The end of the local log.
+    pub end: Offset,
+    /// The source's last known high watermark.
+    pub source_end: Option<Offset>,
+    /// The age of the oldest high watermark of the source that is not durable here.
+    pub lag: Duration,
+}
+
+impl MirrorPartitionStatus {
+    /// The offsets that the source is known to have beyond the local end.
+    #[must_use]
+    pub fn lag_offsets(&self) -> Option<u64> {
+        self.source_end.map(|source| source.0.saturating_sub(self.end.0).max(0).unsigned_abs())
+    }
+}
+
+/// A topic of a mirror.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorTopicStatus {
+    /// Its name.
+    pub name: TopicName,
+    /// Its partition count.
+    pub partition_count: u32,
+    /// Its state, its gaps, and the outcome of its promotion.
+    pub record: MirrorTopic,
+    /// The promotion that is requested, by the desired state or apart from it.
+    pub promotion: Option<PromotionMode>,
+    /// The partitions whose owners have reported, in order. There are none unless the state is `Mirroring`.
+    pub partitions: Vec<MirrorPartitionStatus>,
+    /// The largest lag among them.
+    pub lag: Duration,
+    /// The sum of their lags in offsets.
+    pub lag_offsets: u64,
+}
+
+/// A mirror with what all brokers know about it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorStatus {
+    /// The mirror.
+    pub record: MirrorRecord,
+    /// Its topics, in order of name.
+    pub topics: Vec<MirrorTopicStatus>,
+    /// Their number in each state.
+    pub counts: MirrorTopicCounts,
+    /// The largest lag of a topic.
+    pub lag: Duration,
+    /// The sum of the topics' lags in offsets.
+    pub lag_offsets: u64,
+    /// The first [`MAX_MIRROR_PROBLEMS`] problems, the most serious first.
+    pub problems: Vec<MirrorProblem>,
+    /// The number of all problems.
+    pub problem_count: usize,
+    /// Whether the source responds. `None` before the first attempt, and if the mirror does not contact it.
+    pub source_reachable: Option<bool>,
+    /// Whether every selected topic is copied or promoted as requested. Warnings and lag do not count.
+    pub ready: bool,
+    /// False while a broker has not responded, a partition has no owner, or the mirror has not finished a round since it moved.
+    /// Problems and lag may then be missing. A controller should keep its last status for a while.
+    pub complete: bool,
+    /// The brokers that did not respond.
+    pub missing: Vec<MissingBroker>,
+}
+
+impl MirrorStatus {
+    /// The bucket of [`Self::lag`].
+    #[must_use]
+    pub fn lag_bucket(&self) -> LagBucket {
+        LagBucket::of(self.lag)
+    }
+
+    /// Whether the lag is at most the mirror's limit.
+    #[must_use]
+    pub fn is_lag_within_limit(&self) -> bool {
+        self.lag <= Duration::from_millis(self.record.spec.max_lag_ms)
+    }
+}
