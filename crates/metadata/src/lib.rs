@@ -12,6 +12,7 @@ pub mod limits;
 
 mod command;
 mod cow;
+mod mirrors;
 mod reject;
 mod restore;
 mod routing;

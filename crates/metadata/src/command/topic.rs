@@ -106,7 +106,7 @@ impl State {
             version: Version(1),
             name: name.clone(),
             partitions,
-            config: config.clone(),
+            config: self.with_mirror_keys(None, config),
             created_ms: self.counters.wall_ms,
             deleting: false,
         };
@@ -122,7 +122,7 @@ impl State {
         if config.cleanup == Cleanup::default() { Ok(()) } else { self.check_compaction_level() }
     }
 
-    fn check_no_tombstone(&self, topic: TopicId) -> Result<(), Rejection> {
+    pub(crate) fn check_no_tombstone(&self, topic: TopicId) -> Result<(), Rejection> {
         let tombstone = self.topic_control(topic).and_then(|c| c.tombstone.as_ref());
         let Some(t) = tombstone else { return Ok(()) };
         let name = self.topic(topic).map_or("", |t| t.name.as_str());
@@ -144,6 +144,7 @@ impl State {
             return Err(Rejection::VersionMismatch { current: old.version });
         }
         self.check_no_tombstone(topic)?;
+        self.check_may_grow(&old, partitions, config)?;
         self.changed_topic(&old, partitions, config, out).map(Reply::Topic)
     }
 
@@ -170,12 +171,15 @@ impl State {
         if let Some(config) = config {
             check_config(config)?;
             self.check_level(config)?;
-            new.config = config.clone();
+            new.config = self.with_mirror_keys(Some(old.id), config);
         }
         if new != *old {
             new.version.0 += 1;
             self.put_topic(new.clone(), out);
             self.add_partitions(old.id, old.partitions..new.partitions, out);
+            if !tidemill_types::mirror::refuses_writes(&new.config) {
+                self.mirrors.cancel_resync(old.id);
+            }
         }
         Ok(new)
     }
@@ -193,8 +197,15 @@ impl State {
     /// The records of all its ledgers go with it: for bookies they are gone for good, which R20(a) asks for.
     pub(crate) fn remove_topic(&mut self, topic: TopicId, out: &mut Vec<Change>) -> Result<(), Rejection> {
         let old = self.topic(topic).ok_or_else(|| not_found("topic", topic))?.clone();
-        for index in 0..old.partitions {
-            let id = PartitionId { topic, index };
+        self.remove_partitions(&old, out);
+        self.routing.remove_destination(&Destination::Topic(old.name.clone()), out);
+        self.forget_topic(&old, out);
+        Ok(())
+    }
+
+    pub(crate) fn remove_partitions(&mut self, topic: &TopicRecord, out: &mut Vec<Change>) {
+        for index in 0..topic.partitions {
+            let id = PartitionId { topic: topic.id, index };
             for ledger in self.ledgers_created_for(id) {
                 self.drop_ledger(ledger);
             }
@@ -203,11 +214,14 @@ impl State {
             self.tenants.sizes.remove(&id);
             out.push(Change::PartitionRemoved(id));
         }
-        self.routing.remove_destination(&Destination::Topic(old.name.clone()), out);
-        self.names.remove(&old.name);
-        self.topics.remove(&topic);
-        self.controls.remove(&topic);
-        out.push(Change::TopicRemoved(topic));
-        Ok(())
+    }
+
+    /// Removes the records of a topic whose partitions are gone.
+    pub(crate) fn forget_topic(&mut self, topic: &TopicRecord, out: &mut Vec<Change>) {
+        self.names.remove(&topic.name);
+        self.topics.remove(&topic.id);
+        self.controls.remove(&topic.id);
+        self.mirrors.remove_topic(topic.id);
+        out.push(Change::TopicRemoved(topic.id));
     }
 }

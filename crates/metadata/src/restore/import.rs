@@ -112,6 +112,9 @@ impl State {
         if !from.tenants.is_empty() {
             self.check_tenants_level()?;
         }
+        if !from.mirrors.is_empty() {
+            self.check_mirrors_level()?;
+        }
         match scope {
             ImportScope::Data => self.import_data(from)?,
             ImportScope::Quorum => self.import_quorum(from)?,
@@ -149,6 +152,7 @@ impl State {
         self.groups = from.groups;
         self.routing = from.routing;
         self.tenants.import(&from.tenants);
+        self.mirrors.import(from.mirrors);
         self.restore = from.restore;
         // Members of an earlier level import no users.
         if self.counters.feature_level >= RECOVERY_LEVEL {

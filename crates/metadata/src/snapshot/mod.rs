@@ -60,13 +60,16 @@ const BINDINGS: u8 = 41;
 const TENANTS: u8 = 50;
 const PARTITION_SIZES: u8 = 51;
 const GENERATED_QUEUES: u8 = 52;
+const MIRRORS_VERSION: u8 = 60;
+const MIRRORS: u8 = 61;
+const MIRROR_TOPICS: u8 = 62;
 
 /// The version that a state needs.
 fn version_of(state: &State) -> u16 {
     let plain = state.controls.len() == 0 && state.operator.epoch == 0 && state.listeners.len() == 0;
     let plain = plain && state.tiers.len() == 0 && state.garbage.len() == 0 && state.users.version == 0;
     let plain = plain && state.bucket_url.is_none();
-    let plain = plain && state.routing.is_empty() && state.tenants.is_empty();
+    let plain = plain && state.routing.is_empty() && state.tenants.is_empty() && state.mirrors.is_empty();
     let plain = plain && state.restore.writer_tokens.is_empty();
     if plain && state.restore.is_empty() { PLAIN_VERSION } else { SNAPSHOT_VERSION }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use tidemill_types::entry::crc32c;
 use tidemill_types::exchange::{BindingRecord, ExchangeRecord};
+use tidemill_types::mirror::{MirrorRecord, MirrorTopic};
 use tidemill_types::restore::{GroupOffsets, RestoredRecord};
 use tidemill_types::tier::{Garbage, TierRecord};
 use tidemill_types::{
@@ -290,6 +291,13 @@ impl State {
                 (super::GENERATED_QUEUES, n) => {
                     state.tenants.generated =
                         p.records(n, |counts: (SessionId, Vec<(String, u64)>)| counts)?;
+                }
+                (super::MIRRORS_VERSION, 1) => state.mirrors.version = p.record()?,
+                (super::MIRRORS, n) => {
+                    state.mirrors.records = p.records(n, |m: MirrorRecord| (m.name.clone(), Arc::new(m)))?;
+                }
+                (super::MIRROR_TOPICS, n) => {
+                    state.mirrors.topics = p.records(n, |t: MirrorTopic| (t.topic, Arc::new(t)))?;
                 }
                 _ => return Err(SnapshotError::Malformed("a section that is not known")),
             }

@@ -46,6 +46,9 @@ enum At {
     Tenants(Option<String>),
     PartitionSizes(Option<PartitionId>),
     GeneratedQueues(Option<SessionId>),
+    MirrorsVersion,
+    Mirrors(Option<String>),
+    MirrorTopics(Option<TopicId>),
     End,
     Done,
 }
@@ -241,7 +244,7 @@ impl Pieces {
                 })?
                 .then_some(At::GeneratedQueues(None))
             }
-            At::GeneratedQueues(_) if state.tenants.generated.len() == 0 => Some(At::End),
+            At::GeneratedQueues(_) if state.tenants.generated.len() == 0 => Some(At::MirrorsVersion),
             At::GeneratedQueues(after) => walk(
                 buffer,
                 full,
@@ -250,7 +253,28 @@ impl Pieces {
                 after,
                 |id, counts, b| record(b, &(id, counts)),
             )?
-            .then_some(At::End),
+            .then_some(At::MirrorsVersion),
+            At::MirrorsVersion => {
+                if !state.mirrors.is_empty() {
+                    section(buffer, super::MIRRORS_VERSION, 1);
+                    record(buffer, &state.mirrors.version)?;
+                }
+                Some(At::Mirrors(None))
+            }
+            At::Mirrors(_) if state.mirrors.records.len() == 0 => Some(At::MirrorTopics(None)),
+            At::Mirrors(after) => {
+                walk(buffer, full, super::MIRRORS, &state.mirrors.records, after, |_, m, b| {
+                    record(b, m.as_ref())
+                })?
+                .then_some(At::MirrorTopics(None))
+            }
+            At::MirrorTopics(_) if state.mirrors.topics.len() == 0 => Some(At::End),
+            At::MirrorTopics(after) => {
+                walk(buffer, full, super::MIRROR_TOPICS, &state.mirrors.topics, after, |_, t, b| {
+                    record(b, t.as_ref())
+                })?
+                .then_some(At::End)
+            }
         };
         if let Some(next) = next {
             self.at = next;

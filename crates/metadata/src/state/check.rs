@@ -17,6 +17,7 @@ impl State {
         self.check_members()?;
         self.check_tiers()?;
         self.check_routing()?;
+        self.check_mirrors()?;
         let mut linked = BTreeSet::new();
         for p in self.partitions() {
             self.check_chain(p)?;

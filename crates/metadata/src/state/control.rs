@@ -39,6 +39,9 @@ impl State {
             }
             ControlQuery::Bucket => ControlAnswer::Bucket(self.known_bucket()),
             ControlQuery::Tenants(name) => ControlAnswer::Tenants(self.tenant_statuses(name.as_deref())),
+            ControlQuery::Mirrors { after, unless_version } => {
+                ControlAnswer::Mirrors(self.mirrors.page(*after, *unless_version))
+            }
             ControlQuery::User(name) => ControlAnswer::User(self.users.get(name).map(Box::new)),
             ControlQuery::Users { after, unless_version } => {
                 ControlAnswer::Users(self.users.page(after.as_ref(), *unless_version))
@@ -58,10 +61,11 @@ impl State {
         match command.action {
             ControlAction::ApplyTopics(_)
             | ControlAction::TombstoneTopics(_)
+            | ControlAction::ChangeMirror { .. }
             | ControlAction::ChangeRouting(_) => self.clone().control(command, &mut Vec::new()),
             _ => Err(invalid(
                 "dry_run",
-                "a dry run is supported only for changes to topics, exchanges and bindings",
+                "a dry run is supported only for changes to topics, exchanges, bindings and mirrors",
             )),
         }
     }

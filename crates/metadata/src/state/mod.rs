@@ -52,6 +52,7 @@ pub struct State {
     pub(crate) users: crate::users::Users,
     pub(crate) routing: crate::routing::Routing,
     pub(crate) tenants: crate::tenants::Tenants,
+    pub(crate) mirrors: crate::mirrors::Mirrors,
     pub(crate) operator: OperatorEpoch,
     /// Of partitions that have objects in object storage.
     pub(crate) tiers: CowMap<PartitionId, Arc<TierRecord>>,
@@ -152,6 +153,9 @@ pub fn needed_level(command: &Command) -> u32 {
         }
         Command::Control(ControlCommand { action: ControlAction::ChangeTenants(_), .. }) => {
             tidemill_types::tenant::TENANTS_LEVEL
+        }
+        Command::Control(ControlCommand { action: ControlAction::ChangeMirror { .. }, .. }) => {
+            tidemill_types::mirror::MIRRORS_LEVEL
         }
         Command::StartRecoveries(_) => RECOVERIES_LEVEL,
         Command::Compact(_) => COMPACTION_LEVEL,

@@ -56,7 +56,7 @@ names!(name_of_rejection, Rejection:
     SessionExpired OutcomeUnknown NotInitialised;
     ;
     WrongCluster NotFound Exists EpochMismatch VersionMismatch LedgerState OtherEnd NotAvailable BookieNotEligible
-        Conflict Invalid StaleOperatorEpoch Claimed Tombstoned FeatureLevel TenantLimit);
+        Conflict Invalid StaleOperatorEpoch Claimed Tombstoned FeatureLevel TenantLimit ReadOnly);
 names!(name_of_change, Change: Tenants;
     Topic TopicRemoved Partition PartitionRemoved Member MemberRemoved Time Group GroupRemoved TopicControl
         Routing; );
@@ -67,26 +67,27 @@ names!(name_of_answer, Answer: ; Cluster Members Topic Topics Partition Ledger L
 names!(name_of_action, ControlAction:
     CheckEpoch;
     ApplyTopics TombstoneTopics RestoreTopics PurgeTopics ReleaseClaims SetBucket PutUser ChangeRouting ChangeTenants;
-    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser);
-names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel; Routing);
+    AcquireOperatorEpoch AnnounceRestart RaiseFeatureLevel AdvertiseListeners DeleteUser ChangeMirror);
+names!(name_of_control_reply, ControlReply: Done; Epoch Applied Tombstoned Each Released FeatureLevel Mirror; Routing);
 names!(name_of_control_query, ControlQuery: Operator Bucket Listeners; TopicsNamed Try BookieStanding User Tenants;
-    Topics Users);
-names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users Tenants; );
+    Topics Users Mirrors);
+names!(name_of_control_answer, ControlAnswer: ; Operator Topics Tried BookieStanding Bucket Listeners User Users Tenants
+    Mirrors; );
 names!(name_of_outcome, RepairOutcome: Filled Abandoned; ; Replaced Grown);
 
 /// How many variants there are of each, so that none goes without a sample.
 const VARIANTS: [(&str, usize); 11] = [
     ("command", 40),
     ("reply", 13),
-    ("rejection", 19),
+    ("rejection", 20),
     ("change", 12),
     ("query", 17),
     ("answer", 14),
     ("outcome", 4),
-    ("action", 15),
-    ("control-reply", 8),
-    ("control-query", 10),
-    ("control-answer", 9),
+    ("action", 16),
+    ("control-reply", 9),
+    ("control-query", 11),
+    ("control-answer", 10),
 ];
 
 struct Samples {
@@ -455,6 +456,7 @@ fn results(s: &mut Samples, c: &Cluster) {
         Rejection::Tombstoned { why: text() },
         Rejection::FeatureLevel { needed: 3, level: 2 },
         Rejection::TenantLimit { why: text() },
+        Rejection::ReadOnly { why: text() },
     ] {
         s.add("rejection", name_of_rejection(&r), &Err(r.clone()), encode_result, decode_result);
     }
@@ -588,6 +590,18 @@ fn tenants(s: &mut Samples) {
     let watched = Watched { revision: Revision(500), changes: vec![Change::Tenants] };
     s.add("change", "Tenants", &watched, encode_watched, decode_watched);
     s.lines.insert("snapshot/tenants".into(), c.state.snapshot().encode().unwrap());
+}
+
+fn mirrors(s: &mut Samples) {
+    for (name, action) in crate::mirrors::samples() {
+        s.command(name, Command::Control(ControlCommand { epoch: None, action }));
+    }
+    let (c, reply) = crate::mirrors::sample_cluster();
+    s.add("control-reply", "Mirror", &Ok(Reply::Control(reply)), encode_result, decode_result);
+    let query = Query::Control(ControlQuery::Mirrors { after: None, unless_version: Some(Version(1)) });
+    s.add("control-query", "Mirrors", &query, encode_query, decode_query);
+    s.add("control-answer", "Mirrors", &c.state.query(&query), encode_answer, decode_answer);
+    s.lines.insert("snapshot/mirrors".into(), c.state.snapshot().encode().unwrap());
 }
 
 fn restores(s: &mut Samples) {
@@ -753,6 +767,7 @@ fn golden_bytes() {
     passwords(&mut s);
     routing(&mut s);
     tenants(&mut s);
+    mirrors(&mut s);
     queues(&mut s);
     controls(&mut s, c.state.topic(TopicId(1)).unwrap());
     for (kind, count) in VARIANTS {

@@ -16,6 +16,7 @@ mod harness;
 mod ledgers;
 mod listeners;
 mod members;
+mod mirrors;
 mod ownership;
 mod queries;
 mod queues;

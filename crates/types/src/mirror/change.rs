@@ -38,7 +38,7 @@ pub enum MirrorChange {
         /// `None` cancels an earlier request.
         mode: Option<PromotionMode>,
     },
-    /// Stores the source's cluster ID. Replacing it needs a pending resync, or a mirror whose topics are all promoted.
+    /// Stores the source's cluster ID. Topics of another cluster prevent that, unless they are promoted or a resync is pending.
     SetSourceCluster {
         /// The expected version of the mirror.
         version: Version,
@@ -161,6 +161,19 @@ pub enum MirrorStep {
         /// The value of `mirror.promoted.digest`.
         digest: Option<String>,
     },
+}
+
+impl MirrorStep {
+    /// The number of partitions that it may create or list. It limits the size of a command.
+    #[must_use]
+    pub fn partitions(&self) -> u64 {
+        match self {
+            Self::Create(copy) | Self::Recreate { copy, .. } => copy.partitions.into(),
+            Self::Update { partitions, .. } => (*partitions).into(),
+            Self::FinishPromotion { ends, .. } => ends.len() as u64,
+            _ => 0,
+        }
+    }
 }
 
 /// The result of `Put`, `Resync` and `SetSourceCluster`.

@@ -14,7 +14,7 @@ pub use self::{
     },
     topic::{LostOffsets, MirrorState, MirrorTopic, Promoted, PromotedEnd, StopReason},
 };
-use crate::{Claim, TopicConfig, TopicId, Version};
+use crate::{Claim, TopicConfig, TopicId, TopicName, Version};
 
 /// The feature level from which the quorum stores mirrors, and topics can be read-only.
 pub const MIRRORS_LEVEL: u32 = 15;
@@ -86,5 +86,21 @@ impl MirrorRecord {
     #[must_use]
     pub fn resync_of(&self, topic: TopicId) -> Option<&str> {
         self.resyncing.iter().find(|(id, _)| *id == topic).map(|(_, resync)| resync.as_str())
+    }
+
+    /// The promotion that is requested for one of its topics. A forced one takes precedence.
+    #[must_use]
+    pub fn promotion_of(&self, name: &TopicName, topic: &MirrorTopic) -> Option<PromotionMode> {
+        self.spec.promotion_of(name).max(topic.requested)
+    }
+
+    /// Whether `cluster` may become the source, given the mirror's topics. A resync accepts a replaced source.
+    pub fn accepts_cluster<'a>(
+        &self,
+        cluster: &str,
+        mut topics: impl Iterator<Item = &'a MirrorTopic>,
+    ) -> bool {
+        !self.resyncing.is_empty()
+            || topics.all(|topic| topic.source_cluster == cluster || topic.state.has_left_source())
     }
 }

@@ -129,7 +129,7 @@ pub struct MirrorTopic {
     pub state: MirrorState,
     /// A promotion that was requested apart from the mirror's desired state.
     pub requested: Option<PromotionMode>,
-    /// Set from a failback until the offsets that groups had committed here are flagged as copies.
+    /// Set from an adoption until the offsets that groups had committed here are flagged as copies.
     pub flags_offsets: bool,
     /// The ID of the resync that created the topic.
     pub resync: Option<String>,

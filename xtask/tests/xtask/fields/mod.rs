@@ -64,6 +64,8 @@ It lists every type in the quorum's commands, responses, events and snapshots. [
             "ExchangeRecord",
             "BindingRecord",
             "Tenant",
+            "MirrorRecord",
+            "MirrorTopic",
         ],
     },
     Page {

@@ -147,6 +147,9 @@ pub(super) fn snapshot(types: &Types, bytes: &[u8]) -> anyhow::Result<()> {
             50 => "Tenant",
             51 => "(PartitionId, u64)",
             52 => "(SessionId, Vec<(String, u64)>)",
+            60 => "Version",
+            61 => "MirrorRecord",
+            62 => "MirrorTopic",
             other => bail!("section {other}"),
         };
         for _ in 0..count {

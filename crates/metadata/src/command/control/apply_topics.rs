@@ -52,6 +52,8 @@ fn may_have(w: &TopicWish, have: &TopicRecord, holder: Option<&Claim>) -> Result
         (Some(h), Some(c)) if h.uid == c.uid => Ok(()),
         (Some(h), _) => refuse(format!("topic {} is claimed by {}", w.name, h.owner)),
         (None, None) => Ok(()),
+        // Both regions can then share their manifests, whichever of the mirror and the claim comes first.
+        (None, Some(_)) if tidemill_types::mirror::is_mirrored(&have.config) => Ok(()),
         (None, Some(_)) => match w.adoption {
             Adoption::Take => Ok(()),
             Adoption::Fail => refuse(format!("topic {} exists and is not claimed", w.name)),
@@ -130,6 +132,7 @@ impl State {
                 ),
             ));
         }
+        self.check_may_grow(&old, Some(w.partitions), Some(&w.config))?;
         more(w.partitions - old.partitions, room)?;
         let topic = self.changed_topic(&old, Some(w.partitions), Some(&w.config), out)?;
         *room -= w.partitions - old.partitions;

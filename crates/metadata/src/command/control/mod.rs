@@ -68,6 +68,7 @@ impl State {
             ControlAction::SetBucket(url) => self.set_bucket(url.as_deref()),
             ControlAction::ChangeRouting(changes) => self.change_routing(changes, out),
             ControlAction::ChangeTenants(change) => self.change_tenants(change, out),
+            ControlAction::ChangeMirror { name, change } => self.change_mirror(name, change, out),
             ControlAction::PutUser(user) => self.put_user(user),
             ControlAction::DeleteUser { name, version } => self.delete_user(name, *version),
         }

@@ -1,0 +1,393 @@
+//! Mirrors and the states of their topics.
+
+use tidemill_metadata::State;
+use tidemill_types::meta::{
+    Adoption, Answer, Command, ControlAction, ControlAnswer, ControlCommand, ControlQuery, ControlReply,
+    Query, Rejection, Reply, TopicDone, TopicWish,
+};
+use tidemill_types::mirror::*;
+use tidemill_types::tenant::{Tenant, TenantChange, TenantLimits};
+use tidemill_types::user::NamePattern;
+use tidemill_types::{Claim, Offset, SessionId, TopicConfig, TopicId, TopicRecord, Version};
+use uuid::Uuid;
+
+use crate::harness::*;
+
+const SOURCE_TOPIC: Option<Uuid> = Some(Uuid::from_u128(7));
+/// The topic `t` of the harness.
+const T: TopicId = TopicId(1);
+
+fn spec() -> MirrorSpec {
+    MirrorSpec::of_everything("old")
+}
+
+fn promoting(mode: PromotionMode) -> MirrorSpec {
+    MirrorSpec { promote: Some(MirrorPromotion { topics: vec![NamePattern::parse("a")], mode }), ..spec() }
+}
+
+fn resync(id: &str, topic: &str) -> MirrorResync {
+    MirrorResync { id: id.to_owned(), topics: vec![name(topic)] }
+}
+
+fn put(spec: MirrorSpec) -> MirrorChange {
+    MirrorChange::Put { spec: Box::new(spec), claim: None, adoption: Adoption::Fail }
+}
+
+fn action(change: MirrorChange) -> ControlAction {
+    ControlAction::ChangeMirror { name: "m".to_owned(), change }
+}
+
+fn request(c: &mut Cluster, change: MirrorChange) -> Result<ControlReply, Rejection> {
+    let command = Command::Control(ControlCommand { epoch: None, action: action(change) });
+    c.send(SessionId::NONE, command).result.map(|reply| match reply {
+        Reply::Control(reply) => reply,
+        other => panic!("{other:?}"),
+    })
+}
+
+fn step(c: &mut Cluster, step: MirrorStep) -> Result<(), Rejection> {
+    match request(c, MirrorChange::Steps { version: None, steps: vec![step] })? {
+        ControlReply::Each(mut each) => each.remove(0),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn page(state: &State, unless_version: Option<Version>) -> MirrorPage {
+    match state.query(&Query::Control(ControlQuery::Mirrors { after: None, unless_version })) {
+        Answer::Control(ControlAnswer::Mirrors(page)) => page,
+        other => panic!("{other:?}"),
+    }
+}
+
+fn record(c: &Cluster) -> MirrorRecord {
+    page(&c.state, None).mirrors.remove(0)
+}
+
+fn topic(c: &Cluster, wanted: &str) -> TopicRecord {
+    c.state.topics().find(|topic| topic.name.as_str() == wanted).unwrap().clone()
+}
+
+fn copy(c: &Cluster, wanted: &str) -> MirrorTopic {
+    c.state.mirror_topic(topic(c, wanted).id).unwrap().clone()
+}
+
+fn setting(c: &Cluster, wanted: &str, key: &str) -> Option<String> {
+    topic(c, wanted).config.settings.get(key).map(str::to_owned)
+}
+
+fn wanted(topic: &str, partitions: u32) -> TopicCopy {
+    TopicCopy { name: name(topic), partitions, config: TopicConfig::default(), source_topic: SOURCE_TOPIC }
+}
+
+fn set_cluster(c: &mut Cluster, cluster: &str) -> Result<ControlReply, Rejection> {
+    let version = record(c).version;
+    request(c, MirrorChange::SetSourceCluster { version, cluster: cluster.to_owned() })
+}
+
+/// Adds the mirror `m` of cluster `east`, with the topic `a` of two partitions.
+fn with_mirror(mut c: Cluster) -> Cluster {
+    c.control(ControlAction::RaiseFeatureLevel { level: MIRRORS_LEVEL });
+    request(&mut c, put(spec())).unwrap();
+    set_cluster(&mut c, "east").unwrap();
+    step(&mut c, MirrorStep::Create(wanted("a", 2))).unwrap();
+    c
+}
+
+fn mirrored() -> Cluster {
+    with_mirror(Cluster::new())
+}
+
+fn begin(c: &mut Cluster, mode: PromotionMode) -> Result<(), Rejection> {
+    let MirrorTopic { topic, version, .. } = copy(c, "a");
+    step(c, MirrorStep::BeginPromotion { topic, version, mode })
+}
+
+fn finish(c: &mut Cluster, ends: &[i64]) -> Result<(), Rejection> {
+    let MirrorTopic { topic, version, .. } = copy(c, "a");
+    let ends = ends.iter().map(|end| PromotedEnd { end: Offset(*end), lag: Some(3) }).collect();
+    step(c, MirrorStep::FinishPromotion { topic, version, ends, digest: Some("d1".to_owned()) })
+}
+
+fn stop(c: &mut Cluster, reason: StopReason) {
+    let MirrorTopic { topic, version, .. } = copy(c, "a");
+    step(c, MirrorStep::Stop { topic, version, reason, detail: "why".to_owned() }).unwrap();
+}
+
+fn alter(
+    c: &mut Cluster,
+    wanted: &str,
+    partitions: Option<u32>,
+    keys: &[(&str, &str)],
+) -> Result<(), Rejection> {
+    let config = Some(TopicConfig { settings: keys.iter().copied().collect(), ..TopicConfig::default() });
+    let command = Command::AlterTopic { topic: topic(c, wanted).id, version: None, partitions, config };
+    c.send(c.session(11), command).result.map(drop)
+}
+
+fn claim_topic(c: &mut Cluster, partitions: u32) -> Result<(), Rejection> {
+    let config = TopicConfig { retention_ms: Some(5_000), ..TopicConfig::default() };
+    let wish =
+        TopicWish { name: name("a"), partitions, config, claim: Some(claim(1)), adoption: Adoption::Fail };
+    let ControlReply::Applied(mut each) = c.control(ControlAction::ApplyTopics(vec![wish])) else { panic!() };
+    each.remove(0).map(drop)
+}
+
+fn adopt(c: &mut Cluster, wanted: &str, failback: bool) -> Result<(), Rejection> {
+    let TopicRecord { id, version, .. } = topic(c, wanted);
+    step(c, MirrorStep::Adopt { topic: id, version, source_topic: SOURCE_TOPIC, failback })
+}
+
+fn recreate(c: &mut Cluster, name: &str, partitions: u32) -> Result<(), Rejection> {
+    let TopicRecord { id, version, .. } = topic(c, name);
+    step(c, MirrorStep::Recreate { topic: id, version, copy: wanted(name, partitions) })
+}
+
+/// One change of each kind, and one step of each kind.
+pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
+    let (topic, version, source_topic) = (TopicId(2), Version(3), SOURCE_TOPIC);
+    let full = MirrorSpec {
+        bytes_per_second: Some(1 << 20),
+        resync: Some(resync("1", "b")),
+        ..promoting(PromotionMode::Planned)
+    };
+    let ends = vec![PromotedEnd { end: Offset(300), lag: Some(4) }];
+    let steps = vec![
+        MirrorStep::Create(wanted("a", 2)),
+        MirrorStep::Recreate { topic, version, copy: wanted("a", 1) },
+        MirrorStep::Adopt { topic, version, source_topic, failback: true },
+        MirrorStep::Attach(topic),
+        MirrorStep::Update { topic, version, partitions: 3, config: TopicConfig::default() },
+        MirrorStep::Stop { topic, version, reason: StopReason::UnsupportedBatch, detail: "why".to_owned() },
+        MirrorStep::Resume { topic, version },
+        MirrorStep::OffsetsFlagged { topic, version },
+        MirrorStep::CountLost { topic, partition: 1, from: Offset(5), to: Offset(9) },
+        MirrorStep::BeginPromotion { topic, version, mode: PromotionMode::Forced },
+        MirrorStep::FinishPromotion { topic, version, ends, digest: Some("d1".to_owned()) },
+    ];
+    [
+        ("", MirrorChange::Put { spec: Box::new(full), claim: Some(claim(1)), adoption: Adoption::Take }),
+        ("/delete", MirrorChange::Delete { uid: Some(claim(1).uid) }),
+        ("/release", MirrorChange::Release(claim(1).uid)),
+        ("/resync", MirrorChange::Resync(resync("2", "a"))),
+        ("/promote", MirrorChange::Promote { topics: vec![NamePattern::parse("a*")], mode: None }),
+        ("/cluster", MirrorChange::SetSourceCluster { version, cluster: "east".to_owned() }),
+        ("/steps", MirrorChange::Steps { version: Some(version), steps }),
+    ]
+    .map(|(name, change)| (name, action(change)))
+}
+
+/// A mirror with a promoted topic that has a gap, and a topic that waits for a resync. It also returns the last reply.
+pub(crate) fn sample_cluster() -> (Cluster, ControlReply) {
+    let mut c = mirrored();
+    let lost = MirrorStep::CountLost { topic: TopicId(2), partition: 1, from: Offset(5), to: Offset(9) };
+    step(&mut c, lost).unwrap();
+    request(&mut c, put(promoting(PromotionMode::Forced))).unwrap();
+    begin(&mut c, PromotionMode::Forced).unwrap();
+    finish(&mut c, &[0, 9]).unwrap();
+    step(&mut c, MirrorStep::Create(wanted("b", 1))).unwrap();
+    let reply = request(&mut c, MirrorChange::Resync(resync("1", "b"))).unwrap();
+    (c, reply)
+}
+
+#[test]
+fn mirrors_need_their_feature_level() {
+    let mut c = Cluster::new();
+    c.control(ControlAction::RaiseFeatureLevel { level: 14 });
+    assert_eq!(request(&mut c, put(spec())), Err(Rejection::FeatureLevel { needed: 15, level: 14 }));
+    let command = Command::Control(ControlCommand { epoch: None, action: action(put(spec())) });
+    assert_eq!(tidemill_metadata::needed_level(&command), 15);
+}
+
+#[test]
+fn an_unchanged_mirror_keeps_its_version_and_stale_steps_are_rejected() {
+    let mut c = mirrored();
+    let (before, table) = (record(&c), page(&c.state, None).version);
+    let Ok(ControlReply::Mirror(applied)) = request(&mut c, put(spec())) else { panic!() };
+    assert_eq!((applied.done, &applied.mirror), (TopicDone::Unchanged, &before));
+    assert_eq!(page(&c.state, Some(table)), MirrorPage { version: table, ..MirrorPage::default() });
+
+    request(&mut c, MirrorChange::Delete { uid: None }).unwrap();
+    request(&mut c, put(spec())).unwrap();
+    let stale = MirrorChange::Steps { version: Some(before.version), steps: Vec::new() };
+    assert!(matches!(request(&mut c, stale), Err(Rejection::VersionMismatch { .. })));
+}
+
+#[test]
+fn only_the_holder_replaces_or_deletes_a_claimed_mirror_but_anyone_may_promote() {
+    let mut c = mirrored();
+    let by =
+        |claim: Claim, adoption| MirrorChange::Put { spec: Box::new(spec()), claim: Some(claim), adoption };
+    assert!(matches!(request(&mut c, by(claim(1), Adoption::Fail)), Err(Rejection::Claimed { .. })));
+    request(&mut c, by(claim(1), Adoption::IfMatches)).unwrap();
+    for refused in [by(claim(2), Adoption::Take), put(spec()), MirrorChange::Delete { uid: None }] {
+        assert!(matches!(request(&mut c, refused), Err(Rejection::Claimed { holder: Some(_), .. })));
+    }
+    let mode = Some(PromotionMode::Planned);
+    let promote = |topic: &str| MirrorChange::Promote { topics: vec![NamePattern::parse(topic)], mode };
+    assert_invalid(&request(&mut c, promote("typo")).unwrap_err(), "topics");
+    request(&mut c, promote("a")).unwrap();
+    request(&mut c, by(claim(1), Adoption::Fail)).unwrap();
+    assert_eq!(begin(&mut c, PromotionMode::Planned), Ok(()));
+}
+
+#[test]
+fn no_request_sets_or_removes_the_state_or_adds_partitions() {
+    let mut c = mirrored();
+    alter(&mut c, "a", None, &[("offload.enabled", "true")]).unwrap();
+    alter(&mut c, "t", None, &[(MIRROR_STATE, "mirroring"), (MIRROR_DIGEST, "d")]).unwrap();
+    assert_eq!(setting(&c, "a", MIRROR_STATE).as_deref(), Some("mirroring"));
+    assert!(topic(&c, "t").config.settings.is_empty());
+    assert!(matches!(alter(&mut c, "a", Some(3), &[]), Err(Rejection::ReadOnly { .. })));
+    assert!(matches!(claim_topic(&mut c, 3), Err(Rejection::ReadOnly { .. })));
+
+    alter(&mut c, "t", None, &[(READ_ONLY, "true")]).unwrap();
+    assert!(matches!(alter(&mut c, "t", Some(3), &[(READ_ONLY, "true")]), Err(Rejection::ReadOnly { .. })));
+    assert_eq!(alter(&mut c, "t", Some(3), &[]), Ok(()));
+}
+
+#[test]
+fn a_claimed_topic_keeps_its_configuration_and_follows_the_partition_count() {
+    let mut c = mirrored();
+    claim_topic(&mut c, 2).unwrap();
+    let TopicRecord { id, version, .. } = topic(&c, "a");
+    step(&mut c, MirrorStep::Update { topic: id, version, partitions: 4, config: TopicConfig::default() })
+        .unwrap();
+    let after = topic(&c, "a");
+    assert_eq!((after.partitions, after.config.retention_ms), (4, Some(5_000)));
+    assert!(is_mirroring(&after.config));
+}
+
+#[test]
+fn only_a_topic_without_records_is_adopted_and_its_owner_is_fenced() {
+    let mut written = with_mirror(Cluster::with_open_ledger().0);
+    assert!(matches!(adopt(&mut written, "t", false), Err(Rejection::Exists { .. })));
+
+    let mut c = mirrored();
+    c.acquire(11, 0);
+    let (ledger, (session, epoch)) = (c.create(0), c.owner(0));
+    adopt(&mut c, "t", false).unwrap();
+    assert!(matches!(c.no(session, append(epoch, None, ledger, 0)), Rejection::EpochMismatch { .. }));
+}
+
+#[test]
+fn a_failback_needs_a_read_only_topic_at_the_version_that_was_compared() {
+    let mut c = with_mirror(Cluster::with_open_ledger().0);
+    assert!(adopt(&mut c, "t", true).is_err());
+    let version = topic(&c, "t").version;
+    alter(&mut c, "t", None, &[(READ_ONLY, "true")]).unwrap();
+    let stale = MirrorStep::Adopt { topic: T, version, source_topic: SOURCE_TOPIC, failback: true };
+    assert!(matches!(step(&mut c, stale), Err(Rejection::VersionMismatch { .. })));
+    adopt(&mut c, "t", true).unwrap();
+    assert!(copy(&c, "t").flags_offsets && c.partition(0).owner.is_some());
+}
+
+#[test]
+fn a_promotion_must_be_requested_and_is_never_undone() {
+    let mut c = mirrored();
+    assert_conflict(&begin(&mut c, PromotionMode::Forced).unwrap_err(), "not requested");
+    stop(&mut c, StopReason::Diverged);
+    request(&mut c, put(promoting(PromotionMode::Planned))).unwrap();
+    assert_conflict(&begin(&mut c, PromotionMode::Planned).unwrap_err(), "not ready");
+    request(&mut c, put(promoting(PromotionMode::Forced))).unwrap();
+    begin(&mut c, PromotionMode::Forced).unwrap();
+    request(&mut c, put(spec())).unwrap();
+    assert_eq!(setting(&c, "a", MIRROR_STATE).as_deref(), Some("promoting"));
+    assert_invalid(&finish(&mut c, &[1]).unwrap_err(), "ends");
+    finish(&mut c, &[1, 2]).unwrap();
+    assert_eq!(topic(&c, "a").config.settings.iter().collect::<Vec<_>>(), [(MIRROR_DIGEST, "d1")]);
+    // It has no records, but its clients have moved.
+    assert!(adopt(&mut c, "a", false).is_err());
+}
+
+#[test]
+fn the_topics_of_a_deleted_mirror_stay_read_only_until_a_new_one_continues_them() {
+    let mut c = mirrored();
+    request(&mut c, MirrorChange::Delete { uid: None }).unwrap();
+    assert!(copy(&c, "a").mirror.is_none() && refuses_writes(&topic(&c, "a").config));
+    request(&mut c, put(spec())).unwrap();
+    assert_eq!(copy(&c, "a").mirror.as_deref(), Some("m"));
+
+    // Under another name, the source is recognised by its cluster ID.
+    request(&mut c, MirrorChange::Delete { uid: None }).unwrap();
+    request(&mut c, put(MirrorSpec::of_everything("renamed"))).unwrap();
+    set_cluster(&mut c, "west").unwrap();
+    assert!(step(&mut c, MirrorStep::Attach(TopicId(2))).is_err());
+    set_cluster(&mut c, "east").unwrap();
+    step(&mut c, MirrorStep::Attach(TopicId(2))).unwrap();
+    assert_conflict(&set_cluster(&mut c, "west").unwrap_err(), "another cluster");
+}
+
+#[test]
+fn a_resync_runs_once_and_keeps_the_claim() {
+    let mut c = mirrored();
+    claim_topic(&mut c, 2).unwrap();
+    stop(&mut c, StopReason::SourceRecreated);
+    assert_conflict(&recreate(&mut c, "a", 1).unwrap_err(), "does not wait");
+    let resyncing = || put(MirrorSpec { resync: Some(resync("1", "a")), ..spec() });
+    request(&mut c, resyncing()).unwrap();
+    recreate(&mut c, "a", 1).unwrap();
+    let new = topic(&c, "a");
+    assert_eq!((new.id, new.partitions, new.config.retention_ms), (TopicId(3), 1, Some(5_000)));
+    assert_eq!(c.state.topic_control(new.id).unwrap().claim, Some(claim(1)));
+    assert_eq!(copy(&c, "a").state, MirrorState::Mirroring);
+
+    for again in [put(spec()), resyncing(), MirrorChange::Delete { uid: None }, resyncing()] {
+        request(&mut c, again).unwrap();
+    }
+    assert!(record(&c).resyncing.is_empty());
+}
+
+#[test]
+fn a_resync_never_purges_a_topic_that_is_or_has_been_writable_since() {
+    let mut c = mirrored();
+    assert_invalid(&request(&mut c, MirrorChange::Resync(resync("1", "t"))).unwrap_err(), "resync.topics");
+    alter(&mut c, "t", None, &[(READ_ONLY, "true")]).unwrap();
+    request(&mut c, MirrorChange::Resync(resync("1", "t"))).unwrap();
+    assert_eq!(record(&c).resync_of(T), Some("1"));
+    alter(&mut c, "t", None, &[]).unwrap();
+    alter(&mut c, "t", None, &[(READ_ONLY, "true")]).unwrap();
+    assert_conflict(&recreate(&mut c, "t", 2).unwrap_err(), "does not wait");
+}
+
+#[test]
+fn a_tenants_limit_refuses_new_partitions_and_leaves_a_topic_to_be_resynced_whole() {
+    let mut c = mirrored();
+    let limits = TenantLimits { partitions: Some(2), ..TenantLimits::default() };
+    let topics = vec![NamePattern::parse("a*")];
+    let tenant = Tenant { name: "shop".to_owned(), topics, limits, ..Tenant::default() };
+    c.control(ControlAction::ChangeTenants(TenantChange::Put(Box::new(tenant))));
+    assert!(matches!(step(&mut c, MirrorStep::Create(wanted("ab", 1))), Err(Rejection::TenantLimit { .. })));
+    request(&mut c, MirrorChange::Resync(resync("1", "a"))).unwrap();
+    assert!(matches!(recreate(&mut c, "a", 3), Err(Rejection::TenantLimit { .. })));
+    assert_eq!(topic(&c, "a").id, TopicId(2));
+    assert_eq!(recreate(&mut c, "a", 2), Ok(()));
+}
+
+#[test]
+fn a_gap_is_counted_once() {
+    let mut c = mirrored();
+    for (from, to) in [(5, 9), (5, 9), (5, 12), (20, 21)] {
+        let (from, to) = (Offset(from), Offset(to));
+        step(&mut c, MirrorStep::CountLost { topic: TopicId(2), partition: 1, from, to }).unwrap();
+    }
+    assert_eq!(copy(&c, "a").lost, [LostOffsets { partition: 1, end: Offset(21), count: 8 }]);
+}
+
+#[test]
+fn a_deleted_topic_takes_its_record_and_its_resync_along() {
+    let (mut c, _) = sample_cluster();
+    let id = topic(&c, "b").id;
+    c.ok(c.session(11), Command::DeleteTopic { topic: id });
+    assert!(c.state.mirror_topic(id).is_none() && record(&c).resyncing.is_empty());
+}
+
+#[test]
+fn a_snapshot_keeps_everything_and_a_restore_that_loses_records_withdraws_the_digest() {
+    let (c, _) = sample_cluster();
+    let mut state = State::decode(&c.state.snapshot().encode().unwrap()).unwrap();
+    assert_eq!(page(&state, None), page(&c.state, None));
+    state.prepare_restore("s3://b/p", Vec::new());
+    assert_eq!(state.check(), Ok(()));
+    assert!(state.topic(TopicId(2)).unwrap().config.settings.is_empty());
+    assert!(is_mirroring(&state.topic(TopicId(3)).unwrap().config));
+}
