@@ -91,6 +91,44 @@ impl Compactor {
         Ok(Compacted::Batch { bytes, kept: left, dropped })
     }
 
+    /// Removes the records before the offset `from`, and makes that the base offset. The others keep their offsets, sequence
+    /// numbers and timestamps. `batch` is one whole checked batch that carries its base offset.
+    ///
+    /// # Errors
+    /// [`BatchError`]: the batch cannot be opened or written.
+    pub fn trim(&mut self, batch: &Bytes, from: Offset, limits: &Limits) -> Result<Compacted, BatchError> {
+        let header = BatchHeader::parse(batch)?;
+        let skipped = i32::try_from(from.0.saturating_sub(header.base_offset.0).max(0));
+        let Ok(skipped) = skipped else { return Ok(Compacted::Empty) };
+        let (mut keeps, mut kept, mut dropped, mut max_timestamp) = (Vec::new(), 0u32, 0u32, i64::MIN);
+        for record in records(batch, limits)? {
+            let record = record?;
+            let stays = record.offset_delta >= skipped;
+            keeps.push(stays);
+            if stays {
+                kept += 1;
+                max_timestamp = max_timestamp.max(record.timestamp);
+            } else {
+                dropped += 1;
+            }
+        }
+        if kept == 0 {
+            return Ok(Compacted::Empty);
+        }
+        let mut new = header;
+        new.base_offset = header.base_offset.max(from);
+        new.last_offset_delta -= skipped;
+        new.count = i32::try_from(kept).unwrap_or(i32::MAX);
+        if let Some(producer) = header.producer() {
+            new.base_sequence = producer.last_sequence(skipped);
+        }
+        if header.attributes.timestamp_type() == TimestampType::Create {
+            new.max_timestamp = max_timestamp;
+        }
+        let bytes = self.write(batch, &header, new, &keeps, limits)?;
+        Ok(Compacted::Batch { bytes, kept, dropped })
+    }
+
     fn write(
         &mut self,
         batch: &Bytes,
@@ -108,9 +146,10 @@ impl Compactor {
         let mut out = BytesMut::with_capacity(HEADER_BYTES + data.len());
         out.resize(HEADER_BYTES, 0);
         let shift = old.base_timestamp.wrapping_sub(new.base_timestamp);
+        let skipped = old.last_offset_delta - new.last_offset_delta;
         let mut at = 0;
         for keep in kept {
-            let end = copy(&data, at, *keep, shift, &mut out)?;
+            let end = copy(&data, at, *keep, (shift, skipped), &mut out)?;
             at = end;
         }
         if codec != Compression::None {
@@ -152,8 +191,15 @@ pub fn with_base_offset(batch: &Bytes, base: Offset) -> Bytes {
     placed(batch, base)
 }
 
-/// Copies the record at `at` with its timestamp delta moved by `shift`, or passes over it; gives the position behind it.
-fn copy(data: &[u8], at: usize, keep: bool, shift: i64, out: &mut BytesMut) -> Result<usize, BatchError> {
+/// Copies the record at `at`, or passes over it, and returns the position after it. Its timestamp delta grows by `shift`, and
+/// its offset delta shrinks by `skipped`.
+fn copy(
+    data: &[u8],
+    at: usize,
+    keep: bool,
+    (shift, skipped): (i64, i32),
+    out: &mut BytesMut,
+) -> Result<usize, BatchError> {
     let mut c = Cursor::new(data, at);
     let length = c.varint("record length")?;
     let length = usize::try_from(length).unwrap_or(0);
@@ -161,21 +207,23 @@ fn copy(data: &[u8], at: usize, keep: bool, shift: i64, out: &mut BytesMut) -> R
     if !keep {
         return Ok(body.end);
     }
-    if shift == 0 {
+    if shift == 0 && skipped == 0 {
         out.extend_from_slice(data.get(at..body.end).unwrap_or_default());
         return Ok(body.end);
     }
     let mut inner = Cursor::new(data.get(..body.end).unwrap_or_default(), body.start);
     let attributes = inner.byte("record attributes")?;
     let delta = inner.varlong("timestamp delta")?.wrapping_add(shift);
+    let offset_delta = i64::from(inner.varint("offset delta")?) - i64::from(skipped);
     let rest = inner.take("record", inner.remaining())?;
-    let length = 1 + size(delta) + rest.len();
-    let mut head = [0; 2 * MAX_BYTES + 1];
+    let length = 1 + size(delta) + size(offset_delta) + rest.len();
+    let mut head = [0; 3 * MAX_BYTES + 1];
     let mut n = put(&mut head, 0, i64::try_from(length).unwrap_or(i64::MAX));
     if let Some(b) = head.get_mut(n) {
         *b = attributes;
     }
     n = put(&mut head, n + 1, delta);
+    n = put(&mut head, n, offset_delta);
     out.extend_from_slice(head.get(..n).unwrap_or_default());
     out.extend_from_slice(data.get(rest).unwrap_or_default());
     Ok(body.end)
@@ -225,6 +273,23 @@ mod tests {
             assert_eq!(all(&bytes), before[1..2]);
             let none = c.compact(&bytes, Offset(500), 1, &Limits::DEFAULT, |_, _| false).unwrap();
             assert_eq!(none, Compacted::Empty);
+        }
+    }
+
+    #[test]
+    fn a_trimmed_batch_starts_at_the_offset_and_keeps_its_records() {
+        for codec in [Compression::None, Compression::Lz4] {
+            let (batch, mut c) = (with_base_offset(&built(codec), Offset(500)), Compactor::default());
+            let left = c.trim(&batch, Offset(502), &Limits::DEFAULT).unwrap();
+            let Compacted::Batch { bytes, kept: 2, dropped: 2 } = left else { panic!("{left:?}") };
+            let h = check_stored(&bytes, &Limits::DEFAULT).unwrap();
+            assert_eq!((h.base_offset, h.last_offset(), h.count), (Offset(502), Offset(503), 2));
+            assert_eq!((h.base_sequence, h.max_timestamp, h.delete_horizon()), (42, 3_000, None));
+            let moved = |record: Record| Record { offset_delta: record.offset_delta - 2, ..record };
+            assert_eq!(all(&bytes), all(&batch).into_iter().skip(2).map(moved).collect::<Vec<_>>());
+            for from in [504, i64::MAX] {
+                assert_eq!(c.trim(&batch, Offset(from), &Limits::DEFAULT).unwrap(), Compacted::Empty);
+            }
         }
     }
 
