@@ -94,6 +94,21 @@ impl PartitionTransactions {
         self.pending.push_back((offset, Event::End(marker, time_ms)));
     }
 
+    /// Ends a transaction that has no records here without appending its marker, as a read-only partition does. Returns
+    /// false, and changes nothing, if the marker is needed: the producer has a transaction whose end is not durable.
+    pub fn skip_marker(&mut self, marker: Marker, time_ms: i64) -> bool {
+        let id = marker.producer.id;
+        if self.durable.open.contains_key(&id)
+            || self.pending.iter().any(|(_, event)| event.producer_id() == id)
+        {
+            return false;
+        }
+        // T6, T7: a late guard or a repeated marker must have no effect once the partition is writable again.
+        self.guards.remove(&id);
+        self.durable.end(marker, time_ms);
+        true
+    }
+
     /// The marker that aborts `orphan`, for which the coordinator will send none. `None` if it has ended meanwhile.
     #[must_use]
     pub fn marker_for_orphan(&self, orphan: OpenTransaction) -> Option<Marker> {

@@ -82,12 +82,18 @@ impl Table {
                 self.open.insert(producer_id, OpenTransaction { producer, first: offset, started_ms });
             }
             Event::End(marker, time_ms) => {
-                self.ended.insert(producer_id, (marker.number.max(self.ended(producer_id)), time_ms));
+                self.end(marker, time_ms);
                 if let Some(open) = self.open.remove(&producer_id).filter(|_| !marker.commit) {
                     self.aborted.push(Range { producer_id, first: open.first, marker: offset });
                 }
             }
         }
+    }
+
+    /// Remembers the marker's number.
+    pub(super) fn end(&mut self, marker: Marker, time_ms: i64) {
+        let id = marker.producer.id;
+        self.ended.insert(id, (marker.number.max(self.ended(id)), time_ms));
     }
 
     pub(super) fn expire(&mut self, before_ms: i64, log_start: Offset) {

@@ -32,6 +32,21 @@ fn the_last_stable_offset_and_snapshots_follow_only_what_is_durable() {
 }
 
 #[test]
+fn a_marker_is_skipped_only_if_nothing_depends_on_it() {
+    let mut state = empty();
+    state.push_batch(PRODUCER, Offset(3), 0);
+    assert!(!state.skip_marker(abort(1), 0), "its batch is not durable yet");
+    state.advance(Offset(4));
+    assert!(!state.skip_marker(abort(1), 0), "the transaction is open");
+    state.push_marker(abort(1), Offset(4), 0);
+    assert!(!state.skip_marker(abort(1), 0), "the first marker may still be lost");
+    state.advance(Offset(5));
+    assert!(state.grant(PRODUCER, 2, 0) && state.skip_marker(abort(2), 0));
+    assert!(state.has_marker(abort(2)) && !state.admits(PRODUCER));
+    assert!(state.grant(PRODUCER, 2, 0) && !state.admits(PRODUCER), "a late guard is void");
+}
+
+#[test]
 fn the_state_stays_bounded_however_many_transactions_abort() {
     let mut state = empty();
     for number in 1..=20_000_u32 {
