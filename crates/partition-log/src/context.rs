@@ -158,7 +158,8 @@ impl LogContext {
 
     /// What retention keeps of a topic at this moment.
     pub(crate) fn retention_rule(&self, topic: &TopicConfig) -> Rule {
-        if !topic.cleanup.policy.deletes() {
+        // A mirror keeps what its source keeps.
+        if !topic.cleanup.policy.deletes() || crate::WriteMode::of(topic).is_mirror() {
             return Rule::default();
         }
         let default_ms = i64::try_from(self.config.retention.as_millis()).unwrap_or(i64::MAX);

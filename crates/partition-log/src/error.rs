@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use tidemill_types::{ErrorCode, Offset};
 
+use crate::WriteMode;
+
 /// What is known of a produce call that failed (2.1.7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteOutcome {
@@ -94,6 +96,9 @@ pub enum ProduceError {
         /// The limit, bytes.
         limit: u64,
     },
+    /// Clients may not write to the topic, and the batches are new.
+    #[error("{}", .0.reason())]
+    ReadOnly(WriteMode),
     /// The caller allowed only duplicates, and the batches are new.
     #[error("the partition takes no new records")]
     NotDuplicate,
@@ -121,7 +126,7 @@ impl ProduceError {
             Self::Transactional => ErrorCode::InvalidTransactionState,
             Self::TooLarge { .. } => ErrorCode::MessageTooLarge,
             Self::DiskFull { .. } => ErrorCode::DiskFull,
-            Self::Full { .. } | Self::NotDuplicate => ErrorCode::WrongState,
+            Self::Full { .. } | Self::ReadOnly(_) | Self::NotDuplicate => ErrorCode::WrongState,
             Self::Overloaded { .. } => ErrorCode::Overloaded,
         }
     }

@@ -13,12 +13,14 @@ pub mod envelope;
 mod error;
 mod failures;
 pub mod index;
+mod mirror;
 mod partition;
 pub mod producers;
 pub mod retention;
 mod source;
 pub mod tier;
 mod types;
+mod write_mode;
 
 pub use config::{
     MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, OVERFLOW_REJECT, PartitionLogConfig, RETENTION_OVERFLOW,
@@ -27,6 +29,7 @@ pub use config::{
 pub use context::{LogContext, OwnerSession, PartitionMeta};
 pub use error::{FetchError, ProduceError, WriteOutcome};
 pub use failures::{Activity, Failure, Failures};
+pub use mirror::{Durable, MirrorError, MirrorPosition, MirroredAppend};
 pub use partition::entries::stored_batches;
 pub use partition::{
     ForceCloseError, INTERNAL_SETTING, LostRecords, OFFSETS_GIVEN_UP, PartitionLog, ProduceHandle,
@@ -36,3 +39,4 @@ pub use types::{
     BatchOutcome, CompactionCounters, CompactionStatus, Description, Gap, GapKind, ListedOffset, LogCounters,
     LogState, OffsetSpec, ProduceOutcome, ReadResult, StoredBatch,
 };
+pub use write_mode::{FinalEnd, WriteMode};

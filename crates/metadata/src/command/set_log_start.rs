@@ -6,7 +6,7 @@ use tidemill_types::{Epoch, Offset, PartitionId, SessionId, Version};
 use crate::State;
 use crate::reject::{conflict, invalid};
 
-pub(crate) const SET_LOG_START_LEVEL: u32 = 15;
+pub(crate) const SET_LOG_START_LEVEL: u32 = tidemill_types::mirror::MIRRORS_LEVEL;
 
 impl State {
     /// The start is set at most once, so a delayed command cannot skip offsets after `DropChain` has emptied the chain.

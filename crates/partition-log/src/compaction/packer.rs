@@ -150,6 +150,7 @@ impl Packer {
         Envelope {
             kind,
             compaction: self.compaction,
+            mirrored: None,
             count: 0,
             base_offset: next,
             append_time_ms: self.time_ms,

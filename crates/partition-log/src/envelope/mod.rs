@@ -6,15 +6,16 @@
 //! | ---: | ---: | --- |
 //! | 0 | 1 | version, 1 |
 //! | 1 | 1 | kind: 1 `data`, 2 `state`, 3 `barrier`, 4 `index`, 5 `lost` |
-//! | 2 | 2 | flags: bit 0 compacted, bit 1 clean (only with bit 0), the rest 0 |
-//! | 4 | 4 | record count; 0 unless `data`; compacted: offsets from the first record to the last |
+//! | 2 | 2 | flags: bit 0 compacted, bit 1 clean (only with bit 0), bit 2 mirrored (alone, on `data` or `lost`), the rest 0 |
+//! | 4 | 4 | record count; 0 unless `data`; compacted: offsets from the first record to the last; mirrored: offsets covered |
 //! | 8 | 8 | base offset; unless `data`: the offset that the next record gets |
 //! | 16 | 8 | append time, ms since the Unix epoch |
 //! | 24 | 8 | largest timestamp of the entry's records, ms; -1 none |
 //! | 32 | 8 | largest timestamp of all records of the partition up to and with this entry, ms; -1 none |
 //! | 40 | 8 | entry id of the newest complete `state` snapshot before this entry in this ledger (its first piece); -1 none |
 //! | 48 | 4 | length of the hashes, bytes; 0 (reserved for FIFO and dedup topics) |
-//! | 52 | | hashes |
+//! | 52 | 4 | only if mirrored: the source's leader epoch; -1 unknown |
+//! | 52 or 56 | | hashes |
 
 #[cfg(test)]
 mod tests;
@@ -22,13 +23,15 @@ mod tests;
 use bytes::Bytes;
 use tidemill_types::{EntryId, Offset};
 
-/// Bytes in front of the hashes.
+/// Bytes of the fields that every envelope has.
 pub const ENVELOPE_LEN: usize = 52;
 /// Most bytes of hashes: 16 per record, and an envelope has at most [`tidemill_types::entry::MAX_ENVELOPE_LEN`].
 pub const MAX_HASHES_LEN: u32 = tidemill_types::entry::MAX_ENVELOPE_LEN - 52;
 /// Most records of one entry.
 pub const MAX_RECORDS: u32 = i32::MAX.cast_unsigned();
 const VERSION: u8 = 1;
+const MIRRORED: u16 = 4;
+const SOURCE_EPOCH_LEN: usize = 4;
 
 /// What an entry is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -41,7 +44,8 @@ pub enum Kind {
     Barrier,
     /// Sparse index of the ledger.
     Index,
-    /// In the place of an entry that is lost: a forced close put it there (1.6). Offsets up to its own are gone.
+    /// The offsets before its own are lost. A forced close writes it in place of an entry (1.6), and a mirror in place of
+    /// records that its source no longer had.
     Lost,
 }
 
@@ -95,6 +99,13 @@ impl Compaction {
     }
 }
 
+/// Marks an entry that a mirror wrote. Its batches carry their own base offsets, and it may have none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Mirrored {
+    /// The source's leader epoch at the end of the entry, from 0, if it is known.
+    pub source_epoch: Option<i32>,
+}
+
 /// Why bytes are no envelope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EnvelopeError {
@@ -132,7 +143,10 @@ pub struct Envelope {
     pub kind: Kind,
     /// What key compaction made of the entry's ledger.
     pub compaction: Compaction,
+    /// Set on the `data` and `lost` entries of a mirror, but never in a compacted ledger.
+    pub mirrored: Option<Mirrored>,
     /// Records of a `data` entry, else 0. In a compacted ledger: offsets from its first record's place to its last one's.
+    /// In a mirrored entry: the offsets that it covers, with or without records.
     pub count: u32,
     /// Offset of the first record; without records the offset that the next record gets.
     pub base_offset: Offset,
@@ -159,9 +173,10 @@ impl Envelope {
     /// The bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut b = Vec::with_capacity(ENVELOPE_LEN + self.hashes.len());
+        let mut b = Vec::with_capacity(ENVELOPE_LEN + SOURCE_EPOCH_LEN + self.hashes.len());
         b.extend_from_slice(&[VERSION, self.kind.byte()]);
-        b.extend_from_slice(&self.compaction.flags().to_be_bytes());
+        let flags = self.compaction.flags() | self.mirrored.map_or(0, |_| MIRRORED);
+        b.extend_from_slice(&flags.to_be_bytes());
         b.extend_from_slice(&self.count.to_be_bytes());
         for field in [
             self.base_offset.0,
@@ -174,6 +189,9 @@ impl Envelope {
         }
         let hashes = u32::try_from(self.hashes.len()).unwrap_or(u32::MAX);
         b.extend_from_slice(&hashes.to_be_bytes());
+        if let Some(mirrored) = self.mirrored {
+            b.extend_from_slice(&mirrored.source_epoch.unwrap_or(-1).to_be_bytes());
+        }
         b.extend_from_slice(&self.hashes);
         b.into()
     }
@@ -184,7 +202,7 @@ impl Envelope {
     /// [`EnvelopeError`].
     pub fn decode(bytes: &Bytes) -> Result<Self, EnvelopeError> {
         let have = bytes.len();
-        let Some((head, _)) = bytes.split_first_chunk::<ENVELOPE_LEN>() else {
+        let Some((head, rest)) = bytes.split_first_chunk::<ENVELOPE_LEN>() else {
             return Err(EnvelopeError::Truncated { have, need: ENVELOPE_LEN });
         };
         if head[0] != VERSION {
@@ -196,7 +214,9 @@ impl Envelope {
         let number = |from| i64::from_be_bytes(at(head, from));
         let field = |field, value| Err(EnvelopeError::Field { field, value });
         let hashes_len = u32::from_be_bytes(at(head, 48));
-        let Some(compaction) = Compaction::from_flags(flags) else { return field("flags", flags.into()) };
+        let is_mirrored = flags == MIRRORED && matches!(kind, Kind::Data | Kind::Lost);
+        let compaction = Compaction::from_flags(if is_mirrored { 0 } else { flags });
+        let Some(compaction) = compaction else { return field("flags", flags.into()) };
         if count > MAX_RECORDS || (kind == Kind::Data) != (count > 0) {
             return field("record count", count.into());
         }
@@ -220,23 +240,30 @@ impl Envelope {
         if hashes_len > MAX_HASHES_LEN {
             return field("hashes", hashes_len.into());
         }
-        let need = ENVELOPE_LEN + hashes_len as usize;
+        let hashes_at = if is_mirrored { ENVELOPE_LEN + SOURCE_EPOCH_LEN } else { ENVELOPE_LEN };
+        let need = hashes_at + hashes_len as usize;
         if have < need {
             return Err(EnvelopeError::Truncated { have, need });
         }
         if have > need {
             return Err(EnvelopeError::Trailing(have - need));
         }
+        let epoch =
+            rest.first_chunk::<SOURCE_EPOCH_LEN>().filter(|_| is_mirrored).map(|b| i32::from_be_bytes(*b));
+        if let Some(epoch) = epoch.filter(|epoch| *epoch < -1) {
+            return field("source epoch", epoch.into());
+        }
         Ok(Self {
             kind,
             compaction,
+            mirrored: epoch.map(|epoch| Mirrored { source_epoch: (epoch >= 0).then_some(epoch) }),
             count,
             base_offset: Offset(base),
             append_time_ms: number(16),
             max_timestamp_ms: own,
             max_timestamp_so_far_ms: so_far,
             state_entry: EntryId(number(40)),
-            hashes: bytes.slice(ENVELOPE_LEN..),
+            hashes: bytes.slice(hashes_at..),
         })
     }
 }

@@ -6,6 +6,7 @@ fn data() -> Envelope {
     Envelope {
         kind: Kind::Data,
         compaction: Compaction::None,
+        mirrored: None,
         count: 3,
         base_offset: Offset(0x0102_0304),
         append_time_ms: 1_700_000_000_000,
@@ -55,6 +56,25 @@ fn refusals_name_the_field() {
     assert_eq!(Envelope::decode(&long.into()), Err(EnvelopeError::Trailing(1)));
 }
 
+#[test]
+fn a_mirrored_envelope_ends_with_the_source_epoch() {
+    let mirrored = |source_epoch| Envelope { mirrored: Some(Mirrored { source_epoch }), ..data() };
+    let bytes = mirrored(Some(258)).encode();
+    assert_eq!(bytes[..4], [1, 1, 0, 4]);
+    assert_eq!(bytes[4..ENVELOPE_LEN], data().encode()[4..]);
+    assert_eq!(bytes[ENVELOPE_LEN..], [0, 0, 1, 2]);
+    assert_eq!(mirrored(None).encode()[ENVELOPE_LEN..], [0xff; 4]);
+    let with = |at: usize, value: u8| {
+        let mut b = bytes.to_vec();
+        b[at] = value;
+        Envelope::decode(&b.into())
+    };
+    assert_eq!(with(3, 5), Err(EnvelopeError::Field { field: "flags", value: 5 }), "also compacted");
+    assert_eq!(with(1, 3), Err(EnvelopeError::Field { field: "flags", value: 4 }), "a barrier");
+    assert!(matches!(with(52, 0x80), Err(EnvelopeError::Field { field: "source epoch", .. })));
+    assert_eq!(Envelope::decode(&bytes.slice(..54)), Err(EnvelopeError::Truncated { have: 54, need: 56 }));
+}
+
 fn envelopes() -> impl Strategy<Value = Envelope> {
     let kind = prop_oneof![
         Just(Kind::Data),
@@ -65,7 +85,7 @@ fn envelopes() -> impl Strategy<Value = Envelope> {
     ];
     let compaction = prop_oneof![Just(Compaction::None), Just(Compaction::Rest), Just(Compaction::Clean)];
     (
-        (kind, compaction),
+        (kind, compaction, proptest::option::of(proptest::option::of(0..=i32::MAX))),
         1..=MAX_RECORDS,
         0..=i64::MAX / 2,
         0..=i64::MAX,
@@ -74,12 +94,14 @@ fn envelopes() -> impl Strategy<Value = Envelope> {
         -1..=i64::MAX,
         proptest::collection::vec(any::<u8>(), 0..64),
     )
-        .prop_map(|((kind, compaction), count, base, time, a, b, state, hashes)| {
+        .prop_map(|((kind, compaction, mirrored), count, base, time, a, b, state, hashes)| {
             let is_data = kind == Kind::Data;
             let own = if is_data { a.min(b) } else { -1 };
+            let may_be_mirrored = compaction == Compaction::None && matches!(kind, Kind::Data | Kind::Lost);
             Envelope {
                 kind,
                 compaction,
+                mirrored: mirrored.filter(|_| may_be_mirrored).map(|source_epoch| Mirrored { source_epoch }),
                 count: if is_data { count } else { 0 },
                 base_offset: Offset(base),
                 append_time_ms: time,

@@ -63,8 +63,8 @@ pub(super) fn batches_of(
     let mut at = envelope.base_offset.0;
     for batch in batches(entry.body()) {
         let batch = batch.map_err(corrupt)?;
-        if envelope.compaction != Compaction::None {
-            // Compaction leaves holes between batches, so each batch carries its own base offset.
+        if envelope.compaction != Compaction::None || envelope.mirrored.is_some() {
+            // Compaction and mirroring leave holes between batches, so each batch carries its own base offset.
             let base = batch.header.base_offset.0;
             if base < at || base >= envelope.next_offset().0 {
                 return Err(corrupt(format!(

@@ -236,6 +236,7 @@ impl<'a> Job<'a> {
             let envelope = Envelope {
                 kind: Kind::Lost,
                 compaction: before.compaction,
+                mirrored: None,
                 count: 0,
                 base_offset: self.next_offset(r.last, end).await?,
                 append_time_ms: before.append_time_ms,

@@ -17,6 +17,8 @@ mod chain;
 mod compactor;
 pub(crate) mod entries;
 mod force_close;
+mod found;
+mod mirror;
 mod offloader;
 mod owner;
 mod pending;
@@ -272,12 +274,18 @@ impl PartitionLog {
         Box::pin(async move { self.appender.prove_ownership().await })
     }
 
-    /// Moves the log start forward, at most to the last stable offset. Returns the log start after it.
+    /// Moves the log start forward, at most to the last stable offset. Returns the log start after it. A mirror's log start
+    /// does not move, because it follows its source's.
     ///
     /// # Errors
     /// [`FetchError`]; with `Unavailable` the log start may move later.
     pub fn advance_log_start(self: &Arc<Self>, to: Offset) -> BoxFuture<'_, Result<Offset, FetchError>> {
-        Box::pin(async move { self.retention().advance_log_start(to).await })
+        Box::pin(async move {
+            if self.write_mode().is_mirror() {
+                return Ok(self.log_start());
+            }
+            self.retention().advance_log_start(to).await
+        })
     }
 
     /// Deletes the records below `before`: as [`PartitionLog::advance_log_start`], but an offset beyond the high watermark is

@@ -11,7 +11,10 @@ use tidemill_record::BatchHeader;
 use tidemill_types::{EntryId, Offset};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::{ProduceError, ProduceOutcome};
+use crate::{
+    ProduceError, ProduceOutcome,
+    envelope::{Compaction, Envelope, Kind, MAX_RECORDS, Mirrored},
+};
 
 /// A share of the in-flight budget. It is returned when the batches are acknowledged or rejected.
 #[derive(Debug)]
@@ -62,16 +65,34 @@ impl Waiter {
     }
 }
 
+/// What the offsets of a pending entry hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    /// Batches of producers, one after the other.
+    Produced,
+    /// Batches that carry their own base offsets, with gaps between them. There may be none.
+    Mirrored,
+    /// Nothing, because a mirror's source no longer had the records.
+    Lost,
+    /// Nothing, because they precede the start of a mirror's log. It is stored in the metadata, not in a ledger.
+    Start,
+}
+
 /// A data entry that is not acknowledged yet. Its offsets never change, whichever ledger stores it.
 pub(super) struct PendingEntry {
     /// Its id in the open ledger. Meaningless until it is submitted.
     pub(super) id: EntryId,
+    pub(super) content: Content,
     pub(super) base: Offset,
-    pub(super) count: u32,
+    /// The offsets that it covers. If it has records, at most [`MAX_RECORDS`].
+    pub(super) span: i64,
+    /// The source's leader epoch before it and after it. Only a mirror has one.
+    pub(super) epoch_before: Option<i32>,
+    pub(super) epoch_after: Option<i32>,
     pub(super) append_time_ms: i64,
     pub(super) max_timestamp_ms: i64,
     pub(super) max_timestamp_so_far_ms: i64,
-    /// Record count and bytes of each batch.
+    /// Offset count and bytes of each batch.
     pub(super) batches: Vec<(u32, Bytes)>,
     pub(super) bytes: usize,
     pub(super) waiters: Vec<Waiter>,
@@ -98,7 +119,7 @@ impl PendingEntry {
 
     /// The offset after its last record.
     pub(super) fn end(&self) -> Offset {
-        Offset(self.base.0 + i64::from(self.count))
+        Offset(self.base.0 + self.span)
     }
 
     /// The log position after this entry.
@@ -110,6 +131,29 @@ impl PendingEntry {
         }
     }
 
+    /// Its envelope, in a ledger whose newest snapshot begins at `state_entry`.
+    pub(super) fn envelope(&self, state_entry: EntryId) -> Envelope {
+        let (kind, base_offset, count) = match self.content {
+            Content::Produced | Content::Mirrored => {
+                (Kind::Data, self.base, u32::try_from(self.span).unwrap_or(MAX_RECORDS))
+            }
+            Content::Lost | Content::Start => (Kind::Lost, self.end(), 0),
+        };
+        Envelope {
+            kind,
+            compaction: Compaction::None,
+            mirrored: (self.content != Content::Produced)
+                .then_some(Mirrored { source_epoch: self.epoch_after }),
+            count,
+            base_offset,
+            append_time_ms: self.append_time_ms,
+            max_timestamp_ms: self.max_timestamp_ms,
+            max_timestamp_so_far_ms: self.max_timestamp_so_far_ms,
+            state_entry,
+            hashes: Bytes::new(),
+        }
+    }
+
     /// Fails every request that waits for this entry.
     pub(super) fn fail(self, error: &ProduceError) {
         self.waiters.into_iter().for_each(|waiter| waiter.failed(error.clone()));
@@ -117,13 +161,14 @@ impl PendingEntry {
 
     /// Whether the following entry can be merged into this one.
     pub(super) fn can_merge(&self, next: &Self, max_bytes: usize) -> bool {
-        self.bytes + next.bytes <= max_bytes
+        (self.content, next.content) == (Content::Produced, Content::Produced)
+            && self.bytes + next.bytes <= max_bytes
             && self.append_time_ms == next.append_time_ms
-            && self.count.checked_add(next.count).is_some_and(|c| c <= crate::envelope::MAX_RECORDS)
+            && self.span + next.span <= i64::from(MAX_RECORDS)
     }
 
     pub(super) fn merge(&mut self, next: Self) {
-        self.count += next.count;
+        self.span += next.span;
         self.bytes += next.bytes;
         self.max_timestamp_ms = self.max_timestamp_ms.max(next.max_timestamp_ms);
         self.max_timestamp_so_far_ms = next.max_timestamp_so_far_ms;

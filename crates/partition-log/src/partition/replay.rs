@@ -136,6 +136,10 @@ async fn replay(reader: &dyn ReadHandle, first: EntryId) -> Result<Producers, St
                     }
                 }
                 (_, Some(_)) => return Err(Stop::Retry("a producer snapshot is incomplete".to_owned())),
+                // Mirrored batches have another cluster's producer ids, which this cluster allocates too.
+                (Kind::Data | Kind::Lost, None) if envelope.mirrored.is_some() => {
+                    producers.source_epoch = envelope.mirrored.and_then(|mirrored| mirrored.source_epoch);
+                }
                 (Kind::Data, None) => replay_entry(&mut producers, &envelope, &entry)?,
                 // Pieces of a later, incomplete snapshot, and entries without producer state.
                 (Kind::State | Kind::Barrier | Kind::Index | Kind::Lost, None) => {}
@@ -150,6 +154,7 @@ fn replay_entry(producers: &mut Producers, envelope: &Envelope, entry: &Entry) -
         // The snapshot already covers compacted batches.
         return Ok(());
     }
+    producers.source_epoch = None;
     let mut offset = envelope.base_offset.0;
     for batch in batches(entry.body()) {
         let batch = batch.map_err(|e| unreadable("a stored batch", e))?;

@@ -14,17 +14,25 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tidemill_record::BatchHeader;
 use tidemill_types::{EntryId, LedgerId, Offset};
 use tokio::sync::Notify;
 
-use super::pending::{LogPosition, PendingEntry, Waiter};
+use super::{
+    found::Found,
+    pending::{Content, LogPosition, PendingEntry, Waiter},
+};
 use crate::{
     StoredBatch,
     cache::{Tail as Evict, TailCache},
 };
 
+/// How many entries without batches a read passes in order to return at least one batch.
+const MAX_SKIPPED_ENTRIES: usize = 1_024;
+
 /// An acknowledged entry in the cache.
 struct CachedEntry {
+    content: Content,
     base: Offset,
     end: Offset,
     append_time_ms: i64,
@@ -56,7 +64,7 @@ pub(super) struct Tail {
     in_flight: AtomicU32,
     /// Queued entries are waiting for an acknowledgement to make room.
     pub(super) flush_wanted: AtomicBool,
-    /// Notified when the high watermark or the log's phase changes.
+    /// Notified when the high watermark, the log's phase or its write mode changes.
     pub(super) progress: Notify,
     /// Wakes the driver.
     pub(super) wake_driver: Notify,
@@ -173,6 +181,7 @@ impl Tail {
                 sizes.push(entry.bytes as u64);
                 t.cached_bytes += entry.bytes;
                 t.cached.push_back(CachedEntry {
+                    content: entry.content,
                     base: entry.base,
                     end: entry.end(),
                     append_time_ms: entry.append_time_ms,
@@ -217,22 +226,27 @@ impl Tail {
     }
 
     /// The cached batches from `offset` on: at least one entry, about `max_bytes`. `None` on a cache miss.
-    pub(super) fn cached(&self, offset: Offset, max_bytes: usize) -> Option<Vec<StoredBatch>> {
+    pub(super) fn cached(&self, offset: Offset, max_bytes: usize) -> Option<Found> {
         let t = self.inner.lock();
         let first = t.cached.partition_point(|c| c.end <= offset);
         if t.cached.get(first).is_none_or(|c| c.base > offset) {
             return None;
         }
-        let mut out = Vec::new();
-        let mut bytes = 0;
-        for c in t.cached.range(first..) {
-            if !out.is_empty() && bytes + c.bytes > max_bytes {
+        let (mut found, mut bytes) = (Found::default(), 0);
+        for (passed, c) in t.cached.range(first..).enumerate() {
+            if (!found.batches.is_empty() || passed >= MAX_SKIPPED_ENTRIES) && bytes + c.bytes > max_bytes {
                 break;
             }
+            match c.content {
+                Content::Produced => {}
+                Content::Mirrored => found.enter_mirrored(c.base, c.end),
+                Content::Lost | Content::Start if passed == 0 => return Some(Found::gap(c.end, true)),
+                Content::Lost | Content::Start => break,
+            }
             bytes += c.bytes;
-            split(c.base, c.append_time_ms, &c.batches, offset, &mut out);
+            split(c, offset, &mut found.batches);
         }
-        Some(out)
+        Some(found)
     }
 
     /// Drops the cached entries that end at or before `offset`, because the log no longer contains them as they were written.
@@ -253,9 +267,12 @@ impl Tail {
 }
 
 /// Collects the batches of an entry that end after `offset`.
-fn split(base: Offset, time: i64, batches: &[(u32, Bytes)], offset: Offset, out: &mut Vec<StoredBatch>) {
-    let mut at = base.0;
-    for (count, bytes) in batches {
+fn split(entry: &CachedEntry, offset: Offset, out: &mut Vec<StoredBatch>) {
+    let (mut at, time) = (entry.base.0, entry.append_time_ms);
+    for (count, bytes) in &entry.batches {
+        if entry.content == Content::Mirrored {
+            at = BatchHeader::parse(bytes).map_or(at, |header| header.base_offset.0);
+        }
         let end = at + i64::from(*count);
         if end > offset.0 {
             out.push(StoredBatch { base_offset: Offset(at), append_time_ms: time, bytes: bytes.clone() });

@@ -5,7 +5,7 @@
 //! | size | field |
 //! | ---: | --- |
 //! | 1 | version, 1 |
-//! | 1 | flags: 0, or 1 for a piece of the transaction state, which follows instead of producers |
+//! | 1 | flags: 0, or what follows instead of producers: 1 a piece of the transaction state, 2 a mirror's source epoch (4 bytes) |
 //! | 4 | index of the piece, from 0 |
 //! | 4 | number of pieces, at least 1 |
 //! | 4 | producers in this piece, then each of them |
@@ -27,6 +27,7 @@ pub const MAX_PIECE_BYTES: usize = 256 << 10;
 pub const MAX_PIECES: u32 = 1_024;
 const VERSION: u8 = 1;
 const TRANSACTIONS: u8 = 1;
+const SOURCE_EPOCH: u8 = 2;
 const HEAD: usize = 14;
 const PRODUCER: usize = 11;
 const BATCH: usize = 24;
@@ -68,6 +69,11 @@ impl Producers {
     /// The snapshot as of `as_of`: only batches below it. At least one piece, each at most [`MAX_PIECE_BYTES`] long.
     #[must_use]
     pub fn snapshot(&self, as_of: Offset) -> Vec<Bytes> {
+        self.snapshot_with(as_of, self.source_epoch)
+    }
+
+    /// As [`Self::snapshot`], with the source epoch as of that offset.
+    pub(crate) fn snapshot_with(&self, as_of: Offset, source_epoch: Option<i32>) -> Vec<Bytes> {
         // Expired producers are stored like the others. The next owner recognises them by their append times.
         let expired: HashMap<i64, &Known> = self.expired.iter().map(|(id, last)| (*id, last)).collect();
         let mut ids: Vec<i64> = self.map.keys().chain(expired.keys()).copied().collect();
@@ -103,6 +109,12 @@ impl Producers {
             let mut piece = vec![0; HEAD];
             piece[1] = TRANSACTIONS;
             piece.extend(body);
+            pieces.push((0, piece));
+        }
+        if let Some(epoch) = source_epoch {
+            let mut piece = vec![0; HEAD];
+            piece[1] = SOURCE_EPOCH;
+            piece.extend_from_slice(&epoch.to_be_bytes());
             pieces.push((0, piece));
         }
         let of = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
@@ -152,7 +164,7 @@ impl SnapshotReader {
             return Err(SnapshotError::Version(version));
         }
         let field = |field, value| Err(SnapshotError::Field { field, value });
-        if flags != 0 && flags != TRANSACTIONS {
+        if flags > SOURCE_EPOCH {
             return field("flags", flags.into());
         }
         let index = u32::from_be_bytes(c.take()?);
@@ -172,6 +184,16 @@ impl SnapshotReader {
         if flags == TRANSACTIONS {
             let restored = self.producers.transactions_from(Offset(0)).restore(c.0);
             return restored.map(|()| self.next == of).map_err(|_| SnapshotError::Transactions);
+        }
+        if flags == SOURCE_EPOCH {
+            if count > 0 {
+                return field("producers", count.into());
+            }
+            let epoch = i32::from_be_bytes(c.take()?);
+            if epoch < 0 {
+                return field("source epoch", epoch.into());
+            }
+            self.producers.source_epoch = Some(epoch);
         }
         for _ in 0..count {
             self.producer(&mut c)?;

@@ -141,6 +141,8 @@ pub struct Producers {
     )]
     closed: Option<Box<HashMap<i64, (i16, i64)>>>,
     transactions: Option<Box<tidemill_transaction::PartitionTransactions>>,
+    /// The source's leader epoch at the end of the log, if the last entry with offsets is a mirrored one that has it.
+    pub(crate) source_epoch: Option<i32>,
 }
 
 /// The sequence after `sequence`.

@@ -38,6 +38,15 @@ fn gaps_epochs_and_strangers() {
 }
 
 #[test]
+fn the_source_epoch_is_the_last_piece_of_a_snapshot() {
+    let pieces = Producers::default().snapshot_with(Offset(0), Some(258));
+    assert_eq!(pieces[1][..], [1, 2, 0, 0, 0, 1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 2]);
+    let mut reader = SnapshotReader::default();
+    assert_eq!((reader.add(&pieces[0]), reader.add(&pieces[1])), (Ok(false), Ok(true)));
+    assert_eq!(reader.finish().snapshot(Offset(0)), pieces);
+}
+
+#[test]
 fn sequences_wrap() {
     let mut p = Producers::default();
     p.replay(&b(0, i32::MAX - 1, 1), Offset(50), 1);

@@ -41,6 +41,7 @@ impl LostLedger {
             Ok(Location::Object { segment, .. }) => Ok(Envelope {
                 kind: Kind::Lost,
                 compaction: Compaction::None,
+                mirrored: None,
                 count: 0,
                 base_offset: segment.end(),
                 append_time_ms: segment.last_append_ms,

@@ -20,6 +20,7 @@ fn envelope(kind: Kind, compaction: Compaction) -> Bytes {
     let envelope = Envelope {
         kind,
         compaction,
+        mirrored: None,
         count: if data { 3 } else { 0 },
         base_offset: Offset(1_000),
         append_time_ms: 1_700_000_000_000,

@@ -148,6 +148,7 @@ pub(crate) fn kind(c: &Command) -> &'static str {
         Command::Compact(_) => "compact",
         Command::ForceClose(_) => "force-close",
         Command::AdvanceLogStart { .. } => "trim",
+        Command::SetLogStart { .. } => "start",
         Command::Tier(_) => "tier",
         _ => "other",
     }

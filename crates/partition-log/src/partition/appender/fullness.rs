@@ -26,6 +26,9 @@ impl State {
         if request.batches.first().is_some_and(|batch| batch.header.attributes.is_control()) {
             return None;
         }
+        if let Some(error) = self.read_only() {
+            return Some(error);
+        }
         if request.reservation.as_ref().is_some_and(|reservation| !reservation.allows_new) {
             return Some(ProduceError::NotDuplicate);
         }

@@ -5,7 +5,9 @@ mod commands;
 mod driver;
 mod fullness;
 mod maintenance;
+mod mirror;
 mod outcome;
+mod read_only;
 mod recover;
 mod roll;
 mod space;
@@ -77,8 +79,12 @@ impl Appender {
 
     pub(super) fn set_config(&self, config: Arc<TopicConfig>) {
         let mut state = self.state.lock();
+        let mode = state.write_mode();
         state.config = config;
         state.mark_essential_entries();
+        if state.write_mode() != mode {
+            self.tail.progress.notify_waiters();
+        }
     }
 
     pub(super) fn counters(&self) -> LogCounters {

@@ -31,6 +31,10 @@ impl Appender {
 
     /// Creates, links and opens a ledger when none is open.
     pub(super) async fn open_next(self: &Arc<Self>) -> Result<Option<Events>, Stop> {
+        let start = self.state.lock().wanted_start();
+        if let Some(to) = start {
+            return self.set_log_start(to).await.map(|()| None);
+        }
         let record = self.create_ledger().await?;
         let command = Command::Append(Append {
             partition: self.owner.id,
@@ -79,7 +83,8 @@ impl Appender {
         state.want_close = false;
         state.want_open = false;
         state.mark_essential_entries();
-        state.append_state();
+        let source_epoch = state.submitted_epoch();
+        state.append_state(source_epoch);
         state.flush(&self.tail, limits);
         events
     }

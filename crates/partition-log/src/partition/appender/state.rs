@@ -94,7 +94,7 @@ pub(super) struct State {
     pub(super) barrier_running: bool,
     pub(super) counters: LogCounters,
     /// Monotonic time of the last scan for expired producers, in seconds.
-    pub(super) expired_at: u64,
+    pub(super) expired_at_s: u64,
     /// Bytes of the closed ledgers that have records at or after the log start, and whether that may be too high.
     pub(super) closed_bytes: u64,
     pub(super) is_size_stale: bool,
@@ -134,7 +134,7 @@ impl State {
             closed_bytes: 0,
             is_size_stale: false,
             counters: LogCounters::default(),
-            expired_at: 0,
+            expired_at_s: 0,
         }
     }
 
@@ -186,20 +186,10 @@ impl State {
         mut entry: PendingEntry,
     ) -> Result<(), Box<PendingEntry>> {
         if self.open.as_ref().is_some_and(|o| o.since_state >= limits.state_entry_every) {
-            self.append_state();
+            self.append_state(entry.epoch_before);
         }
         let Some(open) = &mut self.open else { return Err(Box::new(entry)) };
-        let envelope = Envelope {
-            kind: Kind::Data,
-            compaction: Compaction::None,
-            count: entry.count,
-            base_offset: entry.base,
-            append_time_ms: entry.append_time_ms,
-            max_timestamp_ms: entry.max_timestamp_ms,
-            max_timestamp_so_far_ms: entry.max_timestamp_so_far_ms,
-            state_entry: open.state_entry,
-            hashes: Bytes::new(),
-        };
+        let envelope = entry.envelope(open.state_entry);
         let body: Vec<Bytes> = entry.batches.iter().map(|(_, b)| b.clone()).collect();
         match open.writer.append_shared(&envelope.encode(), tidemill_record::body_of(&body)) {
             Ok((id, encoded)) => {
@@ -221,12 +211,14 @@ impl State {
                     tail.wake_driver.notify_one();
                 }
                 open.last_append = limits.now;
-                let at = Position {
-                    entry: entry.id,
-                    offset: entry.base,
-                    max_timestamp_so_far_ms: entry.max_timestamp_so_far_ms,
-                };
-                open.index.note(at, bytes);
+                if envelope.kind == Kind::Data {
+                    let at = Position {
+                        entry: entry.id,
+                        offset: entry.base,
+                        max_timestamp_so_far_ms: entry.max_timestamp_so_far_ms,
+                    };
+                    open.index.note(at, bytes);
+                }
                 self.submitted = entry.end_position();
                 tail.push(open.ledger, entry);
                 Ok(())
@@ -239,9 +231,14 @@ impl State {
         }
     }
 
-    /// Appends a snapshot of the producer state at the current position.
-    pub(super) fn append_state(&mut self) {
-        let pieces = self.producers.snapshot(self.submitted.next_offset);
+    /// The source epoch after everything that was submitted.
+    pub(super) fn submitted_epoch(&self) -> Option<i32> {
+        self.queued.front().map_or(self.producers.source_epoch, |entry| entry.epoch_before)
+    }
+
+    /// Appends a snapshot of the producer state at the current position, which has this source epoch.
+    pub(super) fn append_state(&mut self, source_epoch: Option<i32>) {
+        let pieces = self.producers.snapshot_with(self.submitted.next_offset, source_epoch);
         let mut range: Option<(EntryId, EntryId)> = None;
         for piece in pieces {
             let Some(handle) = self.append_internal(Kind::State, &[piece]) else { return };
@@ -258,6 +255,7 @@ impl State {
         Envelope {
             kind,
             compaction: Compaction::None,
+            mirrored: None,
             count: 0,
             base_offset: self.submitted.next_offset,
             append_time_ms: self.submitted.append_time_ms,

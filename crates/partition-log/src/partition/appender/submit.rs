@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     LogState, ProduceError, ProduceOutcome,
-    partition::pending::{PendingEntry, ProduceHandle, Reservation, Waiter},
+    partition::pending::{Content, PendingEntry, ProduceHandle, Reservation, Waiter},
     producers::{ExpiredProducer, Sequenced, Verdict},
 };
 
@@ -40,6 +40,15 @@ impl Appender {
             return Err(ProduceError::TooLarge { bytes, max });
         }
         let permits = u32::try_from(bytes).map_err(|_| ProduceError::TooLarge { bytes, max })?;
+        self.take_budget(permits, is_marker).await
+    }
+
+    /// Waits for disk space, and for `permits` bytes of the in-flight budget.
+    pub(super) async fn take_budget(
+        &self,
+        permits: u32,
+        is_marker: bool,
+    ) -> Result<Reservation, ProduceError> {
         let wait = self.owner.ctx.config.produce_wait;
         // Records that were in flight when the disks filled up keep their share of the budget, which may be all of it.
         let permits = if self.wait_for_disks(wait, is_marker).await? == Room::Headroom { 0 } else { permits };
@@ -105,8 +114,12 @@ impl Appender {
         };
         let (base, admission) = (state.sequenced.next_offset, self.admit(state, &request, append_time_ms));
         match admission {
-            Err(e) => {
+            Err(e @ ProduceError::DuplicateSequence) => {
                 let _ = request.tx.send(Err(e));
+            }
+            // The batches that follow a refused one are out of order, which is not the cause.
+            Err(e) => {
+                let _ = request.tx.send(Err(state.read_only().unwrap_or(e)));
             }
             Ok(Admission::Duplicate { outcome, wait, rebuilt }) => {
                 state.counters.duplicates_after_take_over += u64::from(rebuilt);
@@ -126,8 +139,11 @@ impl Appender {
                 let batches: Vec<_> = request.batches.into_iter().map(|b| (records(&b), b.bytes)).collect();
                 let entry = PendingEntry {
                     id: EntryId::NONE,
+                    content: Content::Produced,
                     base,
-                    count: batches.iter().map(|(n, _)| n).sum(),
+                    span: batches.iter().map(|(n, _)| i64::from(*n)).sum(),
+                    epoch_before: state.producers.source_epoch.take(),
+                    epoch_after: None,
                     append_time_ms,
                     max_timestamp_ms,
                     max_timestamp_so_far_ms: state.sequenced.max_timestamp_ms.max(max_timestamp_ms),
@@ -269,7 +285,7 @@ impl Appender {
     }
 }
 
-/// The record count of a validated batch.
-fn records(b: &Batch) -> u32 {
+/// The number of offsets of a validated batch.
+pub(super) fn records(b: &Batch) -> u32 {
     u32::try_from(i64::from(b.header.last_offset_delta) + 1).unwrap_or(0)
 }

@@ -12,7 +12,7 @@ use super::{
     state::{Request, State},
 };
 use crate::{
-    LogState, ProduceError,
+    LogState, ProduceError, WriteMode,
     partition::pending::ProduceHandle,
     producers::{ProducerSummary, encode_marker},
 };
@@ -59,16 +59,32 @@ impl Appender {
     }
 
     /// Appends the marker that `choose` returns, if any, and waits until it is durable. Returns whether there was one.
+    ///
+    /// The end of a read-only log must not move, so it gets only the markers of transactions that have records in it.
     pub(in crate::partition) async fn append_marker(
         self: &Arc<Self>,
         choose: impl FnOnce(&PartitionTransactions) -> Option<Marker> + Send,
     ) -> Result<bool, ProduceError> {
         self.wait_for_phase(|phase| phase != LogState::Recovering).await;
+        let may_skip = self.write_mode() != WriteMode::Writable;
+        if may_skip {
+            // A later owner may have records of the transaction.
+            self.prove_ownership().await.map_err(|_| ProduceError::NotOwner)?;
+        }
         let reservation = Some(self.reserve(MARKER_BYTES, true).await?);
         let (tx, receiver) = oneshot::channel();
         {
             let mut state = self.state.lock();
-            let Some(marker) = choose(self.writable_transactions(&mut state)?) else { return Ok(false) };
+            let (is_read_only, now_ms) =
+                (state.write_mode() != WriteMode::Writable, self.append_time(&state));
+            if is_read_only && !may_skip {
+                return Err(ProduceError::NotWritten);
+            }
+            let transactions = self.writable_transactions(&mut state)?;
+            let Some(marker) = choose(&*transactions) else { return Ok(false) };
+            if is_read_only && transactions.skip_marker(marker, now_ms) {
+                return Ok(false);
+            }
             let batch = encode_marker(marker)
                 .map_err(|_| ProduceError::UnknownProducer { id: marker.producer.id })?;
             let expired = crate::producers::ExpiredProducer::Refuse;

@@ -96,7 +96,7 @@ impl PartitionLog {
     }
 
     /// Deletes the records before `before` that are in none of the `needed` ranges, from as many closed ledgers as is worth the
-    /// copying. Returns whether it changed the chain. It leaves compacted topics and offloaded ledgers alone.
+    /// copying. Returns whether it changed the chain. It leaves compacted topics, mirrors and offloaded ledgers alone.
     ///
     /// # Errors
     /// [`FetchError`]; no record that is needed is lost.
@@ -105,6 +105,9 @@ impl PartitionLog {
         needed: Vec<Range<Offset>>,
         before: Offset,
     ) -> Result<bool, FetchError> {
+        if self.write_mode().is_mirror() {
+            return Ok(false);
+        }
         if self.appender.room() == Room::Headroom {
             // No new record will roll the last ledger, and only the ledgers before it can be rewritten.
             self.appender.request_ledger(before.min(self.high_watermark()));

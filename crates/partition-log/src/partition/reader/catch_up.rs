@@ -4,9 +4,12 @@ use tidemill_types::{ChainElement, EntryId, LedgerId, Offset};
 
 use super::{Reader, runs::Run, search::search};
 use crate::{
-    FetchError, StoredBatch,
+    FetchError,
     envelope::{Compaction, Kind},
-    partition::entries::{batches_of, corrupt, read_envelope},
+    partition::{
+        entries::{batches_of, corrupt, read_envelope},
+        found::Found,
+    },
 };
 
 /// Where a read continues.
@@ -16,63 +19,54 @@ enum Cursor {
     EmptyUntil(Offset),
 }
 
-/// The result of a read.
-pub(super) struct Found {
-    /// In order.
-    pub(super) batches: Vec<StoredBatch>,
-    /// If there are no batches: no record exists before this offset.
-    pub(super) empty_until: Option<Offset>,
-    /// The records before these were lost, not compacted.
-    pub(super) lost: bool,
-}
-
-impl Found {
-    pub(super) fn batches(batches: Vec<StoredBatch>, lost: bool) -> Self {
-        Self { batches, empty_until: None, lost }
-    }
-
-    fn gap(to: Offset, lost: bool) -> Self {
-        Self { batches: Vec::new(), empty_until: Some(to), lost }
-    }
-}
-
 impl Reader<'_> {
-    /// Reads at least one batch from `offset` on, about `max_bytes`, or finds a gap. `offset` must be between the log
+    /// Reads at least one batch from `offset` on, about `max_bytes`, or finds offsets without records. `offset` must be between the log
     /// start and the high watermark.
     pub(super) async fn catch_up(&self, offset: Offset, max_bytes: usize) -> Result<Found, FetchError> {
-        let mut out = Vec::new();
-        let mut bytes = 0;
-        // A loss is reported together with the records after it, so it is never skipped silently.
-        let mut lost = false;
+        let (mut found, mut bytes) = (Found::default(), 0);
         let mut run = match self.take_run(offset) {
             Some(run) => run,
             None => match self.locate(offset, max_bytes).await? {
                 Cursor::At(run) => run,
-                Cursor::EmptyUntil(to) => return Ok(Found::gap(to, lost)),
+                Cursor::EmptyUntil(to) => return Ok(Found::gap(to, false)),
             },
         };
         loop {
             while let Some((envelope, entry)) = run.peek() {
-                let ends = bytes + entry.bytes().len() > max_bytes || envelope.kind == Kind::Lost;
-                if !out.is_empty() && ends {
+                let is_full = !found.batches.is_empty() && bytes + entry.bytes().len() > max_bytes;
+                if is_full || (envelope.kind == Kind::Lost && !found.is_empty()) {
                     self.keep_run(run);
-                    return Ok(Found::batches(out, lost));
+                    return Ok(found);
                 }
-                if envelope.kind == Kind::Data {
-                    bytes += entry.bytes().len();
-                    batches_of(envelope, entry, offset, &mut out)?;
+                let end = envelope.next_offset();
+                match (envelope.kind, envelope.mirrored.is_some()) {
+                    (Kind::Data, is_mirrored) => {
+                        if is_mirrored && end > offset {
+                            found.enter_mirrored(envelope.base_offset, end);
+                        }
+                        bytes += entry.bytes().len();
+                        batches_of(envelope, entry, offset, &mut found.batches)?;
+                    }
+                    // Its ledger may be open, so nothing is known about what follows.
+                    (Kind::Lost, true) if end > offset => {
+                        run.advance();
+                        self.keep_run(run);
+                        return Ok(Found::gap(end, true));
+                    }
+                    // A loss is reported together with the records after it, so it is never skipped silently.
+                    (Kind::Lost, false) => found.lost = true,
+                    (Kind::Lost | Kind::State | Kind::Barrier | Kind::Index, _) => {}
                 }
-                lost |= envelope.kind == Kind::Lost;
                 run.advance();
             }
-            if !out.is_empty() {
+            if !found.is_empty() {
                 self.keep_run(run);
-                return Ok(Found::batches(out, lost));
+                return Ok(found);
             }
-            if run.next > run.last && (lost || self.is_compacted(run.ledger).await?) {
+            if run.next > run.last && (found.lost || self.is_compacted(run.ledger).await?) {
                 match self.after(run.ledger).await? {
                     Cursor::At(next) => run = next,
-                    Cursor::EmptyUntil(to) => return Ok(Found::gap(to, lost)),
+                    Cursor::EmptyUntil(to) => return Ok(Found::gap(to, found.lost)),
                 }
                 continue;
             }

@@ -17,7 +17,7 @@ use tidemill_record::{BatchHeader, Compacted, Compactor, Record};
 use tidemill_types::Offset;
 
 pub(super) use self::isolation::transactional_header;
-use self::{catch_up::Found, handles::Handles, manifests::Manifests, runs::Runs};
+use self::{handles::Handles, manifests::Manifests, runs::Runs};
 use super::{
     appender::Appender,
     chain::Chain,
@@ -118,12 +118,13 @@ impl<'a> Reader<'a> {
         }
         let cached = self.tail.cached(from, max_bytes);
         self.ctx.tail_cache.count(cached.is_some());
-        let Found { mut batches, empty_until, lost } = match cached {
-            Some(batches) => Found::batches(batches, false),
+        let found = match cached {
+            Some(found) => found,
             None => self.catch_up(from, max_bytes).await?,
         };
-        let first = batches.first().map(|b| b.base_offset).or(empty_until).unwrap_or(from);
-        let next = batches.last().map_or(first.max(from), end_of);
+        let first = found.start().unwrap_or(from);
+        let next = found.batches.last().map_or(first, end_of).max(found.mirrored_end().unwrap_or(from));
+        let (mut batches, lost) = (found.batches, found.lost);
         if first <= from {
             remove_truncated(&mut batches, log_start)?;
             result(batches, next, trimmed)

@@ -4,6 +4,7 @@
 mod deleting;
 mod failures;
 mod faults;
+mod mirror;
 mod reading;
 mod transactions;
 mod uploading;
