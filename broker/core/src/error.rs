@@ -218,6 +218,17 @@ impl RequestError {
         Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::TENANT_LIMIT)
     }
 
+    /// `action` would change a topic that is read-only, for the reason `why`.
+    pub(crate) fn read_only(action: &str, why: &str) -> Self {
+        Self::new(ErrorCode::WrongState, format!("{action}: {why}")).with_subcode(Subcode::TOPIC_READ_ONLY)
+    }
+
+    /// Whether the request was refused because its topic is a mirror or has `read.only` set.
+    #[must_use]
+    pub fn is_read_only(&self) -> bool {
+        self.has_subcode(Subcode::TOPIC_READ_ONLY)
+    }
+
     /// Whether a limit of a tenant, or a topic's size limit, refused the request.
     #[must_use]
     pub fn is_over_limit(&self) -> bool {

@@ -39,7 +39,7 @@ pub(crate) fn outcome<T>(result: Result<T, Refusal>) -> (Code, Option<String>) {
 /// The codes that are the same in every API. `temporary` is used for other faults that a retry can cure.
 fn common(e: &RequestError, temporary: Code) -> Code {
     match e.code() {
-        _ if e.is_over_limit() => Code::POLICY_VIOLATION,
+        _ if e.is_over_limit() || e.is_read_only() => Code::POLICY_VIOLATION,
         ErrorCode::UnknownTopic | ErrorCode::UnknownPartition | ErrorCode::TopicTombstoned => {
             Code::UNKNOWN_TOPIC_OR_PARTITION
         }
@@ -155,8 +155,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_a_policy_violation() {
-        for subcode in [tidemill_types::Subcode::TENANT_LIMIT, tidemill_types::Subcode::TOPIC_FULL] {
+    fn a_limit_or_a_read_only_topic_is_a_policy_violation() {
+        use tidemill_types::Subcode;
+        for subcode in [Subcode::TENANT_LIMIT, Subcode::TOPIC_FULL, Subcode::TOPIC_READ_ONLY] {
             let error = RequestError::new(ErrorCode::WrongState, "full").with_subcode(subcode);
             assert_eq!([write(&error), admin(&error), coordinator(&error)], [Code::POLICY_VIOLATION; 3]);
         }

@@ -225,6 +225,10 @@ fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
             "delete records with `tidemill topic truncate`, drain the topic's queue, or raise the limit with \
              `tidemill topic alter --retention-bytes`",
         ),
+        (
+            Subcode::TOPIC_READ_ONLY,
+            "write to the other cluster, promote the mirror with `tidemill mirror promote`, or turn the topic's read.only off",
+        ),
     ];
     HELP.iter().find(|(known, _)| known.wire() == subcode.wire()).map(|(_, help)| *help)
 }

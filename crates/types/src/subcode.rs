@@ -24,6 +24,7 @@ impl Subcode<'static> {
         Self::EXCHANGE_CLAIMED,
         Self::TENANT_LIMIT,
         Self::TOPIC_FULL,
+        Self::TOPIC_READ_ONLY,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -45,6 +46,8 @@ impl Subcode<'static> {
     pub const TENANT_LIMIT: Self = Self("TENANT_LIMIT");
     /// With `WRONG_STATE`: a partition is at its size limit, and its topic refuses writes there.
     pub const TOPIC_FULL: Self = Self("TOPIC_FULL");
+    /// With `WRONG_STATE`: a topic is a mirror that is not promoted yet, or has `read.only` set.
+    pub const TOPIC_READ_ONLY: Self = Self("TOPIC_READ_ONLY");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

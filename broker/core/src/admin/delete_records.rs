@@ -24,7 +24,7 @@ impl Admin {
     /// forwarded to the owner.
     ///
     /// # Errors
-    /// `OFFSET_OUT_OF_RANGE`, `UNSUPPORTED` for a topic that is only compacted, or the partition has no owner.
+    /// `OFFSET_OUT_OF_RANGE`, `UNSUPPORTED` for a topic that is only compacted, `TOPIC_READ_ONLY`, or the partition has no owner.
     pub fn delete_records<'a>(
         &'a self,
         ctx: &'a RequestContext,
@@ -54,6 +54,9 @@ impl Admin {
                 return self.router.send(ctx, &owner, request).await;
             }
             let log = self.ownership.ready_log(&topic, id, Epoch(0), ctx.deadline).await?;
+            // The topic may have become read-only, or writable, through another broker a moment ago.
+            self.metadata.refresh_metadata(ctx).await?;
+            self.metadata.check_writable("delete records of", &topic)?;
             let before = before.unwrap_or_else(|| log.high_watermark());
             let moved = ctx
                 .deadline

@@ -2,6 +2,7 @@
 
 use std::{num::NonZeroU32, sync::Arc};
 
+use tidemill_partition_log::WriteMode;
 use tidemill_types::{ErrorCode, PartitionId, TopicId, TopicName, TopicRecord};
 
 use super::Metadata;
@@ -144,6 +145,16 @@ impl Metadata {
     pub(crate) fn client_topic(&self, name: &str) -> Result<Topic, RequestError> {
         user_topic_name("topic", name)?;
         self.topic(name)
+    }
+
+    /// Fails with `TOPIC_READ_ONLY` if this broker knows that the topic refuses changes. For a write, only the check in the
+    /// partition's log is final. `action` is followed by the topic's name in the error.
+    pub(crate) fn check_writable(&self, action: &str, topic: &Topic) -> Result<(), RequestError> {
+        let mode = self.mirror.table().topic(topic.id).map(|t| WriteMode::of(&t.config));
+        match mode {
+            None | Some(WriteMode::Writable) => Ok(()),
+            Some(mode) => Err(RequestError::read_only(&format!("{action} {}", topic.name), mode.reason())),
+        }
     }
 
     /// A topic by name, even if it was created through another broker a moment ago. `field` names it in an error.

@@ -229,6 +229,7 @@ impl Writes {
                 self.node.metrics().tenants.topic_full.inc();
                 error().with_subcode(Subcode::TOPIC_FULL)
             }
+            ProduceError::ReadOnly(_) => error().with_subcode(Subcode::TOPIC_READ_ONLY),
             ProduceError::NotDuplicate => self.check_storage(topic).err().unwrap_or_else(|| {
                 let why =
                     format!("a tenant of topic {} was full a moment ago; nothing was written", topic.name);

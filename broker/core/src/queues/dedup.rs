@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_partition_log::PartitionLog;
+use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_queue::MAX_DEDUP_WINDOW_MS;
 use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits};
 use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
@@ -146,7 +146,9 @@ impl Appender {
             let shared = Box::pin(self.write(&jobs)).await;
             // A full window must not refuse a request of duplicates because of its neighbours.
             if jobs.len() > 1
-                && shared.as_ref().is_err_and(|e| e.has_subcode(Subcode::QUEUE_FULL) || e.is_over_limit())
+                && shared.as_ref().is_err_and(|e| {
+                    e.has_subcode(Subcode::QUEUE_FULL) || e.is_over_limit() || e.is_read_only()
+                })
             {
                 for job in jobs {
                     let outcome = Box::pin(self.write(std::slice::from_ref(&job))).await;
@@ -167,6 +169,12 @@ impl Appender {
     async fn write(&mut self, jobs: &[Job]) -> Outcome {
         let (topic, id) = (&jobs[0].topic, self.log.id());
         self.queues.writes.check_not_paused(topic)?;
+        let mode = self.log.write_mode();
+        if mode.is_mirror() {
+            // A window would miss the keys that are copied from now on.
+            self.window = None;
+            return Err(self.queues.writes.append_error(topic, id, &ProduceError::ReadOnly(mode)));
+        }
         let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
         let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
             Some(window) => window,

@@ -233,6 +233,7 @@ impl Mover<'_> {
     }
 
     fn route(&self, topic: Topic, record: Record) -> Result<(Topic, PartitionId, Record), RequestError> {
+        self.queues.metadata.check_writable("move a message to", &topic)?;
         let (size, name) = (HEADER_BYTES + encoded_size(&record), &topic.name);
         if size > topic.max_batch {
             let why = format!("a message of {size} bytes exceeds max.message.bytes of topic {name}");

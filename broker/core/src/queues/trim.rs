@@ -72,7 +72,9 @@ pub(super) async fn run(queues: &Arc<Queues>) {
         logs.sort_by_key(|log| log.id());
         schedules.retain(|id, _| logs.binary_search_by_key(id, |log| log.id()).is_ok());
         let (now, mut checks) = (Instant::now(), Vec::new());
-        for log in logs.into_iter().filter(|log| log.state() == LogState::Serving) {
+        for log in
+            logs.into_iter().filter(|log| log.state() == LogState::Serving && !log.write_mode().is_mirror())
+        {
             let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
             if let Some(limit) =
                 schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(queues, &log))

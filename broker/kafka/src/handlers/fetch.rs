@@ -159,4 +159,18 @@ mod tests {
         }
         assert_eq!(fetch(GapKind::Trimmed), Err(Code::OFFSET_OUT_OF_RANGE));
     }
+
+    #[test]
+    fn a_consumer_passes_the_offsets_after_the_last_batch_of_a_mirror() {
+        use tidemill_record::{BatchBuilder, Compression, Limits};
+        let mut builder = BatchBuilder::new(Limits::DEFAULT);
+        builder.append(1, None, Some(b"v"), &[]).unwrap();
+        let bytes = builder.finish(Compression::None, None).unwrap();
+        let stored = tidemill_partition_log::StoredBatch { base_offset: Offset(5), append_time_ms: 1, bytes };
+        for (batches, expected) in [(vec![stored], vec![5, 8]), (Vec::new(), vec![8])] {
+            let found = api::FetchedPartition { next_offset: Offset(9), batches, ..Default::default() };
+            let sent = translate(3, found).unwrap().records.0;
+            assert_eq!(sent.iter().map(|batch| batch.base_offset).collect::<Vec<_>>(), expected);
+        }
+    }
 }
