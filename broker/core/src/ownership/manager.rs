@@ -171,7 +171,10 @@ impl<'a> Manager<'a> {
     }
 
     fn event(&mut self, event: &ViewEvent) {
-        let ViewEvent::Changes(w) = event else { return self.mark_all_dirty() };
+        let ViewEvent::Changes(w) = event else {
+            self.configs.refresh_logs(self.ownership, &self.ownership.owned.ids());
+            return self.mark_all_dirty();
+        };
         for change in &w.changes {
             match change {
                 Change::Partition(p) => {
@@ -364,6 +367,7 @@ impl<'a> Manager<'a> {
             }
             Done::Opened(id) => {
                 self.opening -= 1;
+                self.configs.refresh_logs(self.ownership, &[id]);
                 self.dirty.insert(id);
             }
             Done::Ended(id, epoch) => {

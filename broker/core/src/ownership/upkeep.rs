@@ -78,6 +78,18 @@ impl LogConfigs {
         config
     }
 
+    /// Gives these partitions' logs the current configuration. [`Self::refresh`] misses a log that is still being opened.
+    pub(super) fn refresh_logs(&mut self, ownership: &Ownership, partitions: &[PartitionId]) {
+        for log in partitions.iter().filter_map(|id| ownership.owned.log(*id)) {
+            // A log whose topic is gone keeps its configuration until it is dropped.
+            let topic = log.id().topic;
+            let exists = ownership.metadata.mirror().table().topic(topic).is_some();
+            if exists {
+                log.set_config(self.get(ownership, topic));
+            }
+        }
+    }
+
     /// Gives the logs of a changed topic its new configuration.
     pub(super) fn refresh(&mut self, ownership: &Ownership, topic: TopicId) {
         let Some(count) = ownership.metadata.mirror().table().topic(topic).map(|t| t.partitions) else {
