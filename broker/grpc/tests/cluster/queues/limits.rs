@@ -1,4 +1,4 @@
-//! The limits of tenants, and topics that refuse writes at their size limit.
+//! The limits of tenants, and topics that refuse writes, always or at their size limit.
 
 use std::collections::HashMap;
 
@@ -138,6 +138,25 @@ async fn a_topic_can_refuse_every_kind_of_write_at_its_size_limit() {
 
     node.core.admin().delete_records(&ctx(), "q", 0, None).await.unwrap();
     eventually("room", async || produce(&node).await.ok()).await;
+    node.kill().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_only_topic_refuses_every_kind_of_change_but_still_delivers() {
+    let cluster = Cluster::start(3).await;
+    let node = Node::start(&cluster, "a").await;
+    node.create("q", &[LONG]).await;
+    node.send("q", &["kept"]).await;
+    let read_only = |value: bool| HashMap::from([("read.only".to_owned(), value.to_string())]);
+    node.core.admin().alter_topic(&ctx(), "q", None, &read_only(true)).await.unwrap();
+    eventually("a refusal", async || produce(&node).await.err().filter(RequestError::is_read_only)).await;
+    assert_eq!(node.refusals().await, ["TOPIC_READ_ONLY"; 3]);
+    assert_eq!(subcode(node.core.admin().delete_records(&ctx(), "q", 0, None).await), "TOPIC_READ_ONLY");
+    assert_eq!(bodies(&[node.next("q").await]), ["kept"]);
+
+    node.core.admin().alter_topic(&ctx(), "q", None, &read_only(false)).await.unwrap();
+    eventually("a write", async || produce(&node).await.ok()).await;
     node.kill().await;
     cluster.stop().await;
 }
