@@ -1,55 +1,24 @@
 //! Names, ids and numbers in Kafka's terms and in the core's.
 
-use std::fmt::Write;
-
 use tidemill_broker_core::{Broker, api::PartitionRef};
-use tidemill_kafka_wire::{Code, Uuid};
+use tidemill_kafka_wire::{Code, Uuid, escape_group_id, unescape_group_id};
 use tidemill_types::{Epoch, GroupName, TopicId, TopicName};
 
 use crate::call::Call;
 
-/// The name of the group whose id is empty. No other id has it, because a single `%` is not escaped.
-const UNNAMED_GROUP: &str = "%25";
-
 /// As [`group`], for the requests that also accept the empty id: those about offsets, which older clients send without a group.
 pub(crate) fn group_or_unnamed(id: &str) -> Result<GroupName, Code> {
-    if id.is_empty() { GroupName::new(UNNAMED_GROUP).map_err(|_| Code::INVALID_GROUP_ID) } else { group(id) }
+    GroupName::new(&escape_group_id(id)).map_err(|_| Code::INVALID_GROUP_ID)
 }
 
 /// The group that a Kafka client means. Bytes that a group name cannot contain are percent-encoded.
 pub(crate) fn group(id: &str) -> Result<GroupName, Code> {
-    let mut name = String::with_capacity(id.len());
-    for (at, byte) in id.bytes().enumerate() {
-        if byte.is_ascii_graphic() && escaped(&id.as_bytes()[at..]).is_none() {
-            name.push(byte.into());
-        } else {
-            write!(name, "%{byte:02X}").map_err(|_| Code::INVALID_GROUP_ID)?;
-        }
-    }
-    GroupName::new(&name).map_err(|_| Code::INVALID_GROUP_ID)
+    if id.is_empty() { Err(Code::INVALID_GROUP_ID) } else { group_or_unnamed(id) }
 }
 
 /// The id by which Kafka clients know a group.
 pub(crate) fn group_id(name: &GroupName) -> String {
-    if name.as_str() == UNNAMED_GROUP {
-        return String::new();
-    }
-    let (mut rest, mut id) = (name.as_str().as_bytes(), Vec::new());
-    while let Some(first) = rest.first() {
-        let (byte, len) = escaped(rest).map_or((*first, 1), |byte| (byte, 3));
-        id.push(byte);
-        rest = &rest[len..];
-    }
-    String::from_utf8(id).unwrap_or_else(|_| name.to_string())
-}
-
-/// The byte whose escape starts `text`. Only `%` and the bytes that need an escape have one.
-fn escaped(text: &[u8]) -> Option<u8> {
-    let [b'%', high, low, ..] = text else { return None };
-    let digit = |c: &u8| b"0123456789ABCDEF".iter().position(|d| d == c);
-    u8::try_from(digit(high)? * 16 + digit(low)?)
-        .ok()
-        .filter(|byte| *byte == b'%' || !byte.is_ascii_graphic())
+    unescape_group_id(name.as_str())
 }
 
 /// Whether a topic is one of Tidemill's own. Their formats are not Kafka's, so they are hidden.

@@ -10,6 +10,7 @@ mod api;
 mod codes;
 mod declare;
 mod frame;
+mod group_ids;
 pub mod messages;
 mod reader;
 mod values;
@@ -21,6 +22,7 @@ pub use frame::{
     RequestHeader, decode_embedded, decode_response, encode_embedded, encode_request, encode_request_with,
     encode_response,
 };
+pub use group_ids::{escape_group_id, unescape_group_id};
 pub use reader::{DecodeError, MAX_ELEMENTS, Reader};
 pub use values::{Float, Nullable, RecordBatch, Records, Uuid, Wire};
 pub use writer::Writer;
