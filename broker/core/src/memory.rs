@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
+
 use crate::{
     access::RequestContext,
-    budget::Charge,
+    budget::{Budget, Charge},
     error::RequestError,
     node::Node,
     response_memory::{ResponseCharge, ResponseMemory},
@@ -28,6 +30,8 @@ pub struct Memory {
     /// For requests with so many items that they take far more memory than their bodies.
     decoded: ResponseMemory,
     responses: ResponseMemory,
+    /// For the responses of mirrors' sources. It is apart, so that a slow source keeps no client waiting.
+    sources: Budget,
 }
 
 impl Memory {
@@ -36,6 +40,7 @@ impl Memory {
             requests: ResponseMemory::new(node.config().request_bytes()),
             decoded: ResponseMemory::new(node.config().request_bytes()),
             responses: ResponseMemory::new(node.config().fetch_response_bytes()),
+            sources: Budget::new(node.config().request_bytes()),
             node,
         }
     }
@@ -91,6 +96,11 @@ impl Memory {
         self.reserve(&self.responses, ctx, bytes).await
     }
 
+    /// Waits for the memory of a response that a mirror is about to read from its source. The caller must hold no other such charge.
+    pub fn reserve_source_response(&self, bytes: usize) -> BoxFuture<'_, ResponseCharge> {
+        Box::pin(async move { ResponseCharge::unwatched(self.sources.charge(bytes).await) })
+    }
+
     async fn reserve(
         &self,
         memory: &ResponseMemory,
@@ -142,6 +152,17 @@ mod tests {
 
         drop(request);
         assert!(memory.reserve_request(&ctx, 60).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_responses_of_sources_wait_for_each_other_but_keep_no_client_waiting() {
+        let memory = memory();
+        let first = memory.reserve_source_response(60).await;
+        let mut second = memory.reserve_source_response(41);
+        assert!(futures::poll!(&mut second).is_pending());
+        assert!(memory.reserve_request(&system(), 100).await.is_ok());
+        drop(first);
+        assert!(futures::poll!(&mut second).is_ready());
     }
 
     #[tokio::test(start_paused = true)]

@@ -61,6 +61,12 @@ impl Node {
         Err(RequestError::new(ErrorCode::WrongCluster, why))
     }
 
+    /// The time by which records are stamped, in ms since the Unix epoch.
+    #[must_use]
+    pub fn now_ms(&self) -> i64 {
+        self.clock.realtime_ms()
+    }
+
     pub(crate) fn config(&self) -> &BrokerConfig {
         &self.config
     }
