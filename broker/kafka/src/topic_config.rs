@@ -7,7 +7,7 @@ use tidemill_broker_core::{
     topic_settings::{OWNER_PARTITIONS, is_annotation},
 };
 use tidemill_kafka_wire::Code;
-use tidemill_types::{CleanupPolicy, TopicConfig};
+use tidemill_types::{CleanupPolicy, TopicConfig, mirror::MIRROR_KEYS};
 
 use crate::{annotations, codes::Refusal, replicas};
 
@@ -275,7 +275,8 @@ fn without_annotations(stored: &TopicConfig, effective: &HashMap<String, String>
             _ if value.is_empty() => "-1".to_owned(),
             _ => value.clone(),
         };
-        entries.insert(name.to_owned(), Entry { value, is_set, read_only: READ_ONLY.contains(&name) });
+        let read_only = READ_ONLY.contains(&name) || MIRROR_KEYS.contains(&name);
+        entries.insert(name.to_owned(), Entry { value, is_set, read_only });
     }
     entries
 }
@@ -345,6 +346,15 @@ mod tests {
         assert_eq!(read_back(&[("roll.ms", "5000")], &mut config, &raised), ["roll.ms=5000"]);
         assert_eq!(read_back(&[("segment.ms", "5000")], &mut config, &raised), ["segment.ms=5000"]);
         assert_eq!(config, stored, "a value that reads back needs no annotation");
+    }
+
+    #[test]
+    fn a_mirror_can_read_the_digest_of_a_promotion_and_no_tool_tries_to_change_it() {
+        let key = tidemill_types::mirror::MIRROR_DIGEST;
+        let mut config = TopicConfig::default();
+        config.settings.set(key, Some("abc".to_owned()));
+        let entries = describe(&config, &HashMap::from([(key.to_owned(), "abc".to_owned())]));
+        assert_eq!(entries[key], Entry { value: "abc".to_owned(), is_set: true, read_only: true });
     }
 
     #[test]

@@ -216,8 +216,8 @@ async fn alter_one(
     }
     let current = topics::unclaimed(call, Permission::Configure, &resource.name).await?.config;
     let entries = topic_entries(call, &current);
-    let mut given: Vec<(String, Option<String>)> =
-        entries.iter().filter(|(_, e)| replaces && e.is_set).map(|(key, _)| (key.clone(), None)).collect();
+    let reset = entries.iter().filter(|(_, e)| replaces && e.is_set && !e.read_only);
+    let mut given: Vec<(String, Option<String>)> = reset.map(|(key, _)| (key.clone(), None)).collect();
     for change in &resource.configs {
         let old = entries.get(&change.name).map_or("", |e| e.value.as_str());
         given.push((change.name.clone(), new_value(change, old)?));
