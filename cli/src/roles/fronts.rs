@@ -1,4 +1,4 @@
-//! The listeners of a broker other than gRPC.
+//! The fronts of a broker other than gRPC: its listeners, and the loops of mirrors.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use tidemill_types::ErrorCode;
 
 /// Binds the listeners that `config` enables, and replaces a port 0 in it with the port that was bound.
 pub(super) async fn bind(config: &mut BrokerConfig) -> Result<Vec<Front>, CliError> {
-    let mut fronts = Vec::new();
+    let mut fronts = vec![tidemill_mirror::front(config)];
     match listen("SQS", &mut config.sqs_listen).await {
         Err(_) if config.sqs_optional => {
             let address = config.sqs_listen.take();

@@ -15,7 +15,9 @@ pub fn escape_group_id(id: &str) -> String {
         if byte.is_ascii_graphic() && escaped(&id.as_bytes()[at..]).is_none() {
             name.push(byte.into());
         } else {
-            name.extend([b'%', DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]].map(char::from));
+            name.extend(
+                [b'%', DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]].map(char::from),
+            );
         }
     }
     name

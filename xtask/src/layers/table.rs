@@ -75,7 +75,7 @@ impl Layer {
             "tidemill-partition-log" => Self::PartitionLog,
             "tidemill-broker-core" => Self::BrokerCore,
             "tidemill-bookie" | "tidemill-broker" | "tidemill-kafka" | "tidemill-sqs" | "tidemill-amqp"
-            | "tidemill-console" | "tidemill-meta" | "tidemill-client" => Self::Roles,
+            | "tidemill-mirror" | "tidemill-console" | "tidemill-meta" | "tidemill-client" => Self::Roles,
             "tidemill-cli-common" => Self::CliCommon,
             "tidemill-cli-admin" | "tidemill-cli-records" => Self::CliCommands,
             "tidemill-cli-bench" => Self::CliBench,

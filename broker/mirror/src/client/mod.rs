@@ -1,0 +1,29 @@
+//! A Kafka client that can only read.
+
+mod configs;
+mod connection;
+mod error;
+mod login;
+mod offsets;
+mod pool;
+mod versions;
+
+use std::sync::Arc;
+
+use tidemill_broker_core::{Memory, SourceConfig};
+
+pub(crate) use self::{
+    configs::{TopicConfigs, read_configs},
+    connection::Connection,
+    error::{SourceError, code_name},
+    offsets::{Bound, listed_offsets, offsets_request},
+    pool::{Pool, cluster_id, metadata_request},
+};
+
+/// What every connection to one source needs.
+pub(crate) struct Source {
+    pub(crate) config: SourceConfig,
+    /// The source's quotas and logs know the mirror by it.
+    pub(crate) client_id: String,
+    pub(crate) memory: Arc<Memory>,
+}

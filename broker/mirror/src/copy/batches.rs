@@ -1,0 +1,242 @@
+//! Picks the committed batches out of one partition's part of a fetch response.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use tidemill_broker_core::limits::MAX_PRODUCE_BYTES;
+use tidemill_kafka_wire::{RecordBatch, messages::FetchedPartition};
+use tidemill_record::{
+    Batch, BatchError, Limits, check_stored,
+    control::{self, ControlRecord, Marker, MarkerKind},
+};
+use tidemill_types::Offset;
+
+/// A batch must fit into one entry. The topic's `max.message.bytes` does not apply.
+const LIMITS: Limits = Limits { batch: MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+/// A marker has a few bytes, even if it is compressed.
+const MARKER_LIMITS: Limits = Limits { inflated: 64 << 10, ..LIMITS };
+
+/// What a response adds to a log.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Selected {
+    /// The committed batches with records. The first may start before the log's end.
+    pub(super) batches: Vec<Batch>,
+    /// The log's new end, also after batches that were dropped.
+    pub(super) next: Offset,
+    /// The leader epoch of the last batch, even if that was dropped.
+    pub(super) epoch: Option<i32>,
+    /// The first batch's timestamp, unless offsets are missing before it or in it.
+    pub(super) first_timestamp_ms: Option<i64>,
+}
+
+/// The batch at the log's end cannot be stored.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Unsupported {
+    pub(super) offset: i64,
+    pub(super) why: String,
+}
+
+/// Returns what follows `end`, up to the first batch that cannot be stored. `None` means that there is nothing.
+pub(super) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<Selected>, Unsupported> {
+    let mut aborts = Aborts::of(fetched);
+    let mut selected: Option<Selected> = None;
+    for wire in &fetched.records.0 {
+        let position = selected.as_ref().map(|selected| selected.next);
+        let (batch, is_kept) = match open(wire, position, &mut aborts) {
+            Ok(opened) => opened,
+            // The next fetch starts at this batch.
+            Err(_) if selected.is_some() => break,
+            Err(why) => return Err(Unsupported { offset: wire.base_offset, why }),
+        };
+        let header = batch.header;
+        // No checksum covers the base offset, and the outcome of a transaction is known only below the last stable offset.
+        let is_open = header.attributes.is_transactional()
+            && (0..=header.base_offset.0).contains(&fetched.last_stable_offset);
+        if is_open || header.next_offset().0 > fetched.high_watermark {
+            break;
+        }
+        if header.next_offset() <= end {
+            continue;
+        }
+        let is_whole = header.base_offset <= end && header.count > header.last_offset_delta;
+        let selected = selected.get_or_insert_with(|| Selected {
+            batches: Vec::new(),
+            next: end,
+            epoch: None,
+            first_timestamp_ms: Some(header.max_timestamp).filter(|ms| is_whole && *ms > 0),
+        });
+        selected.next = header.next_offset();
+        selected.epoch = Some(header.leader_epoch).filter(|epoch| *epoch >= 0);
+        selected.batches.extend(is_kept.then_some(batch));
+    }
+    Ok(selected)
+}
+
+/// Checks a batch that follows `position`, and returns whether it has committed records. The batch is a copy, because the
+/// log's cache would otherwise keep the whole response in memory.
+fn open(wire: &RecordBatch, position: Option<Offset>, aborts: &mut Aborts) -> Result<(Batch, bool), String> {
+    let Some(length) = i32::try_from(wire.rest.len() + 4).ok().filter(|_| !wire.rest.is_empty()) else {
+        return Err("its length is invalid".to_owned());
+    };
+    let prefix = (wire.base_offset.to_be_bytes(), length.to_be_bytes(), wire.leader_epoch.to_be_bytes());
+    let bytes = Bytes::from([&prefix.0[..], &prefix.1[..], &prefix.2[..], &wire.rest[..]].concat());
+    let header = check_stored(&bytes, &LIMITS).map_err(|error| match error {
+        BatchError::Magic { found: found @ (0 | 1) } => {
+            format!("it has message format {found}, and only format 2 can be stored")
+        }
+        other => other.to_string(),
+    })?;
+    if position.is_some_and(|position| header.base_offset < position) {
+        return Err("it overlaps the batch before it".to_owned());
+    }
+    let batch = Batch { header, bytes };
+    let is_aborted = aborts.pass(&batch).map_err(|error| error.to_string())?;
+    Ok((batch, !is_aborted && !header.attributes.is_control() && header.count > 0))
+}
+
+/// The aborted transactions that a response lists. Each lasts from its first offset to its producer's next abort marker.
+struct Aborts {
+    /// First offsets and producers, the latest first.
+    upcoming: Vec<(i64, i64)>,
+    producers: BTreeSet<i64>,
+}
+
+impl Aborts {
+    fn of(fetched: &FetchedPartition) -> Self {
+        let mut upcoming: Vec<_> =
+            fetched.aborted.iter().flatten().map(|t| (t.first_offset, t.producer_id)).collect();
+        upcoming.sort_unstable_by(|a, b| b.cmp(a));
+        Self { upcoming, producers: BTreeSet::new() }
+    }
+
+    /// Takes the next batch, and returns whether it is aborted.
+    fn pass(&mut self, batch: &Batch) -> Result<bool, BatchError> {
+        let header = &batch.header;
+        while let Some((_, producer)) = self.upcoming.pop_if(|(first, _)| *first <= header.last_offset().0) {
+            self.producers.insert(producer);
+        }
+        if !self.producers.contains(&header.producer_id) {
+            return Ok(false);
+        }
+        // Compaction leaves a marker's batch without its record.
+        if header.attributes.is_control() && header.count > 0 {
+            let record = control::parse(&batch.bytes, &MARKER_LIMITS)?;
+            if matches!(record, ControlRecord::EndOfTransaction(Marker { kind: MarkerKind::Abort, .. })) {
+                self.producers.remove(&header.producer_id);
+            }
+        }
+        Ok(header.attributes.is_transactional())
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use tidemill_kafka_wire::{Records, messages::AbortedTransaction};
+    use tidemill_record::{BatchBuilder, BatchOptions, ProducerFields};
+
+    use super::*;
+
+    fn on_the_wire(bytes: &Bytes, base_offset: i64, leader_epoch: i32) -> RecordBatch {
+        RecordBatch { base_offset, leader_epoch, rest: bytes.slice(RecordBatch::PREFIX..) }
+    }
+
+    /// Two records with the timestamp 1,000, in epoch 3, and in a transaction if there is a producer.
+    pub(in crate::copy) fn data(base_offset: i64, producer: Option<i64>) -> RecordBatch {
+        let mut builder = BatchBuilder::new(Limits::DEFAULT);
+        for _ in 0..2 {
+            builder.append(1_000, None, Some(b"v"), &[]).unwrap();
+        }
+        let options = BatchOptions {
+            producer: producer.map(|id| ProducerFields { id, epoch: 0, base_sequence: 0 }),
+            transactional: producer.is_some(),
+            ..BatchOptions::default()
+        };
+        on_the_wire(&builder.finish_with(&options).unwrap(), base_offset, 3)
+    }
+
+    /// It is in epoch 4.
+    fn marker(offset: i64, producer: i64, kind: MarkerKind) -> RecordBatch {
+        let marker = Marker { kind, coordinator_epoch: 0 };
+        on_the_wire(&control::marker_batch(marker, producer, 0, 0, Offset(0), 0).unwrap(), offset, 4)
+    }
+
+    pub(in crate::copy) fn response(high_watermark: i64, batches: Vec<RecordBatch>) -> FetchedPartition {
+        FetchedPartition {
+            high_watermark,
+            last_stable_offset: high_watermark,
+            log_start: 0,
+            records: Records(batches),
+            ..Default::default()
+        }
+    }
+
+    /// The base offsets of the kept batches, the new end, and the epoch.
+    fn summary(end: i64, fetched: &FetchedPartition) -> Option<(Vec<i64>, i64, Option<i32>)> {
+        let selected = select(Offset(end), fetched).unwrap()?;
+        let bases = selected.batches.iter().map(|batch| batch.header.base_offset.0).collect();
+        Some((bases, selected.next.0, selected.epoch))
+    }
+
+    #[test]
+    fn aborted_batches_and_markers_become_gaps() {
+        let batches = vec![
+            data(0, Some(7)),
+            marker(2, 7, MarkerKind::Commit),
+            data(3, Some(7)),
+            data(5, Some(8)),
+            data(7, None),
+            marker(9, 7, MarkerKind::Abort),
+            data(10, Some(7)),
+            marker(12, 8, MarkerKind::Commit),
+            marker(13, 7, MarkerKind::Commit),
+            data(14, Some(8)),
+            marker(16, 8, MarkerKind::Abort),
+        ];
+        let aborted = [(8, 14), (7, 3)]
+            .map(|(producer_id, first_offset)| AbortedTransaction { producer_id, first_offset });
+        let fetched = FetchedPartition { aborted: Some(aborted.to_vec()), ..response(17, batches) };
+        assert_eq!(summary(0, &fetched), Some((vec![0, 5, 7, 10], 17, Some(4))));
+    }
+
+    #[test]
+    fn a_batch_keeps_its_bytes_and_may_start_before_the_end() {
+        let fetched = response(6, vec![data(2, None), data(4, None)]);
+        assert_eq!(summary(3, &fetched), Some((vec![2, 4], 6, Some(3))));
+        assert_eq!(summary(6, &fetched), None);
+        let selected = select(Offset(4), &fetched).unwrap().unwrap();
+        assert_eq!(selected.batches[0].bytes[RecordBatch::PREFIX..], fetched.records.0[1].rest[..]);
+        assert_eq!(selected.first_timestamp_ms, Some(1_000));
+        assert_eq!(select(Offset(0), &fetched).unwrap().unwrap().first_timestamp_ms, None);
+    }
+
+    #[test]
+    fn nothing_is_taken_beyond_the_high_watermark_or_from_an_open_transaction() {
+        assert_eq!(summary(0, &response(4, vec![data(1 << 50, None)])), None);
+        let open = response(4, vec![data(0, None), data(2, Some(7))]);
+        assert_eq!(
+            summary(0, &FetchedPartition { last_stable_offset: 2, ..open }),
+            Some((vec![0], 2, Some(3)))
+        );
+    }
+
+    #[test]
+    fn a_batch_that_is_corrupt_old_or_too_large_is_unsupported_after_those_before_it() {
+        let changed = |change: &dyn Fn(&mut Vec<u8>)| {
+            let mut rest = data(2, None).rest.to_vec();
+            change(&mut rest);
+            RecordBatch { rest: rest.into(), ..data(2, None) }
+        };
+        for (bad, expected) in [
+            (changed(&|rest| rest[50] ^= 1), "checksum mismatch"),
+            (changed(&|rest| rest[0] = 0), "message format 0"),
+            (changed(&|rest| rest[0] = 1), "message format 1"),
+            (changed(&|rest| rest.resize(MAX_PRODUCE_BYTES, 0)), "the maximum is"),
+            (changed(&Vec::clear), "its length is invalid"),
+        ] {
+            let fetched = response(6, vec![data(0, None), bad, data(4, None)]);
+            assert_eq!(summary(0, &fetched), Some((vec![0], 2, Some(3))));
+            let Unsupported { offset, why } = select(Offset(2), &fetched).unwrap_err();
+            assert!(offset == 2 && why.contains(expected), "{why}");
+        }
+    }
+}

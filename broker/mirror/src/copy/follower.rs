@@ -1,0 +1,347 @@
+//! The decisions of one partition: what to ask the source next, and what its responses mean. It does no I/O.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use tidemill_broker_core::api::PartitionProgress;
+use tidemill_kafka_wire::{
+    Code,
+    messages::{EpochEnd, FetchedPartition},
+};
+use tidemill_partition_log::{MirrorPosition, MirroredAppend};
+use tidemill_types::{Offset, mirror::StopReason};
+use tokio::time::Instant;
+
+use super::{
+    batches::{self, Selected, Unsupported},
+    lag::{Lag, SILENCE},
+    routes::{Cleanup, Route},
+};
+use crate::client::code_name;
+
+/// The delay after a failure. It doubles up to a time below [`SILENCE`].
+const MIN_RETRY_DELAY: Duration = Duration::from_millis(50);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
+
+/// The request that a partition needs next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    /// Where does the source's log end for the leader epoch of the local end?
+    Validate,
+    /// Where does the source's log start and end?
+    Locate,
+    Fetch,
+}
+
+/// A change to the local log.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Write {
+    Append(MirroredAppend),
+    /// The partition is new, and starts here.
+    Start(Offset),
+    /// The source has deleted the offsets up to this one before they were copied.
+    Lost(Offset),
+}
+
+/// When a response arrived.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Moment {
+    pub(super) now: Instant,
+    /// The same, in ms since the Unix epoch.
+    pub(super) wall_ms: i64,
+}
+
+#[derive(Debug)]
+pub(super) struct Follower {
+    index: u32,
+    route: Option<Route>,
+    cleanup: Option<Cleanup>,
+    /// The leader that has confirmed the local end, and the latest connection at that time. Later ones may reach a new process.
+    validated: Option<(Route, u64)>,
+    is_out_of_range: bool,
+    /// Since when the source has not known the leader epoch of the local end.
+    doubted_since: Option<Instant>,
+    /// Why the topic must stop. It is never taken back.
+    verdict: Option<(StopReason, String)>,
+    /// The latest failure, and the time of the first one since the last success.
+    failure: Option<(String, Instant)>,
+    retry_delay: Duration,
+    retry_at: Instant,
+    lag: Lag,
+    source_start: Offset,
+    /// The log was empty when this broker opened it, and has not caught up yet.
+    is_first_copy: bool,
+    /// When an earlier owner last appended, ms since the Unix epoch, until this one knows the lag itself.
+    inherited_ms: Option<i64>,
+}
+
+fn elapsed(from_ms: i64, to_ms: i64) -> Option<Duration> {
+    u64::try_from(to_ms.saturating_sub(from_ms)).ok().map(Duration::from_millis)
+}
+
+impl Follower {
+    /// For a log that ends at `end`, and was last written at `last_append_ms`.
+    pub(super) fn new(index: u32, end: Offset, last_append_ms: Option<i64>, now: Instant) -> Self {
+        Self {
+            index,
+            route: None,
+            cleanup: None,
+            validated: None,
+            is_out_of_range: false,
+            doubted_since: None,
+            verdict: None,
+            failure: None,
+            retry_delay: MIN_RETRY_DELAY,
+            retry_at: now,
+            lag: Lag::new(end, now),
+            source_start: Offset(0),
+            is_first_copy: end == Offset(0),
+            inherited_ms: last_append_ms.filter(|ms| *ms > 0),
+        }
+    }
+
+    pub(super) fn route(&self) -> Option<Route> {
+        self.route
+    }
+
+    pub(super) fn cleanup(&self) -> Option<Cleanup> {
+        self.cleanup
+    }
+
+    pub(super) fn set_route(&mut self, route: Route, cleanup: Cleanup) {
+        (self.route, self.cleanup) = (Some(route), Some(cleanup));
+    }
+
+    pub(super) fn verdict(&self) -> Option<&(StopReason, String)> {
+        self.verdict.as_ref()
+    }
+
+    /// The earliest time of the next request.
+    pub(super) fn retry_at(&self) -> Instant {
+        self.retry_at
+    }
+
+    /// The source's last known log start.
+    pub(super) fn source_start(&self) -> Offset {
+        self.source_start
+    }
+
+    /// A fetch has succeeded, and the log has accepted what it returned.
+    pub(super) fn succeed(&mut self) {
+        (self.failure, self.retry_delay) = (None, MIN_RETRY_DELAY);
+    }
+
+    pub(super) fn fail(&mut self, why: &str, now: Instant) {
+        let since = self.failure.as_ref().map_or(now, |(_, since)| *since);
+        self.failure = Some((why.to_owned(), since));
+        self.retry_at = now + self.retry_delay;
+        self.retry_delay = MAX_RETRY_DELAY.min(2 * self.retry_delay);
+    }
+
+    /// As [`Self::fail`], if the leader may have changed or restarted.
+    pub(super) fn lose_route(&mut self, why: &str, now: Instant) {
+        (self.route, self.validated) = (None, None);
+        self.fail(why, now);
+    }
+
+    pub(super) fn reject(&mut self, code: Code, now: Instant) {
+        self.lose_route(&format!("the source returns {}", code_name(code)), now);
+    }
+
+    pub(super) fn stop(&mut self, reason: StopReason, why: &str) {
+        let index = self.index;
+        self.verdict.get_or_insert_with(|| (reason, format!("partition {index}: {why}")));
+    }
+
+    /// The next request to `route` on the connection with this number.
+    pub(super) fn step(&self, position: &MirrorPosition, route: Route, connection: u64) -> Step {
+        let is_validated = self.validated.is_some_and(|(by, latest)| by == route && connection <= latest);
+        if !is_validated && position.source_epoch.is_some() && route.epoch >= 0 {
+            Step::Validate
+        } else if self.is_out_of_range {
+            Step::Locate
+        } else {
+            Step::Fetch
+        }
+    }
+
+    /// The response to [`Step::Validate`]. `latest` is the number of the latest connection when the request was sent.
+    pub(super) fn on_epoch_end(
+        &mut self,
+        position: &MirrorPosition,
+        (route, latest): (Route, u64),
+        found: &EpochEnd,
+        patience: Duration,
+        now: Instant,
+    ) {
+        let (epoch, end) = (position.source_epoch.unwrap_or(-1), position.next_offset);
+        if found.error != Code::NONE {
+            return self.reject(found.error, now);
+        }
+        if route.epoch < epoch || found.end_offset < 0 {
+            // A former leader that is cut off from its cluster responds like this too.
+            let why = format!(
+                "the source does not have leader epoch {epoch}, in which the copy ends at offset {end}"
+            );
+            if now - *self.doubted_since.get_or_insert(now) >= patience {
+                self.stop(StopReason::Diverged, &why);
+            }
+            return self.lose_route(&why, now);
+        }
+        self.doubted_since = None;
+        if found.end_offset < end.0 {
+            let why = format!(
+                "the source was truncated to offset {}, but the copy ends at {end}",
+                found.end_offset
+            );
+            self.stop(StopReason::Diverged, &why);
+        } else if found.leader_epoch < epoch {
+            let why =
+                format!("the source has replaced the records of leader epoch {epoch} before offset {end}");
+            self.stop(StopReason::Diverged, &why);
+        } else {
+            self.validated = Some((route, latest));
+        }
+    }
+
+    /// The response to [`Step::Locate`]: the source's log start and high watermark.
+    pub(super) fn on_range(
+        &mut self,
+        position: &MirrorPosition,
+        (start, high_watermark): (Offset, Offset),
+        now: Instant,
+    ) -> Option<Write> {
+        let end = position.next_offset;
+        self.is_out_of_range = false;
+        if start.0 < 0 || high_watermark < start {
+            self.lose_route("the source returns a log start after its high watermark", now);
+            return None;
+        }
+        if high_watermark < end {
+            let why =
+                format!("the source was truncated to offset {high_watermark}, but the copy ends at {end}");
+            self.stop(StopReason::Diverged, &why);
+            return None;
+        }
+        if start <= end {
+            // The source may have been truncated and written again since the fetch.
+            self.reject(Code::OFFSET_OUT_OF_RANGE, now);
+            return None;
+        }
+        self.source_start = start;
+        Some(if end == Offset(0) && self.lag.source_end().is_none() {
+            Write::Start(start)
+        } else if self.cleanup.is_some_and(|cleanup| cleanup.deletes_on_ack) {
+            let gap = MirroredAppend {
+                expected_offset: end,
+                batches: Vec::new(),
+                next_offset: start,
+                source_epoch: None,
+            };
+            Write::Append(gap)
+        } else {
+            Write::Lost(start)
+        })
+    }
+
+    /// The response to [`Step::Fetch`].
+    pub(super) fn on_fetch(
+        &mut self,
+        position: &MirrorPosition,
+        fetched: &FetchedPartition,
+        at: Moment,
+    ) -> Option<Write> {
+        let end = position.next_offset;
+        match fetched.error {
+            Code::NONE => {}
+            Code::OFFSET_OUT_OF_RANGE => self.is_out_of_range = true,
+            Code::CORRUPT_MESSAGE => {
+                self.stop(
+                    StopReason::UnsupportedBatch,
+                    &format!("the source reports offset {end} as corrupt"),
+                );
+            }
+            code => self.reject(code, at.now),
+        }
+        if fetched.error != Code::NONE {
+            return None;
+        }
+        if fetched.high_watermark < 0 {
+            self.lose_route("the source returns no high watermark", at.now);
+            return None;
+        }
+        self.lag.sample(Offset(fetched.high_watermark), at.now);
+        self.source_start = Offset(fetched.log_start);
+        let selected = match batches::select(end, fetched) {
+            Ok(selected) => selected,
+            Err(Unsupported { offset, why }) => {
+                self.stop(
+                    StopReason::UnsupportedBatch,
+                    &format!("cannot store the batch at offset {offset}: {why}"),
+                );
+                return None;
+            }
+        };
+        if let Some(retention) =
+            selected.as_ref().and_then(|found| self.missed_tombstones(position, found, at))
+        {
+            let why = format!(
+                "the copy has been at offset {end} for longer than the source's delete.retention.ms ({}), so deleted keys could survive",
+                retention.as_millis()
+            );
+            self.stop(StopReason::TombstonesMissed, &why);
+            return None;
+        }
+        let is_current = selected.as_ref().map_or(end, |found| found.next).0 >= readable_end(fetched);
+        self.is_first_copy &= !is_current;
+        if is_current || selected.is_some() {
+            self.inherited_ms = None;
+        }
+        let Some(Selected { batches, next, epoch, .. }) = selected else {
+            if is_current || fetched.records.0.is_empty() {
+                self.succeed();
+            } else {
+                self.fail(&format!("the source returns no usable batch at offset {end}"), at.now);
+            }
+            return None;
+        };
+        Some(Write::Append(MirroredAppend {
+            expected_offset: end,
+            batches,
+            next_offset: next,
+            source_epoch: epoch,
+        }))
+    }
+
+    /// The source's `delete.retention.ms`, if it may have removed a tombstone for a key that the local log has.
+    fn missed_tombstones(&self, position: &MirrorPosition, found: &Selected, at: Moment) -> Option<Duration> {
+        let retention = self.cleanup?.tombstone_retention?;
+        if self.is_first_copy || position.next_offset <= position.log_start {
+            return None;
+        }
+        let sampled = self.lag.oldest_after(position.next_offset).map(|since| at.now - since);
+        let behind = sampled.max(self.inherited_ms.and_then(|ms| elapsed(ms, at.wall_ms)))?;
+        // After a quiet time, nothing that is missing can be older than the record that follows the local end.
+        let oldest = found.first_timestamp_ms.and_then(|ms| elapsed(ms, at.wall_ms));
+        (behind.min(oldest.unwrap_or(Duration::MAX)) > retention).then_some(retention)
+    }
+
+    /// What users see, once the log is durable up to `durable`.
+    pub(super) fn progress(&mut self, durable: Offset, now: Instant) -> PartitionProgress {
+        self.lag.advance(durable);
+        // A change of the leader is not worth a problem in the status.
+        let lasting = self.failure.as_ref().filter(|(_, since)| now - *since >= SILENCE);
+        PartitionProgress {
+            source_end: self.lag.source_end(),
+            behind_since: self.lag.behind_since(now),
+            error: lasting.map(|(why, _)| why.clone()),
+        }
+    }
+}
+
+/// The offset up to which a reader of committed records can get.
+fn readable_end(fetched: &FetchedPartition) -> i64 {
+    if fetched.last_stable_offset < 0 { fetched.high_watermark } else { fetched.last_stable_offset }
+}

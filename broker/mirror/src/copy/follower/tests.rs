@@ -1,0 +1,233 @@
+//! What each change of the source leads to.
+
+use super::*;
+use crate::copy::batches::tests::{data, response};
+
+const ROUTE: Route = Route { leader: 1, epoch: 5 };
+const PATIENCE: Duration = Duration::from_secs(10);
+const HOUR: u64 = 3_600;
+const COMPACTED: Cleanup =
+    Cleanup { tombstone_retention: Some(Duration::from_secs(HOUR)), deletes_on_ack: false };
+
+/// A partition whose log ends at 10, in leader epoch 3. Its clock starts at the timestamp of the test's records.
+struct Case {
+    follower: Follower,
+    position: MirrorPosition,
+    start: Instant,
+}
+
+impl Case {
+    fn new(cleanup: Cleanup) -> Self {
+        Self::opened(10, None, cleanup)
+    }
+
+    fn opened(end: i64, last_append_ms: Option<i64>, cleanup: Cleanup) -> Self {
+        let (start, end) = (Instant::now(), Offset(end));
+        let mut follower = Follower::new(2, end, last_append_ms, start);
+        follower.set_route(ROUTE, cleanup);
+        let source_epoch = (end.0 > 0).then_some(3);
+        let position =
+            MirrorPosition { log_start: Offset(0), durable_end: end, next_offset: end, source_epoch };
+        Self { follower, position, start }
+    }
+
+    fn at(&self, secs: u64) -> Instant {
+        self.start + Duration::from_secs(secs)
+    }
+
+    fn validate(&mut self, route: Route, leader_epoch: i32, end_offset: i64, secs: u64) {
+        let (found, now) = (EpochEnd { leader_epoch, end_offset, ..Default::default() }, self.at(secs));
+        self.follower.on_epoch_end(&self.position, (route, 7), &found, PATIENCE, now);
+    }
+
+    /// Applies the append that results, if any.
+    fn fetch(&mut self, fetched: &FetchedPartition, secs: u64) {
+        let at = Moment { now: self.at(secs), wall_ms: 1_000 + 1_000 * secs.cast_signed() };
+        if let Some(Write::Append(append)) = self.follower.on_fetch(&self.position, fetched, at) {
+            assert_eq!(append.expected_offset, self.position.next_offset);
+            self.position.next_offset = append.next_offset;
+        }
+    }
+
+    fn out_of_range(&mut self, start: i64, end: i64) -> Option<Write> {
+        self.validate(ROUTE, 3, 10, 0);
+        self.fetch(&FetchedPartition { error: Code::OFFSET_OUT_OF_RANGE, ..Default::default() }, 0);
+        assert_eq!(self.step(ROUTE, 7), Step::Locate);
+        self.follower.on_range(&self.position, (Offset(start), Offset(end)), self.start)
+    }
+
+    fn step(&self, route: Route, connection: u64) -> Step {
+        self.follower.step(&self.position, route, connection)
+    }
+
+    fn reason(&self) -> Option<StopReason> {
+        self.follower.verdict().map(|(reason, _)| *reason)
+    }
+
+    fn detail(&self) -> &str {
+        &self.follower.verdict().unwrap().1
+    }
+}
+
+#[test]
+fn the_end_is_validated_after_a_takeover_a_reconnection_a_leader_change_or_an_error() {
+    let mut case = Case::new(Cleanup::default());
+    assert_eq!(case.step(ROUTE, 1), Step::Validate);
+    case.validate(ROUTE, 3, 10, 0);
+    assert_eq!((case.step(ROUTE, 1), case.step(ROUTE, 7), case.reason()), (Step::Fetch, Step::Fetch, None));
+    assert_eq!(case.step(ROUTE, 8), Step::Validate);
+    assert_eq!(case.step(Route { epoch: 6, ..ROUTE }, 7), Step::Validate);
+    case.fetch(&FetchedPartition { error: Code::NOT_LEADER_OR_FOLLOWER, ..Default::default() }, 0);
+    assert_eq!((case.follower.route(), case.step(ROUTE, 7)), (None, Step::Validate));
+}
+
+#[test]
+fn a_truncated_source_stops_the_topic_and_names_the_offset() {
+    let mut case = Case::new(Cleanup::default());
+    case.validate(ROUTE, 3, 8, 0);
+    assert_eq!(case.reason(), Some(StopReason::Diverged));
+    assert_eq!(case.detail(), "partition 2: the source was truncated to offset 8, but the copy ends at 10");
+
+    let mut case = Case::new(Cleanup::default());
+    assert_eq!((case.out_of_range(0, 9), case.reason()), (None, Some(StopReason::Diverged)));
+}
+
+#[test]
+fn an_unclean_leader_with_a_longer_log_of_an_earlier_epoch_has_diverged() {
+    let mut case = Case::new(Cleanup::default());
+    case.validate(ROUTE, 2, 50, 0);
+    assert_eq!(case.reason(), Some(StopReason::Diverged));
+}
+
+#[test]
+fn a_source_that_lacks_the_epoch_has_diverged_only_if_that_lasts() {
+    for (route, leader_epoch, end) in [(ROUTE, -1, -1), (Route { epoch: 2, ..ROUTE }, 2, 4)] {
+        let mut case = Case::new(Cleanup::default());
+        case.validate(route, leader_epoch, end, 0);
+        case.validate(ROUTE, 3, 10, 5);
+        case.validate(route, leader_epoch, end, 20);
+        assert_eq!((case.reason(), case.step(route, 7)), (None, Step::Validate));
+        case.validate(route, leader_epoch, end, 30);
+        assert_eq!(case.reason(), Some(StopReason::Diverged));
+    }
+}
+
+#[test]
+fn an_offset_that_is_in_range_again_is_validated_before_it_is_fetched() {
+    let mut case = Case::new(Cleanup::default());
+    assert_eq!((case.out_of_range(0, 20), case.reason()), (None, None));
+    assert_eq!(case.step(ROUTE, 7), Step::Validate);
+}
+
+#[test]
+fn retention_that_overtakes_the_mirror_is_a_loss_unless_the_records_were_acknowledged() {
+    assert_eq!(Case::new(Cleanup::default()).out_of_range(25, 40), Some(Write::Lost(Offset(25))));
+    let gap = MirroredAppend {
+        expected_offset: Offset(10),
+        batches: Vec::new(),
+        next_offset: Offset(25),
+        source_epoch: None,
+    };
+    let mut queue = Case::new(Cleanup { deletes_on_ack: true, ..Cleanup::default() });
+    assert_eq!(queue.out_of_range(25, 40), Some(Write::Append(gap)));
+}
+
+#[test]
+fn only_a_partition_that_has_not_followed_its_source_yet_starts_at_the_log_start() {
+    let mut new = Case::opened(0, None, Cleanup::default());
+    assert_eq!(new.step(ROUTE, 1), Step::Fetch);
+    assert_eq!(new.out_of_range(25, 40), Some(Write::Start(Offset(25))));
+
+    let mut was_empty = Case::opened(0, None, Cleanup::default());
+    was_empty.fetch(&response(0, Vec::new()), 0);
+    assert_eq!(was_empty.out_of_range(25, 40), Some(Write::Lost(Offset(25))));
+}
+
+#[test]
+fn an_idle_partition_follows_the_log_start_without_a_write() {
+    let mut case = Case::new(Cleanup::default());
+    case.fetch(&FetchedPartition { log_start: 6, ..response(10, Vec::new()) }, 1);
+    assert_eq!((case.follower.source_start(), case.position.next_offset), (Offset(6), Offset(10)));
+}
+
+#[test]
+fn a_compacted_topic_stops_if_it_lags_by_more_than_the_tombstones_live() {
+    for (cleanup, outage, reason) in [
+        (COMPACTED, HOUR - 1, None),
+        (COMPACTED, HOUR + 1, Some(StopReason::TombstonesMissed)),
+        (Cleanup::default(), HOUR + 1, None),
+    ] {
+        let mut case = Case::new(cleanup);
+        case.fetch(&response(10, Vec::new()), 0);
+        case.fetch(&response(22, vec![data(20, None)]), outage);
+        assert_eq!(case.reason(), reason);
+        assert_eq!(case.position.next_offset, Offset(if reason.is_some() { 10 } else { 22 }));
+    }
+}
+
+#[test]
+fn an_outage_without_writes_misses_no_tombstones() {
+    let mut case = Case::new(COMPACTED);
+    for secs in [0, 5 * HOUR] {
+        case.fetch(&response(10, Vec::new()), secs);
+    }
+    case.fetch(&response(22, vec![data(20, None)]), 5 * HOUR + 1);
+    assert_eq!(case.reason(), None);
+}
+
+#[test]
+fn the_first_copy_of_a_compacted_topic_may_take_any_time() {
+    let mut case = Case::opened(0, None, COMPACTED);
+    for (base, secs) in [(4, 0), (10, 2 * HOUR), (20, 4 * HOUR)] {
+        case.fetch(&response(22, vec![data(base, None)]), secs);
+    }
+    case.fetch(&response(26, vec![data(24, None)]), 4 * HOUR + 1);
+    assert_eq!((case.reason(), case.position.next_offset), (None, Offset(26)));
+    case.fetch(&response(32, vec![data(30, None)]), 6 * HOUR);
+    assert_eq!(case.reason(), Some(StopReason::TombstonesMissed));
+}
+
+#[test]
+fn a_new_owner_counts_the_lag_from_the_last_append_or_the_next_record() {
+    let day_ms = 24 * 3_600_000;
+    for (base, record_age_ms, reason) in [
+        (10, 5_000, None),
+        (10, day_ms, Some(StopReason::TombstonesMissed)),
+        (20, 5_000, Some(StopReason::TombstonesMissed)),
+    ] {
+        let mut case = Case::new(COMPACTED);
+        let at = Moment { now: case.start, wall_ms: 1_000 + record_age_ms };
+        case.follower.inherited_ms = Some(at.wall_ms - day_ms);
+        let write = case.follower.on_fetch(&case.position, &response(22, vec![data(base, None)]), at);
+        assert_eq!((write.is_some(), case.reason()), (reason.is_none(), reason));
+    }
+}
+
+#[test]
+fn a_batch_that_cannot_be_stored_stops_the_topic() {
+    let mut old = data(10, None);
+    old.rest = [&[1_u8][..], &old.rest[1..]].concat().into();
+    for fetched in
+        [response(12, vec![old]), FetchedPartition { error: Code::CORRUPT_MESSAGE, ..Default::default() }]
+    {
+        let mut case = Case::new(Cleanup::default());
+        case.fetch(&fetched, 0);
+        assert_eq!(case.reason(), Some(StopReason::UnsupportedBatch));
+        assert!(case.detail().contains("offset 10"), "{}", case.detail());
+    }
+}
+
+#[test]
+fn only_a_lasting_failure_is_shown() {
+    let mut case = Case::new(Cleanup::default());
+    let denied = FetchedPartition { error: Code::TOPIC_AUTHORIZATION_FAILED, ..Default::default() };
+    let mut shown = Vec::new();
+    for (secs, fetched) in [(1, &denied), (5, &denied), (6, &response(10, Vec::new()))] {
+        case.fetch(fetched, secs);
+        let now = case.at(secs);
+        let progress = case.follower.progress(Offset(10), now);
+        shown.push((progress.error, progress.behind_since));
+    }
+    let why = "the source returns TOPIC_AUTHORIZATION_FAILED".to_owned();
+    assert_eq!(shown, [(None, None), (Some(why), Some(case.start)), (None, None)]);
+}

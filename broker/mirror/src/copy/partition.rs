@@ -1,0 +1,213 @@
+//! A partition that this broker copies: its log, its [`Follower`], and the work between the two.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
+use tidemill_broker_core::api::{MirroredPartition, PartitionProgress};
+use tidemill_partition_log::{Durable, MirrorError, PartitionLog};
+use tidemill_types::{Offset, TopicName, mirror::StopReason};
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+
+use super::{
+    Context,
+    follower::{Follower, Write},
+    lanes::MAX_PARTITIONS,
+};
+
+/// How long a write may keep the other partitions of its fetch waiting. It is fetched again afterwards.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// A partition with this much that is not durable is not fetched, so that it cannot take all the memory for writes.
+const MAX_PENDING_BYTES: usize = 16 << 20;
+/// What a write counts for in addition to its batches, which also limits their number.
+const WRITE_OVERHEAD_BYTES: usize = 16 << 10;
+/// The delay before a topic's stop is requested again.
+const STOP_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) struct Partition {
+    pub(super) log: Arc<PartitionLog>,
+    pub(super) topic: TopicName,
+    pub(super) index: i32,
+    /// The id of the source's topic.
+    pub(super) source_id: Option<Uuid>,
+    state: Mutex<State>,
+}
+
+pub(super) struct State {
+    pub(super) local: MirroredPartition,
+    pub(super) follower: Follower,
+    /// It has moved, or its topic is no longer mirrored.
+    pub(super) is_removed: bool,
+    /// When it last got records, or was opened.
+    pub(super) last_data: Instant,
+    /// The most partitions that its next fetch may have. It is lowered to find the partition with an oversized batch.
+    pub(super) fetch_limit: usize,
+    pending_bytes: usize,
+    /// When the next chore may start. `None` while one is running.
+    next_chore: Option<Instant>,
+    next_log_start: Instant,
+    reported: Option<PartitionProgress>,
+}
+
+/// A write that the log has accepted.
+pub(super) struct Submitted {
+    pub(super) partition: Arc<Partition>,
+    durable: Durable,
+    bytes: usize,
+}
+
+impl State {
+    pub(super) fn is_backlogged(&self) -> bool {
+        self.pending_bytes >= MAX_PENDING_BYTES
+    }
+}
+
+impl Partition {
+    pub(super) fn new(local: MirroredPartition, now: Instant) -> Self {
+        let (log, index) = (local.log.clone(), local.log.id().index);
+        let last_append_ms = log.current_end().map(|end| end.last_append_ms);
+        Self {
+            topic: local.topic.name.clone(),
+            index: index.cast_signed(),
+            source_id: local.copy.source_topic,
+            state: Mutex::new(State {
+                local,
+                follower: Follower::new(index, log.high_watermark(), last_append_ms, now),
+                is_removed: false,
+                last_data: now,
+                fetch_limit: MAX_PARTITIONS,
+                pending_bytes: 0,
+                next_chore: Some(now),
+                next_log_start: now,
+                reported: None,
+            }),
+            log,
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// Tells the core how far the partition is, if that has changed.
+    pub(super) fn report(&self, context: &Context, now: Instant) {
+        let durable = self.log.high_watermark();
+        let mut state = self.state();
+        let progress = state.follower.progress(durable, now);
+        if state.is_removed || state.reported.as_ref() == Some(&progress) {
+            return;
+        }
+        if let Some(error) = &progress.error
+            && state.reported.as_ref().is_none_or(|reported| reported.error.is_none())
+        {
+            tracing::warn!(topic = %self.topic, partition = self.index, %error, "a mirror cannot copy a partition; retrying");
+        }
+        state.reported = Some(progress.clone());
+        context.mirrors.report_partition(&state.local, progress);
+    }
+
+    /// Hands a write to the log, which ends at `end`. After a failure, the source is asked again.
+    pub(super) async fn write(
+        self: Arc<Self>,
+        context: &Context,
+        end: Offset,
+        write: Write,
+    ) -> Option<Submitted> {
+        let local = self.state().local.clone();
+        let (mut records, mut bytes) = (0, 0);
+        if let Write::Append(append) = &write {
+            records = append.batches.iter().map(|b| u64::from(b.header.count.unsigned_abs())).sum::<u64>();
+            bytes = append.batches.iter().map(|b| b.bytes.len()).sum::<usize>();
+        }
+        let submitted = timeout(SUBMIT_TIMEOUT, submit(context, &local, end, write)).await;
+        let late = || MirrorError::Unavailable("the log does not accept writes in time".to_owned());
+        let (now, mut state) = (Instant::now(), self.state());
+        match submitted.unwrap_or_else(|_| Err(late())) {
+            Ok(durable) => {
+                context.mirrors.count_copied(&local, records, bytes as u64);
+                state.follower.succeed();
+                state.last_data = now;
+                state.pending_bytes += bytes + WRITE_OVERHEAD_BYTES;
+                return Some(Submitted { partition: self.clone(), durable, bytes });
+            }
+            Err(error @ MirrorError::Unsupported { .. }) => {
+                state.follower.stop(StopReason::UnsupportedBatch, &error.to_string());
+            }
+            Err(error) => state.follower.fail(&error.to_string(), now),
+        }
+        None
+    }
+
+    /// The request to the quorum that is due, if any: stopping the topic, or following the source's log start.
+    pub(super) fn chore(
+        self: &Arc<Self>,
+        context: &Arc<Context>,
+        now: Instant,
+    ) -> Option<BoxFuture<'static, ()>> {
+        let movable = self.log.log_start();
+        let durable = self.log.high_watermark();
+        let mut state = self.state();
+        let (verdict, start) = (state.follower.verdict().cloned(), state.follower.source_start());
+        let is_due = verdict.is_some() || (start.min(durable) > movable && now >= state.next_log_start);
+        if !is_due || state.is_removed || state.next_chore.is_none_or(|at| now < at) {
+            return None;
+        }
+        (state.next_chore, state.next_log_start) = (None, now + context.timing.topics);
+        let (partition, context, local) = (self.clone(), context.clone(), state.local.clone());
+        Some(Box::pin(async move {
+            let result = match verdict {
+                Some((reason, detail)) => {
+                    context.mirrors.stop_topic(&local, reason, &detail).await.map_err(|e| e.to_string())
+                }
+                None => local.log.follow_log_start(start).await.map(drop).map_err(|e| e.to_string()),
+            };
+            if let Err(error) = result {
+                tracing::info!(partition = ?local, %error, "cannot stop a mirror topic or move its log start; retrying");
+            }
+            partition.state().next_chore = Some(Instant::now() + STOP_INTERVAL);
+        }))
+    }
+}
+
+async fn submit(
+    context: &Context,
+    local: &MirroredPartition,
+    end: Offset,
+    write: Write,
+) -> Result<Durable, MirrorError> {
+    let unavailable = |e: tidemill_broker_core::RequestError| MirrorError::Unavailable(e.to_string());
+    match write {
+        Write::Append(append) => {
+            if !append.batches.is_empty() {
+                context.mirrors.check_room(local).map_err(unavailable)?;
+            }
+            local.log.append_mirrored(append).await
+        }
+        Write::Start(offset) => {
+            local.log.start_mirror_at(offset).await?;
+            let durable: Durable = Box::pin(std::future::ready(Ok(())));
+            Ok(durable)
+        }
+        Write::Lost(to) => {
+            // Counted first, so that no gap goes unreported if the broker dies in between.
+            context.mirrors.count_lost(local, end, to).await.map_err(unavailable)?;
+            local.log.append_lost(end, to).await
+        }
+    }
+}
+
+impl Submitted {
+    /// Waits until the write is durable. Returns whether the partition was waiting for that.
+    pub(super) async fn finish(self, context: Arc<Context>) -> bool {
+        let Self { partition, durable, bytes } = self;
+        if let Err(error) = durable.await {
+            tracing::debug!(topic = %partition.topic, partition = partition.index, %error, "a mirrored write was abandoned");
+        }
+        partition.report(&context, Instant::now());
+        let mut state = partition.state();
+        let was_backlogged = state.is_backlogged();
+        state.pending_bytes -= bytes + WRITE_OVERHEAD_BYTES;
+        was_backlogged
+    }
+}

@@ -1,0 +1,162 @@
+//! The loop of the broker that leads a mirror.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use futures::future::BoxFuture;
+use tidemill_broker_core::{
+    Mirrors,
+    api::{LedTopic, MirrorWork, SourcePositions},
+};
+use tidemill_types::{GroupName, TopicName, mirror::MirrorRecord};
+use tokio::{
+    sync::watch,
+    time::{Instant, timeout_at},
+};
+
+use super::{
+    absences::{KnownGroups, UnknownTopics},
+    ends,
+    groups::{self, Found},
+    offsets::Wanted,
+    topics,
+};
+use crate::{
+    Timing,
+    client::{Pool, Source, SourceError, cluster_id},
+};
+
+struct Leader {
+    mirrors: Arc<Mirrors>,
+    source: Arc<Source>,
+    pool: Pool,
+    timing: Timing,
+    next_topics: Instant,
+    unknown_topics: UnknownTopics,
+    known_groups: KnownGroups,
+    /// The latest failure that was logged.
+    failure: Option<String>,
+}
+
+/// Follows the source of the mirror in `work`, until the future is dropped.
+pub(crate) fn run(
+    mirrors: Arc<Mirrors>,
+    source: Arc<Source>,
+    mut work: watch::Receiver<MirrorWork>,
+    timing: Timing,
+) -> BoxFuture<'static, ()> {
+    let cluster = work.borrow().record.source_cluster.clone();
+    let mut leader = Leader {
+        mirrors,
+        pool: Pool::new(source.clone(), cluster),
+        source,
+        timing,
+        next_topics: Instant::now(),
+        unknown_topics: UnknownTopics::default(),
+        known_groups: KnownGroups::default(),
+        failure: None,
+    };
+    Box::pin(async move {
+        loop {
+            let (record, led) = latest(&mut work);
+            leader.take_turn(&record, &led).await;
+            let next_turn = Instant::now() + timing.positions;
+            // A change of the mirror itself takes effect at once.
+            while latest(&mut work).0 == record {
+                match timeout_at(next_turn, work.changed()).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(_)) => return,
+                    Err(_) => break,
+                }
+            }
+            if latest(&mut work).0 != record {
+                leader.next_topics = Instant::now();
+            }
+        }
+    })
+}
+
+fn latest(work: &mut watch::Receiver<MirrorWork>) -> (Arc<MirrorRecord>, Vec<LedTopic>) {
+    let work = work.borrow_and_update();
+    (work.record.clone(), work.led_topics.clone().unwrap_or_default())
+}
+
+impl Leader {
+    async fn take_turn(&mut self, record: &MirrorRecord, led: &[LedTopic]) {
+        let mut result = Box::pin(self.follow(record, led)).await;
+        if matches!(result, Err(SourceError::OtherCluster { .. })) {
+            // The core decides what that means, from the other cluster's id and topics.
+            self.pool = Pool::new(self.source.clone(), None);
+            (self.unknown_topics, self.known_groups) = Default::default();
+            self.next_topics = Instant::now();
+            result = Box::pin(self.follow(record, led)).await;
+        }
+        let failure = result.err().map(|error| error.to_string());
+        if let Some(why) = &failure {
+            self.mirrors.report_unreachable(record, why);
+            if failure != self.failure {
+                tracing::warn!(mirror = %record.name, error = %why, "cannot read a mirror's source; retrying");
+            }
+        }
+        self.failure = failure;
+    }
+
+    /// What the core cannot store now is read again in the next turn.
+    async fn follow(&mut self, record: &MirrorRecord, led: &[LedTopic]) -> Result<(), SourceError> {
+        if Instant::now() >= self.next_topics {
+            let patience = self.timing.patience;
+            let found =
+                topics::read(&self.pool, &record.spec, led, &mut self.unknown_topics, patience).await?;
+            match self.mirrors.follow_topics(record, found).await {
+                Ok(()) => self.next_topics = Instant::now() + self.timing.topics,
+                Err(error) => {
+                    tracing::info!(mirror = %record.name, %error, "cannot follow the source's topics; retrying")
+                }
+            }
+        }
+        let positions = self.read_positions(record, led).await?;
+        if let Err(error) = self.mirrors.follow_positions(record, positions).await {
+            tracing::info!(mirror = %record.name, %error, "cannot follow the source's groups; retrying");
+        }
+        Ok(())
+    }
+
+    /// Reads the members, then the offsets, then the ends. A planned promotion relies on that order.
+    async fn read_positions(
+        &mut self,
+        record: &MirrorRecord,
+        led: &[LedTopic],
+    ) -> Result<SourcePositions, SourceError> {
+        let with_ends: Vec<TopicName> = led.iter().filter(|t| t.needs_ends).map(|t| t.name.clone()).collect();
+        let names: Vec<String> = with_ends.iter().map(ToString::to_string).collect();
+        let metadata = self.pool.metadata(Some(names)).await?;
+        let wanted = Wanted {
+            topics: led.iter().filter(|t| t.is_mirroring).map(|t| (t.name.as_str(), &t.name)).collect(),
+            is_final: led.iter().any(|t| t.is_mirroring && t.needs_ends),
+        };
+        let mut found = Found::default();
+        if !wanted.topics.is_empty() && !record.spec.groups.include.is_empty() {
+            found = groups::read(&self.pool, &record.spec.groups, &wanted).await;
+        }
+        self.note_missing_groups(record, &mut found, wanted.is_final);
+        Ok(SourcePositions {
+            cluster: cluster_id(&metadata),
+            ends: ends::read(&self.pool, &metadata, with_ends).await,
+            groups: found.groups.into_values().collect(),
+            errors: found.errors,
+        })
+    }
+
+    /// A promotion must not pass a group by because its coordinator is moving.
+    fn note_missing_groups(&mut self, record: &MirrorRecord, found: &mut Found, is_final: bool) {
+        let listed: BTreeSet<&GroupName> = found
+            .groups
+            .values()
+            .filter(|group| !group.offsets.is_empty())
+            .map(|group| &group.name)
+            .collect();
+        let missing = self.known_groups.missing(&listed, self.timing.patience, Instant::now());
+        for name in missing.iter().filter(|name| is_final && record.spec.groups.matches(name.as_str())) {
+            found.errors.push(format!("the source no longer returns the offsets of group {name}"));
+        }
+    }
+}
