@@ -96,6 +96,9 @@ impl Coordinator {
             (Key::Offset(_, p), Some(Value::Numbered(c, order))) => {
                 group.offsets.insert(*p, Committed { order: *order, ..c.clone() });
             }
+            (Key::Offset(_, p), Some(Value::Copied(c))) => {
+                group.offsets.insert(*p, Committed { copied: true, ..c.clone() });
+            }
             (Key::Offset(_, p), _) => {
                 group.offsets.remove(p);
             }

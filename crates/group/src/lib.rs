@@ -35,7 +35,7 @@ pub use model::{
     Assignment, CommitOrder, Committed, Declaration, Group, GroupState, MAX_RESETS, Member, MemberId, Now,
     ResetDone, Rules, Settings, Staged, Subscription, Summary,
 };
-pub use ops::{Enrolment, NO_TOPICS, Poll, PollAction, StreamId};
+pub use ops::{Enrolment, NO_TOPICS, NotCopied, Poll, PollAction, StreamId};
 pub use requests::{
     Commit, CommitDone, Declare, Heartbeat, Join, Leave, Release, Released, Reset, ResetOutcome,
 };

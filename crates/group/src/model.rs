@@ -104,6 +104,9 @@ pub struct Committed {
     /// Set by the coordinator. Not a part of these bytes: a record that has one is of another kind.
     #[serde(skip)]
     pub order: CommitOrder,
+    /// Set if a mirror may replace it. Not a part of these bytes: the record of such an offset is of another kind.
+    #[serde(skip)]
+    pub copied: bool,
 }
 
 /// Identifies which of its owner's commits an offset comes from. Numbers from different grants are not comparable.

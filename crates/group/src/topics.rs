@@ -32,6 +32,8 @@ pub struct Topics {
     names: SharedMap<TopicId, TopicName>,
     /// Topics that are being deleted: they can come back, so nothing of theirs is forgotten.
     kept: SharedMap<TopicId, ()>,
+    /// The mirror topics that are not promoted, each with whether it follows its source.
+    mirrored: SharedMap<TopicId, bool>,
     highest: TopicId,
 }
 
@@ -66,11 +68,29 @@ impl Topics {
     pub fn remove(&mut self, id: TopicId) {
         self.highest = self.highest.max(id);
         self.kept.remove(&id);
+        self.mirrored.remove(&id);
         if let Some(name) = self.names.remove(&id)
             && self.by_name.get(&name).is_some_and(|entry| entry.id == id)
         {
             self.by_name.remove(&name);
         }
+    }
+
+    /// Notes whether a mirror topic follows its source. `None` is an ordinary or promoted topic. Call it after [`Self::keep`].
+    pub fn set_mirror(&mut self, id: TopicId, is_mirroring: Option<bool>) {
+        if let Some(is_mirroring) = is_mirroring {
+            self.mirrored.insert(id, is_mirroring);
+        } else {
+            self.mirrored.remove(&id);
+        }
+    }
+
+    pub(crate) fn is_mirrored(&self, id: TopicId) -> bool {
+        self.mirrored.get(&id).is_some()
+    }
+
+    pub(crate) fn is_mirroring(&self, id: TopicId) -> bool {
+        self.mirrored.get(&id) == Some(&true)
     }
 
     /// A topic by name.

@@ -78,7 +78,7 @@ pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Record, RecordError> {
         (_, None)
             | (Key::Group(_), Some(Value::Group(_) | Value::ClassicGroup(..)))
             | (Key::Member(..), Some(Value::Member(_) | Value::ClassicMember(..)))
-            | (Key::Offset(..), Some(Value::Offset(_) | Value::Numbered(..)))
+            | (Key::Offset(..), Some(Value::Offset(_) | Value::Numbered(..) | Value::Copied(_)))
             | (Key::Declared(_), Some(Value::Declared(_)))
             | (Key::Staged(..), Some(Value::Staged(_)))
     );

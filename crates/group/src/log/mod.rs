@@ -52,6 +52,8 @@ pub enum Value {
     ClassicGroup(GroupValue, ClassicGroup),
     /// The state of a member of such a group. Requires feature level 9.
     ClassicMember(Box<Member>, Box<ClassicMember>),
+    /// An offset that a mirror has copied, or may replace. Requires feature level 15.
+    Copied(Committed),
 }
 
 /// A group without its members and offsets.
@@ -112,7 +114,8 @@ impl Record {
 
     pub(crate) fn offset(name: &GroupName, p: PartitionId, c: Option<&Committed>) -> Self {
         let none = CommitOrder::default();
-        let value = c.map(|c| match (c.order, Committed { order: none, ..c.clone() }) {
+        let value = c.map(|old| match (old.order, Committed { order: none, copied: false, ..old.clone() }) {
+            (_, c) if old.copied => Value::Copied(c),
             (order, c) if order == none => Value::Offset(c),
             (order, c) => Value::Numbered(c, order),
         });
@@ -144,7 +147,7 @@ impl Record {
                     + m.subscription.pattern.as_ref().map_or(0, String::len)
                     + parts * 12
             }
-            Some(Value::Offset(c) | Value::Numbered(c, _)) => 48 + c.metadata.len(),
+            Some(Value::Offset(c) | Value::Numbered(c, _) | Value::Copied(c)) => 48 + c.metadata.len(),
             Some(Value::Staged(staged)) => staged.size(),
             Some(Value::Declared(d)) => {
                 let names: usize = d.topics.iter().map(|t| t.as_str().len() + 2).sum();

@@ -1,6 +1,7 @@
 //! One operation per file.
 
 mod commit;
+mod copy;
 mod declare;
 mod delete;
 mod fetch;
@@ -13,6 +14,7 @@ mod stream;
 mod tick;
 mod transaction;
 
+pub use copy::NotCopied;
 pub use poll::{NO_TOPICS, Poll, PollAction};
 pub use stream::StreamId;
 pub use transaction::Enrolment;

@@ -43,6 +43,8 @@ impl Coordinator {
         }
         for (p, mut c) in r.set {
             c.commit_ms = now.wall_ms;
+            // Both regions may share a manifest, and the source has carried its reset out as well.
+            c.copied |= r.once.is_some() && self.topics.is_mirrored(p.topic);
             effects.records.push(Record::offset(&name, p, Some(&c)));
             g.state.offsets.insert(p, c);
         }

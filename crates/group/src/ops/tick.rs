@@ -55,12 +55,19 @@ impl Coordinator {
             let keep = keep.map_or(default, Duration::from_millis);
             let keep = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
             let topics = &self.topics;
+            // A copy may not have changed for long, so its retention starts when its topic is promoted.
+            for (p, c) in g.state.offsets.iter_mut().filter(|(_, c)| c.copied) {
+                if topics.name(p.topic).is_some() && !topics.is_mirrored(p.topic) {
+                    (c.copied, c.commit_ms) = (false, wall_ms);
+                    effects.records.push(Record::offset(&name, *p, Some(&*c)));
+                }
+            }
             let over: Vec<PartitionId> = g
                 .state
                 .offsets
                 .iter()
                 .filter(|(p, c)| {
-                    let idle = g.state.empty_since_ms.map(|t| t.max(c.commit_ms));
+                    let idle = g.state.empty_since_ms.filter(|_| !c.copied).map(|t| t.max(c.commit_ms));
                     topics.is_gone(p.topic) || idle.is_some_and(|t| t.saturating_add(keep) <= wall_ms)
                 })
                 .map(|(p, _)| *p)

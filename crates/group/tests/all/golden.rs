@@ -67,9 +67,18 @@ pub(crate) fn samples() -> Vec<(&'static str, Record, &'static str, Option<&'sta
         ),
         (
             "numbered offset",
-            Record { key: Key::Offset(g.clone(), p(3)), value: Some(Value::Numbered(committed, order)) },
+            Record {
+                key: Key::Offset(g.clone(), p(3)),
+                value: Some(Value::Numbered(committed.clone(), order)),
+            },
             "01020762696c6c696e670103",
             Some("0104 d00f06016d80a0abfef962 03ac02"),
+        ),
+        (
+            "copied offset",
+            Record { key: Key::Offset(g.clone(), p(3)), value: Some(Value::Copied(committed)) },
+            "01020762696c6c696e670103",
+            Some("0108 d00f06016d80a0abfef962"),
         ),
         (
             "declared",

@@ -5,6 +5,7 @@
 
 mod bugs;
 mod classic;
+mod copies;
 mod corpus;
 mod declared;
 mod golden;
