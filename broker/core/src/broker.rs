@@ -21,6 +21,7 @@ use crate::{
     memory::Memory,
     messages::Messages,
     metadata::Metadata,
+    mirrors::Mirrors,
     node::Node,
     ownership::Ownership,
     peers::Peers,
@@ -54,6 +55,7 @@ struct Parts {
     control: Arc<Control>,
     queues: Arc<Queues>,
     exchanges: Arc<Exchanges>,
+    mirrors: Arc<Mirrors>,
     offload: Arc<Offload>,
     recovery: Arc<Recovery>,
     diagnostics: Arc<Diagnostics>,
@@ -137,6 +139,16 @@ impl Broker {
             control.clone(),
         ));
         let exchanges = Arc::new(Exchanges::new(node.clone(), metadata.clone(), queues.clone()));
+        let mirrors = Arc::new(Mirrors::new(
+            node.clone(),
+            metadata.clone(),
+            ownership.clone(),
+            tenants.clone(),
+            router.clone(),
+            reads.clone(),
+            groups.clone(),
+            queues.clone(),
+        ));
         let offload = Arc::new(Offload::new(
             node.clone(),
             metadata.clone(),
@@ -184,6 +196,7 @@ impl Broker {
             control,
             queues,
             exchanges,
+            mirrors,
             offload,
             recovery,
             diagnostics,
@@ -283,6 +296,12 @@ impl Broker {
     #[must_use]
     pub fn exchanges(&self) -> &Arc<Exchanges> {
         &self.0.exchanges
+    }
+
+    /// Mirrors, their topics and their promotion.
+    #[must_use]
+    pub fn mirrors(&self) -> &Arc<Mirrors> {
+        &self.0.mirrors
     }
 
     /// Watches the cluster's bucket, writes its catalog and reports where records are stored.

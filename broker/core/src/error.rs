@@ -197,6 +197,7 @@ impl RequestError {
             Rejection::Tombstoned { .. } => ErrorCode::TopicTombstoned,
             Rejection::FeatureLevel { .. } => ErrorCode::FeatureLevelTooLow,
             Rejection::TenantLimit { why } => return Self::tenant_limit(action, why),
+            Rejection::ReadOnly { why } => return Self::read_only(action, why),
             Rejection::VersionMismatch { .. }
             | Rejection::LedgerState { .. }
             | Rejection::OtherEnd { .. }

@@ -5,7 +5,7 @@
 //! listener        accepts connections, authenticates and meters requests
 //!    │  RequestContext and the types in `api`
 //! Broker          assembles the parts and hands them out
-//!    ├── Exchanges, Queues, Messages, Admin, Control, Offload, Recovery, Diagnostics, Users
+//!    ├── Mirrors, Exchanges, Queues, Messages, Admin, Control, Offload, Recovery, Diagnostics, Users
 //!    ├── Writes, Transactions, Groups, Reads
 //!    ├── Ownership ──> PartitionLog ──> bookies
 //!    ├── Router ──> Peers ──> other brokers
@@ -47,6 +47,7 @@ mod memory;
 mod messages;
 mod metadata;
 mod metrics;
+mod mirrors;
 pub mod names;
 mod node;
 mod ownership;
@@ -91,6 +92,7 @@ pub use listeners::{Directory, ListenerAddress};
 pub use memory::{Memory, RequestCharge};
 pub use messages::Messages;
 pub use metadata::Metadata;
+pub use mirrors::Mirrors;
 pub use node::Node;
 pub use peers::{Forwarded, Peers};
 pub use produce::{PendingWrite, Writes};

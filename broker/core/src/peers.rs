@@ -172,6 +172,15 @@ pub trait Peers: Send + Sync + 'static {
         request: Bytes,
     ) -> Forwarded<'a, Bytes>;
 
+    /// [`Mirrors::serve_request`](crate::Mirrors::serve_request) on another broker. The core encodes the request and the
+    /// response. It needs feature level 15.
+    fn mirrors<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: Bytes,
+    ) -> Forwarded<'a, Bytes>;
+
     /// [`Offload::partition_tiers`](crate::Offload::partition_tiers) on another broker.
     fn partition_tiers<'a>(
         &'a self,

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use tidemill_runtime::defaults;
-use tidemill_types::{CleanupPolicy, ErrorCode, Replication, TopicConfig};
+use tidemill_types::{CleanupPolicy, ErrorCode, Replication, TopicConfig, mirror::MIRROR_KEYS};
 
 use crate::{
     config::BrokerConfig,
@@ -71,6 +71,13 @@ pub(crate) fn apply(
                 config.cleanup.min_dirty_permille = value.map(permille).transpose()?;
             }
             "delete.retention.ms" => config.cleanup.delete_horizon_ms = n(0, limits::MAX_MS)?,
+            // The quorum keeps these keys, so a tool may write back what it has read, or reset every key.
+            _ if MIRROR_KEYS.contains(&key.as_str()) => {
+                if value.is_some() && value != config.settings.get(key) {
+                    let (field, why) = (format!("config.{key}"), "only a mirror sets this key");
+                    return Err(RequestError::field(ErrorCode::InvalidArgument, &field, why, "no value"));
+                }
+            }
             _ if topic_settings::is_annotation(key) => config.settings.set(key, value.map(str::to_owned)),
             _ => {
                 if let Some(allowed) = topic_settings::find(key) {
@@ -100,10 +107,11 @@ pub(crate) fn apply(
     Ok(config)
 }
 
-/// Replaces the annotations of `config` with those of `stored`, so that comparing the two ignores them.
+/// Replaces the annotations and the mirror's keys of `config` with those of `stored`, so that comparing the two ignores them.
 pub(crate) fn with_annotations_of(mut config: TopicConfig, stored: &TopicConfig) -> TopicConfig {
-    let own = config.settings.iter().filter(|(key, _)| !topic_settings::is_annotation(key));
-    let annotations = stored.settings.iter().filter(|(key, _)| topic_settings::is_annotation(key));
+    let is_kept = |key: &str| topic_settings::is_annotation(key) || MIRROR_KEYS.contains(&key);
+    let own = config.settings.iter().filter(|(key, _)| !is_kept(key));
+    let annotations = stored.settings.iter().filter(|(key, _)| is_kept(key));
     config.settings = own.chain(annotations).collect();
     config
 }
@@ -319,6 +327,19 @@ mod tests {
         assert_eq!(with_annotations_of(TopicConfig::default(), &annotated), annotated);
         let too_large = with(&[("annotation.a", "x".repeat(64 << 10).as_str())]).unwrap_err();
         assert_eq!(too_large.violation().unwrap().0, "config");
+    }
+
+    #[test]
+    fn the_keys_of_a_mirror_can_be_written_back_but_not_changed() {
+        let settings = [("mirror.state", "mirroring")].into_iter().collect();
+        let stored = TopicConfig { settings, ..TopicConfig::default() };
+        let alter = |value: &str| {
+            let changes = HashMap::from([("mirror.state".to_owned(), value.to_owned())]);
+            apply(stored.clone(), &changes, &BrokerConfig::default())
+        };
+        assert_eq!([alter("mirroring"), alter("")], [Ok(stored.clone()), Ok(stored.clone())]);
+        assert_eq!(alter("stopped").unwrap_err().violation().unwrap().0, "config.mirror.state");
+        assert_eq!(with_annotations_of(TopicConfig::default(), &stored), stored);
     }
 
     #[test]

@@ -37,6 +37,7 @@ const NAME_LIST: Allowed = Allowed::Text(tidemill_placement::is_name_list, tidem
 /// Every key. A key that is not set has its feature's default and is not shown.
 pub const KEYS: &[(&str, Allowed)] = &[
     (RETENTION_OVERFLOW, Allowed::OneOf(&["drop-oldest", OVERFLOW_REJECT])),
+    (tidemill_types::mirror::READ_ONLY, Allowed::Flag),
     // Offload.
     ("offload.enabled", Allowed::Flag),
     ("offload.max.wait.ms", Allowed::Number(1_000, i64::MAX)),

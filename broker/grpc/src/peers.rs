@@ -447,6 +447,21 @@ impl Peers for GrpcPeers {
         })
     }
 
+    fn mirrors<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        request: Bytes,
+    ) -> Forwarded<'a, Bytes> {
+        Box::pin(async move {
+            let send = |c, r| async {
+                AdminClient::new(c).max_decoding_message_size(MAX_RESPONSE).run_mirror_request(r).await
+            };
+            let request = v1::MirrorPayload { payload: request.into() };
+            Ok(self.call(ctx, address, request, send).await?.payload.into())
+        })
+    }
+
     fn partition_tiers<'a>(
         &'a self,
         ctx: &'a RequestContext,

@@ -28,7 +28,7 @@ pub(crate) fn is_internal(topic: &str) -> bool {
 
 /// A topic's 128-bit id: half of the cluster id, then the topic id.
 pub(crate) fn topic_uuid(broker: &Broker, id: TopicId) -> Uuid {
-    Uuid(broker.node().cluster_id().0.as_u128() >> 64 << 64 | u128::from(id.0))
+    Uuid(id.in_cluster(broker.node().cluster_id()).as_u128())
 }
 
 /// The half of a 128-bit id that names the topic.

@@ -40,6 +40,8 @@ pub const MAX_CLAIM_UID_LEN: usize = 128;
 pub const MAX_CLAIM_OWNER_LEN: usize = 512;
 /// Longest time that a deleted topic is kept: 10 years, ms.
 pub const MAX_PURGE_AFTER_MS: i64 = 10 * 366 * 24 * 3_600 * 1_000;
+/// Longest delete horizon: 10 years, ms.
+pub const MAX_HORIZON_MS: u64 = 10 * 366 * 24 * 3_600 * 1_000;
 /// Exchanges.
 pub const MAX_EXCHANGES: usize = 100_000;
 /// Bindings of all exchanges.

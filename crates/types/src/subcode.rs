@@ -25,6 +25,7 @@ impl Subcode<'static> {
         Self::TENANT_LIMIT,
         Self::TOPIC_FULL,
         Self::TOPIC_READ_ONLY,
+        Self::UNKNOWN_MIRROR,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -48,6 +49,8 @@ impl Subcode<'static> {
     pub const TOPIC_FULL: Self = Self("TOPIC_FULL");
     /// With `WRONG_STATE`: a topic is a mirror that is not promoted yet, or has `read.only` set.
     pub const TOPIC_READ_ONLY: Self = Self("TOPIC_READ_ONLY");
+    /// With `UNKNOWN_TOPIC`: no mirror has this name.
+    pub const UNKNOWN_MIRROR: Self = Self("UNKNOWN_MIRROR");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

@@ -50,6 +50,7 @@ const ORDER: &[&str] = &[
     "control",
     "queues",
     "exchanges",
+    "mirrors",
     "bucket",
     "health",
     "statistics",

@@ -7,6 +7,7 @@ use tidemill_partition_log::{LogState, RETENTION_OVERFLOW};
 use tidemill_types::{
     ErrorCode, TopicConfig, TopicId, TopicName, TopicRecord,
     meta::{Command, Reply},
+    mirror::{MIRRORS_LEVEL, READ_ONLY},
 };
 
 use super::Admin;
@@ -182,6 +183,10 @@ impl Admin {
         ctx: &RequestContext,
         config: &HashMap<String, String>,
     ) -> Result<(), RequestError> {
+        if config.get(READ_ONLY).is_some_and(|value| !value.is_empty()) {
+            let what = format!("topics with the key {}", quoted(READ_ONLY));
+            return self.metadata.check_level(ctx, &what, MIRRORS_LEVEL).await;
+        }
         if config.get(RETENTION_OVERFLOW).is_some_and(|value| !value.is_empty()) {
             let what = format!("topics with the key {}", quoted(RETENTION_OVERFLOW));
             return self.metadata.check_level(ctx, &what, tidemill_types::tenant::TENANTS_LEVEL).await;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_group::{Committed, Effects, Reset};
 use tidemill_types::{
-    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId,
+    Epoch, GroupName, OFFSETS_TOPIC, Offset, PartitionId, mirror,
     restore::{GroupOffsets, SavedOffset},
 };
 
@@ -48,10 +48,11 @@ impl Groups {
         let deadline = Deadline::within(TIMEOUT);
         let (topic, id) = self.offsets_partition(&saved.group, deadline).await?;
         let committed = |o: &SavedOffset| {
-            (
-                o.partition,
-                Committed { offset: o.offset.0, metadata: o.metadata.clone(), ..Committed::default() },
-            )
+            // A catalog has no flags, and a restored mirror must be able to bring the offsets up to date.
+            let table = self.metadata.mirror().table();
+            let copied = table.topic(o.partition.topic).is_some_and(|t| mirror::is_mirrored(&t.config));
+            let metadata = o.metadata.clone();
+            (o.partition, Committed { offset: o.offset.0, metadata, copied, ..Committed::default() })
         };
         let set = saved.offsets.iter().map(committed).collect();
         let reset = Reset { group: saved.group.clone(), once: None, set, forget: Vec::new(), evict: false };
@@ -92,7 +93,7 @@ impl Groups {
         *self.restoring.lock() = groups;
     }
 
-    async fn local_coordinator(
+    pub(super) async fn local_coordinator(
         &self,
         topic: &Topic,
         id: PartitionId,

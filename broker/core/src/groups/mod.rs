@@ -5,6 +5,7 @@ pub(crate) mod calls;
 pub(crate) mod classic;
 mod commit;
 mod configure;
+mod copies;
 mod declare;
 mod describe;
 pub(crate) mod figures;

@@ -101,6 +101,7 @@ impl Peers for NoPeers {
         fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
         recovery_step(Bytes) -> Bytes;
         statistics(Bytes) -> Bytes;
+        mirrors(Bytes) -> Bytes;
         export_offsets(u32) -> Vec<GroupOffsets>;
         partition_tiers(&'a str, u32, bool) -> PartitionTiers;
     }

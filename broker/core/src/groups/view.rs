@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tidemill_group::{TopicEntry, Topics};
 use tidemill_meta_client::{Changed, MetaTable};
-use tidemill_types::{Revision, TopicRecord};
+use tidemill_types::{Revision, TopicRecord, mirror};
 
 /// As of one revision; cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +20,8 @@ fn put(topics: &mut Topics, table: &MetaTable, topic: &TopicRecord) {
     } else {
         topics.insert(topic.name.clone(), TopicEntry { id: topic.id, partitions: topic.partitions });
     }
+    let config = &topic.config;
+    topics.set_mirror(topic.id, mirror::is_mirrored(config).then(|| mirror::is_mirroring(config)));
 }
 
 impl View {

@@ -26,7 +26,7 @@ use crate::{
 pub(crate) use self::{
     brokers::live_owner,
     internal::InternalTopic,
-    readers::{Readers, is_read_only},
+    readers::{Readers, is_read_only, listed as listed_topics},
     topics::{Topic, name_of},
 };
 

@@ -22,7 +22,7 @@ pub(crate) fn is_read_only(queue: &GroupRecord, topic: &str) -> bool {
 }
 
 /// The names of the topics that a queue reads.
-fn listed(queue: &GroupRecord) -> impl Iterator<Item = &str> {
+pub(crate) fn listed(queue: &GroupRecord) -> impl Iterator<Item = &str> {
     // A queue without a list has a topic's name, and that has no comma.
     queue.config.settings.get(keys::TOPICS).unwrap_or(queue.name.as_str()).split(',')
 }

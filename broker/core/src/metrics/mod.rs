@@ -5,6 +5,7 @@ mod compaction;
 pub(crate) mod exchanges;
 pub(crate) mod lag;
 pub(crate) mod listeners;
+pub(crate) mod mirrors;
 mod queues;
 pub(crate) mod rates;
 pub(crate) mod recent;
@@ -73,6 +74,7 @@ pub(crate) struct BrokerMetrics {
     pub(crate) queues: queues::QueueMetrics,
     pub(crate) exchanges: exchanges::ExchangeMetrics,
     pub(crate) tenants: tenants::TenantMetrics,
+    pub(crate) mirrors: mirrors::MirrorMetrics,
     pub(crate) bucket: bucket::BucketMetrics,
     pub(crate) zones: zones::ZoneMetrics,
 }
@@ -125,6 +127,7 @@ impl BrokerMetrics {
             queues: queues::QueueMetrics::default(),
             exchanges: exchanges::ExchangeMetrics::default(),
             tenants: tenants::TenantMetrics::default(),
+            mirrors: mirrors::MirrorMetrics::default(),
             zones: zones::ZoneMetrics::default(),
         }
     }
@@ -239,6 +242,7 @@ impl BrokerMetrics {
         self.queues.fill(r);
         self.exchanges.fill(r);
         self.tenants.fill(r);
+        self.mirrors.fill(r);
         self.zones.fill(r);
     }
 }

@@ -297,7 +297,13 @@ impl<'a> Manager<'a> {
 
     fn start_opening(&mut self) {
         while self.opening < self.ownership.node.config().takeover_concurrency {
-            let Some((id, epoch, since)) = self.to_open.pop_front() else { return };
+            let Some(&(id, epoch, since)) = self.to_open.front() else { return };
+            // The log's configuration must be at least as new as the `Acquire`. Otherwise it could accept writes that the
+            // previous owner has already confirmed to refuse. The change of the partition wakes this loop.
+            if self.ownership.metadata.mirror().table().partition(id).is_some_and(|p| p.epoch < epoch) {
+                return;
+            }
+            self.to_open.pop_front();
             self.wanted.remove(&id);
             if self.ownership.owned.holding(id) != Holding::Serving(epoch) {
                 continue;

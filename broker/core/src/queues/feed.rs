@@ -15,7 +15,7 @@ use super::{
     definition::Definition,
     headers,
     machine::{Changes, queue_time},
-    offloaded,
+    mirrored, offloaded,
     selection::{Selection, Selector},
     start,
 };
@@ -96,8 +96,13 @@ impl Activity {
         }
         let name = self.name.clone();
         self.handle.submit(move |machine, now| {
-            if let Some(partition) = machine.store.partition_mut(&name, id) {
-                partition.trim(log_start, queue_time(now));
+            let is_mirrored = machine.is_mirrored(id);
+            match machine.store.partition_mut(&name, id) {
+                Some(partition) if is_mirrored && partition.is_empty() => {
+                    mirrored::skip_to(partition, log_start, queue_time(now));
+                }
+                Some(partition) => partition.trim(log_start, queue_time(now)),
+                None => {}
             }
             Changes { records: Vec::new(), touched: vec![name] }
         })?;
@@ -326,6 +331,14 @@ impl Feed {
     async fn run(self) {
         let (mut retry, mut cursor, mut next) = (BACKOFF.start(), None, Next::Wait);
         loop {
+            if cursor.is_some() && self.queues.is_mirrored(self.id.topic) {
+                if !Box::pin(self.wait_for_promotion(cursor)).await {
+                    return;
+                }
+                // The mirror may have moved the queue's start meanwhile.
+                (cursor, next) = (None, Next::Wait);
+                continue;
+            }
             if next == Next::Pause && Box::pin(self.wait_for_room()).await.is_err() {
                 tokio::time::sleep(retry.next_delay()).await;
                 continue;
@@ -369,6 +382,28 @@ impl Feed {
             if !feeds.is_wanted() {
                 feeds.cursors.remove(&self.id);
                 return;
+            }
+        }
+    }
+
+    /// Reads nothing from a mirror topic, so that no message expires or moves before the queue can deliver it. Returns false,
+    /// and ends the feed, once no request wants it.
+    async fn wait_for_promotion(&self, cursor: Option<u64>) -> bool {
+        let waiting = RequestError::read_only("deliver messages", "a topic is a mirror that is not promoted");
+        self.activity.feeds.lock().note(self.id, Some(&waiting));
+        self.reached.send_replace(Progress { cursor, paused: true });
+        loop {
+            {
+                let mut feeds = self.activity.feeds.lock();
+                if !feeds.is_wanted() || self.queues.node.stopping().is_cancelled() {
+                    feeds.cursors.remove(&self.id);
+                    return false;
+                }
+            }
+            let is_promoted = || !self.queues.is_mirrored(self.id.topic);
+            if self.queues.metadata.wait_until(Deadline::within(POLL), is_promoted).await {
+                self.reached.send_replace(Progress::default());
+                return true;
             }
         }
     }
@@ -439,7 +474,8 @@ impl Feed {
         let mut starts = vec![(id, 0)];
         // From offset 0, everything that was deleted before this moment is counted. That is right if the topic was whole
         // when the queue got it.
-        if spec != OffsetSpec::Earliest || !(is_later || start::has_whole_topics(queue)) {
+        let is_whole = !self.queues.is_mirrored(id.topic) && (is_later || start::has_whole_topics(queue));
+        if spec != OffsetSpec::Earliest || !is_whole {
             let queries: Vec<_> =
                 queue.partitions().filter(|p| p.topic == id.topic).map(|p| (p, spec)).collect();
             let found = self.queues.reads.partition_offsets(&ctx, &queries).await.into_iter().zip(queries);

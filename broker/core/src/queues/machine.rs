@@ -169,8 +169,12 @@ impl QueueMachine {
     /// Pauses or resumes the queue's state as the metadata says, and returns whether that is a change. Requests do not bring
     /// the pause with their options, because those may be older than it.
     pub(super) fn apply_pause(&mut self, name: &GroupName) -> bool {
-        let paused = !self.is_temporary && self.queues.is_paused(name);
+        let paused = !self.is_temporary && (self.queues.is_paused(name) || self.queues.reads_mirror(name));
         self.store.queue_mut(name).is_some_and(|queue| queue.set_paused(paused))
+    }
+
+    pub(super) fn is_mirrored(&self, id: PartitionId) -> bool {
+        !self.is_temporary && self.queues.is_mirrored(id.topic)
     }
 
     /// [`Self::reconcile`], which includes this queue in any case.
@@ -194,8 +198,7 @@ impl QueueMachine {
         for changed in changes {
             match changed {
                 Changed::Group(name) => names.extend(is_own(name).then(|| name.clone())),
-                // Only the deletion of a topic takes partitions from a queue.
-                Changed::Topic(id, _) if table.topic(*id).is_some_and(|topic| !topic.deleting) => {}
+                // A deletion takes partitions from a queue, and an adoption or a promotion pauses or resumes it.
                 Changed::Topic(_, topic) => {
                     names.extend(
                         self.queues.metadata.all_readers(table, topic.as_str()).into_iter().filter(is_own),

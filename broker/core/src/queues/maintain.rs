@@ -67,7 +67,8 @@ impl Queues {
         Ok((queue, ends))
     }
 
-    /// Makes sure that no open transaction hides a message that was sent before the call from `command`.
+    /// Makes sure that no open transaction hides a message that was sent before the call from `command`. A queue on a mirror
+    /// topic refuses it.
     pub(super) async fn wait_for_transactions(
         &self,
         ctx: &RequestContext,
@@ -78,6 +79,7 @@ impl Queues {
         if queue.is_temporary() {
             return Ok(());
         }
+        self.check_not_mirrored(name, command)?;
         let ids: Vec<PartitionId> = queue.partitions().collect();
         self.reads.wait_for_transactions(ctx, &ids, &format!("{command} queue {name}")).await
     }

@@ -45,6 +45,7 @@ mod inspect;
 mod length;
 mod machine;
 mod maintain;
+mod mirrored;
 mod move_wait;
 mod mover;
 mod offloaded;

@@ -130,6 +130,10 @@ pub(super) struct RedriveChosen {
 #[derive(Clone)]
 pub(super) struct DeleteChosen(pub(super) Vec<Position>);
 
+/// Makes the queue start where its source does in these partitions of mirror topics. It needs feature level 15.
+#[derive(Clone)]
+pub(super) struct CopyStarts(pub(super) Vec<(PartitionId, u64)>);
+
 /// Fixes where a share group starts in each partition.
 #[derive(Clone)]
 pub(super) struct OpenShare;
@@ -282,6 +286,9 @@ wire_forms! {
     ToQueue<DeleteChosen> => Outcomes,
         [ToQueue(queue, DeleteChosen(positions))] = [Operation::Queue(queue, Q::DeleteChosen(positions))],
         [outcomes] = [Response::Chosen(outcomes)];
+    ToQueue<CopyStarts> => (),
+        [ToQueue(queue, CopyStarts(starts))] = [Operation::Queue(queue, Q::CopyStarts(starts))],
+        [()] = [Response::Done];
     ToQueue<OpenShare> => (),
         [ToQueue(queue, OpenShare)] = [Operation::Queue(queue, Q::Share(S::Open))],
         [()] = [Response::Share(ShareResponse::Done)];

@@ -9,10 +9,10 @@ use super::{
     Queues,
     browse::Browse,
     requests::{
-        Account, Admit, Append, CatchUp, DeleteChosen, DeleteTemporary, Describe, Forget, GroupUsage,
-        Inspect, Measure, Needed, OpenShare, Peek, PollLink, Purge, PurgeWaiting, Put, ReadShare, Redrive,
-        RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, ToQueue, UpdateLink,
-        WireForm,
+        Account, Admit, Append, CatchUp, CopyStarts, DeleteChosen, DeleteTemporary, Describe, Forget,
+        GroupUsage, Inspect, Measure, Needed, OpenShare, Peek, PollLink, Purge, PurgeWaiting, Put, ReadShare,
+        Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, ToQueue,
+        UpdateLink, WireForm,
     },
     wire::Receive,
 };
@@ -255,6 +255,16 @@ impl QueueRequest for ToQueue<RedriveChosen> {
 impl QueueRequest for ToQueue<DeleteChosen> {
     fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
         Box::pin(async move { queues.delete_chosen(ctx, &self.0, self.1.0).await })
+    }
+}
+
+impl QueueRequest for ToQueue<CopyStarts> {
+    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
+        let Self(queue, CopyStarts(starts)) = self;
+        Box::pin(async move {
+            let activity = queues.activity(&queue, ctx.deadline).await?;
+            queues.store_starts(ctx, &activity, starts).await
+        })
     }
 }
 

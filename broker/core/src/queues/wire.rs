@@ -100,6 +100,8 @@ pub(super) enum QueueOperation {
         destination: Option<GroupName>,
     },
     DeleteChosen(Vec<Position>),
+    /// Needs feature level 15.
+    CopyStarts(Vec<(PartitionId, u64)>),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -299,6 +299,14 @@ impl Admin for AdminService {
         .await
     }
 
+    async fn run_mirror_request(&self, request: Request<v1::MirrorPayload>) -> Reply<v1::MirrorPayload> {
+        call_admin(&self.0, request, |broker, ctx, r| async move {
+            let payload = broker.mirrors().serve_request(&ctx, &r.payload).await?;
+            Ok(v1::MirrorPayload { payload: payload.into() })
+        })
+        .await
+    }
+
     async fn export_offsets(
         &self,
         request: Request<v1::ExportOffsetsRequest>,

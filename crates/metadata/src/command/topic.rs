@@ -8,11 +8,8 @@ use tidemill_types::{
 };
 
 use crate::State;
-use crate::limits::{MAX_MESSAGE_BYTES, MAX_PARTITIONS, MAX_PARTITIONS_IN_ALL, MAX_TOPICS};
+use crate::limits::{MAX_HORIZON_MS, MAX_MESSAGE_BYTES, MAX_PARTITIONS, MAX_PARTITIONS_IN_ALL, MAX_TOPICS};
 use crate::reject::{conflict, invalid, not_found};
-
-/// Longest delete horizon: 10 years, ms.
-const MAX_HORIZON_MS: u64 = 10 * 366 * 24 * 3_600 * 1_000;
 
 pub(crate) fn check_config(c: &TopicConfig) -> Result<(), Rejection> {
     if c.cleanup.min_dirty_permille.is_some_and(|v| v > 1_000) {

@@ -250,7 +250,9 @@ impl Mover<'_> {
                         Ok(()) => stored.push(copy.0),
                         Err(e)
                             if e.code() == ErrorCode::UnknownQueue || e.has_subcode(Subcode::QUEUE_FULL) => {}
-                        Err(e) if e.code().retryable() || e.is_over_limit() => failed.push(copy),
+                        Err(e) if e.code().retryable() || e.is_over_limit() || e.is_read_only() => {
+                            failed.push(copy)
+                        }
                         Err(e) => return Err(e),
                     }
                 }

@@ -240,6 +240,7 @@ fn administration() -> Vec<Rule> {
         rule("v1.Admin/MarkBookieLost", &["manage:cluster"], Passes, &v1::MarkBookieLostRequest { bookie: NOBODY.into() }),
         rule("v1.Admin/RetireBookie", &["manage:cluster"], Passes, &v1::RetireBookieRequest { bookie: NOBODY.into() }),
         rule("v1.Admin/ForceCloseLedger", &["manage:cluster"], Passes, &v1::ForceCloseLedgerRequest { ledger: 1 << 40, dry_run: true, accept_loss: false }),
+        rule("v1.Admin/RunMirrorRequest", &["manage:cluster"], BrokersOnly, &()),
         rule("v1.Admin/RunRecoveryStep", &["manage:cluster"], BrokersOnly, &()),
         rule("v1.Admin/WriteCatalog", &["manage:cluster"], Passes, &()),
         rule("v1.Control/AcquireOperatorEpoch", &["manage:cluster"], Succeeds, &v1::AcquireOperatorEpochRequest { holder: "test".into() }),

@@ -1,0 +1,157 @@
+//! Creates, changes and deletes mirrors, and requests promotions and resyncs.
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode, Subcode,
+    meta::{ControlAction, ControlReply, TopicDone},
+    mirror::{
+        MIRRORS_LEVEL, MirrorApplied, MirrorChange, MirrorResync, PromotionMode, check_mirror_name,
+        check_patterns,
+    },
+    user::NamePattern,
+};
+
+use super::Mirrors;
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::ApplyMirror,
+    error::{RequestError, quoted},
+};
+
+pub(super) fn unknown_mirror(name: &str) -> RequestError {
+    RequestError::new(ErrorCode::UnknownTopic, format!("mirror {} does not exist", quoted(name)))
+        .with_subcode(Subcode::UNKNOWN_MIRROR)
+}
+
+fn admit(ctx: &RequestContext, name: &str) -> Result<(), RequestError> {
+    authorize(ctx, Permission::Manage, Resource::Cluster)?;
+    Ok(check_mirror_name(name)?)
+}
+
+impl Mirrors {
+    /// Creates or replaces a mirror. Its source need not be configured yet. A promotion that has begun is never undone.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `TOPIC_CLAIMED` if the claim or the adoption policy is in the way, `FEATURE_LEVEL_TOO_LOW`.
+    pub fn apply_mirror<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: ApplyMirror,
+    ) -> BoxFuture<'a, Result<MirrorApplied, RequestError>> {
+        Box::pin(async move {
+            let ApplyMirror { name, spec, claim, adoption, dry_run } = request;
+            admit(ctx, &name)?;
+            spec.check()?;
+            let change = MirrorChange::Put { spec: Box::new(spec), claim, adoption };
+            match self.change(ctx, ("apply", &name), change, dry_run).await? {
+                ControlReply::Mirror(applied) => Ok(*applied),
+                _ => Err(RequestError::unexpected_response("apply a mirror")),
+            }
+        })
+    }
+
+    /// Deletes a mirror if `uid` holds its claim, or if it has none and `uid` is `None`. Its topics stay read-only unless they
+    /// were promoted. Returns whether it existed.
+    ///
+    /// # Errors
+    /// `TOPIC_CLAIMED`.
+    pub fn delete_mirror<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        uid: Option<String>,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        self.let_go(ctx, ("delete", name), MirrorChange::Delete { uid })
+    }
+
+    /// Releases a mirror's claim if `uid` holds it, and returns whether it did. The mirror continues.
+    ///
+    /// # Errors
+    /// The request is not authorized, or the quorum is unavailable.
+    pub fn release_mirror<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        uid: String,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        self.let_go(ctx, ("release", name), MirrorChange::Release(uid))
+    }
+
+    /// Requests the promotion of the mirror's present topics that match `topics`, or with `None` cancels such a request. It also
+    /// works for a claimed mirror, and applying the mirror again does not cancel it. The status shows the progress.
+    ///
+    /// # Errors
+    /// `UNKNOWN_MIRROR`, or `INVALID_ARGUMENT` if a pattern matches no topic of the mirror.
+    pub fn promote<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        topics: Vec<NamePattern>,
+        mode: Option<PromotionMode>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            admit(ctx, name)?;
+            check_patterns("topics", &topics, 1)?;
+            let change = MirrorChange::Promote { topics, mode };
+            self.change(ctx, ("promote topics of", name), change, false).await.map(drop)
+        })
+    }
+
+    /// Purges topics and copies them again, as soon as the source is known to have them. It also works for a claimed mirror.
+    /// Returns false if the ID was used before, and nothing happens then.
+    ///
+    /// # Errors
+    /// `UNKNOWN_MIRROR`, or `INVALID_ARGUMENT` if a topic is writable, is being promoted, or is not selected.
+    pub fn resync<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        resync: MirrorResync,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            admit(ctx, name)?;
+            RequestError::check_count("topics", resync.topics.len(), 1, crate::limits::MAX_CONTROL_ITEMS)?;
+            let table = self.read_table(ctx).await?;
+            resync.check(&table.mirrors.get(name).ok_or_else(|| unknown_mirror(name))?.spec)?;
+            match self.change(ctx, ("resync topics of", name), MirrorChange::Resync(resync), false).await? {
+                ControlReply::Mirror(applied) => Ok(applied.done != TopicDone::Unchanged),
+                _ => Err(RequestError::unexpected_response("resync topics")),
+            }
+        })
+    }
+
+    fn let_go<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        (verb, name): (&'a str, &'a str),
+        change: MirrorChange,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            admit(ctx, name)?;
+            if self.metadata.feature_level(ctx).await? < MIRRORS_LEVEL {
+                return Ok(false);
+            }
+            match self.change(ctx, (verb, name), change, false).await? {
+                ControlReply::Released(done) => Ok(done.contains(&true)),
+                _ => Err(RequestError::unexpected_response("delete or release a mirror")),
+            }
+        })
+    }
+
+    fn change<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        (verb, name): (&'a str, &'a str),
+        change: MirrorChange,
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<ControlReply, RequestError>> {
+        Box::pin(async move {
+            self.metadata.check_level(ctx, "mirrors", MIRRORS_LEVEL).await?;
+            let action = format!("{verb} mirror {name}");
+            let command = ControlAction::ChangeMirror { name: name.to_owned(), change };
+            let reply = self.metadata.control_or_dry_run(ctx, &action, command, dry_run).await;
+            self.changed.notify_one();
+            reply.map_err(|e| if e.code() == ErrorCode::UnknownTopic { unknown_mirror(name) } else { e })
+        })
+    }
+}

@@ -1,0 +1,88 @@
+//! What the leader of a mirror remembers between rounds. A new leader finds all of it out again.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use tidemill_types::{
+    Epoch, ErrorCode, Offset, PartitionId, TopicId, TopicName, Version,
+    mirror::{MAX_STOP_DETAIL_BYTES, MirrorRecord},
+};
+use tokio::time::Instant;
+
+use super::{Mirrors, admin::unknown_mirror, shortened, table::Table};
+use crate::{
+    access::RequestContext,
+    api::{MirrorProblem, MirrorProblemKind},
+    error::RequestError,
+};
+
+/// The partition of the offsets topic that makes a broker the leader, and its epoch.
+pub(super) type Term = (PartitionId, Epoch);
+
+#[derive(Default)]
+pub(super) struct Lead {
+    pub(super) term: Option<Term>,
+    /// How the last attempt to reach the source ended.
+    pub(super) contact: Option<Result<(), String>>,
+    /// The version of the mirror for which a round has ended.
+    pub(super) followed: Option<Version>,
+    pub(super) topic_problems: Vec<MirrorProblem>,
+    /// The problems with groups in the last round, and those that the round before had too. A coordinator that moves causes
+    /// none of the latter.
+    suspected: BTreeSet<MirrorProblem>,
+    pub(super) group_problems: Vec<MirrorProblem>,
+    /// Why each planned promotion has not begun.
+    pub(super) blockers: BTreeMap<TopicId, String>,
+    /// The source's ends of each topic that waits for a planned promotion, and when they were first seen.
+    pub(super) quiet: BTreeMap<TopicId, (Vec<Offset>, Instant)>,
+    /// The promoted topics whose source has grown, each with whether it is known not to be copying from this cluster.
+    pub(super) written: BTreeMap<TopicId, bool>,
+}
+
+impl Lead {
+    pub(super) fn note_group_problems(&mut self, found: BTreeSet<MirrorProblem>) {
+        self.group_problems = found.intersection(&self.suspected).cloned().collect();
+        self.suspected = found;
+    }
+}
+
+pub(super) fn problem(kind: MirrorProblemKind, topic: Option<&TopicName>, message: &str) -> MirrorProblem {
+    MirrorProblem { kind, topic: topic.cloned(), message: shortened(message, 2 * MAX_STOP_DETAIL_BYTES) }
+}
+
+impl Mirrors {
+    /// Notes that the leader cannot read the mirror's source. `why` must not change while its cause lasts.
+    pub fn report_unreachable(&self, mirror: &MirrorRecord, why: &str) {
+        self.with_lead(&mirror.name, |lead| {
+            (lead.contact, lead.followed) = (Some(Err(why.to_owned())), Some(mirror.version));
+        });
+    }
+
+    /// Runs `change` unless this broker no longer leads the mirror.
+    pub(super) fn with_lead(&self, mirror: &str, change: impl FnOnce(&mut Lead)) {
+        if let Some(lead) = self.leads.lock().get_mut(mirror) {
+            change(lead);
+        }
+    }
+
+    /// The current table and record of a mirror that this broker leads, and whose source is still the one that was read.
+    pub(super) async fn begin_round(
+        &self,
+        ctx: &RequestContext,
+        read_for: &MirrorRecord,
+    ) -> Result<(Arc<Table>, Arc<MirrorRecord>, Term), RequestError> {
+        let (table, name) = (self.read_table(ctx).await?, &read_for.name);
+        let record = table.mirrors.get(name).cloned().ok_or_else(|| unknown_mirror(name))?;
+        if record.spec.source != read_for.spec.source {
+            return Err(RequestError::new(
+                ErrorCode::Conflict,
+                format!("mirror {name} has another source now"),
+            ));
+        }
+        let term = self.leads.lock().get(name).and_then(|lead| lead.term);
+        let term = term.ok_or_else(|| RequestError::not_ready(&format!("it does not lead mirror {name}")))?;
+        Ok((table, record, term))
+    }
+}

@@ -1,0 +1,121 @@
+//! Mirrors: their state, their topics, the positions of their groups, and promotion. See `docs/protocol/mirroring.md`.
+//!
+//! ```text
+//! users ──> admin, status ─────────────────────────────┐
+//! a front that reads the source <── work                ├──> the quorum
+//!      ├── for each partition ──> owner                 │
+//!      └── on the leader ───────> topics, positions ────┤
+//! this part's own task ─────────> promotion ────────────┘
+//! ```
+//!
+//! A mirror's *leader* is the owner of the partition of the offsets topic that its name hashes to. Two brokers may both believe
+//! that they lead, so every command is conditional on the versions that it was planned from.
+
+mod admin;
+mod calls;
+mod ends;
+mod lead;
+mod owner;
+mod plan;
+mod positions;
+mod promotion;
+mod settings;
+mod status;
+mod table;
+mod topics;
+mod work;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_types::{Epoch, PartitionId};
+use tokio::sync::{Notify, watch};
+
+pub(crate) use self::work::run;
+use self::{lead::Lead, table::Table};
+use crate::{
+    access::RequestContext,
+    api::{MirrorWork, PartitionProgress},
+    deadline::Deadline,
+    fetch::Reads,
+    groups::Groups,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
+    queues::Queues,
+    routing::Router,
+    tenants::Tenants,
+};
+
+/// Timeout of one round of work that no client waits for.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Manages mirrors, and takes the decisions for the front that reads their sources.
+pub struct Mirrors {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    tenants: Arc<Tenants>,
+    router: Arc<Router>,
+    reads: Arc<Reads>,
+    groups: Arc<Groups>,
+    queues: Arc<Queues>,
+    /// The result of the last read from the quorum.
+    table: Mutex<Arc<Table>>,
+    /// Held during that read, so that an older result never replaces a newer one.
+    reading: tokio::sync::Mutex<()>,
+    work: watch::Sender<Arc<Vec<MirrorWork>>>,
+    /// Makes the work follow a change without waiting for the next round.
+    changed: Notify,
+    /// Of this broker's partitions, until their topics are promoted.
+    progress: Mutex<BTreeMap<PartitionId, (Epoch, PartitionProgress)>>,
+    /// The mirrors that this broker leads.
+    leads: Mutex<BTreeMap<String, Lead>>,
+}
+
+impl Mirrors {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        tenants: Arc<Tenants>,
+        router: Arc<Router>,
+        reads: Arc<Reads>,
+        groups: Arc<Groups>,
+        queues: Arc<Queues>,
+    ) -> Self {
+        Self {
+            table: Mutex::default(),
+            reading: tokio::sync::Mutex::default(),
+            work: watch::Sender::new(Arc::default()),
+            changed: Notify::new(),
+            progress: Mutex::default(),
+            leads: Mutex::default(),
+            node,
+            metadata,
+            ownership,
+            tenants,
+            router,
+            reads,
+            groups,
+            queues,
+        }
+    }
+}
+
+fn round_context() -> RequestContext {
+    RequestContext::system(Deadline::within(ROUND_TIMEOUT))
+}
+
+/// At most `max` bytes of a text that may come from a source, without control characters.
+fn shortened(text: &str, max: usize) -> String {
+    let mut short = String::new();
+    for c in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
+        if short.len() + c.len_utf8() > max {
+            break;
+        }
+        short.push(c);
+    }
+    short
+}

@@ -1,0 +1,108 @@
+//! What the owner of a mirror topic's partition asks and reports while it copies.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    Offset,
+    mirror::{MAX_STOP_DETAIL_BYTES, MirrorStep, StopReason},
+};
+
+use super::{Mirrors, round_context, shortened};
+use crate::{
+    api::{MirrorPartitionStatus, MirroredPartition, PartitionProgress},
+    error::RequestError,
+    tenants::Origin,
+};
+
+impl Mirrors {
+    /// Checks that the partition may take more records. A full tenant makes the mirror wait, and its lag grows.
+    ///
+    /// # Errors
+    /// `TENANT_LIMIT`, with a text that stays the same while the tenant is full.
+    pub fn check_room(&self, partition: &MirroredPartition) -> Result<(), RequestError> {
+        let topic = partition.topic.name.as_str();
+        self.tenants.check_storage(topic, Origin::Client).map_err(|_| {
+            let why = "one of its tenants is at its limit of stored bytes";
+            RequestError::tenant_limit(&format!("copy records of topic {topic}"), why)
+        })
+    }
+
+    /// Counts records that were copied.
+    pub fn count_copied(&self, partition: &MirroredPartition, records: u64, bytes: u64) {
+        let metrics = self.node.metrics();
+        metrics.mirrors.records.inc_by(records);
+        metrics.mirrors.bytes.inc_by(bytes);
+    }
+
+    /// Replaces what is known about a partition's lag. The status and the metrics show it.
+    pub fn report_partition(&self, partition: &MirroredPartition, progress: PartitionProgress) {
+        if let Some((epoch, known)) = self.progress.lock().get_mut(&partition.log.id())
+            && *epoch == partition.log.epoch()
+        {
+            *known = PartitionProgress { source_end: progress.source_end.or(known.source_end), ..progress };
+        }
+    }
+
+    /// Stops the partition's topic. `detail` names the partition and the offsets.
+    ///
+    /// # Errors
+    /// `CONFLICT` if the topic's state has changed since the work was handed out, or the quorum is unavailable.
+    pub fn stop_topic<'a>(
+        &'a self,
+        partition: &'a MirroredPartition,
+        reason: StopReason,
+        detail: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let (topic, version) = (partition.copy.topic, partition.copy.version);
+            let detail = shortened(detail, MAX_STOP_DETAIL_BYTES);
+            let step = MirrorStep::Stop { topic, version, reason, detail: detail.clone() };
+            self.take_own_step(partition, "stop", step).await?;
+            tracing::warn!(topic = %partition.topic.name, reason = reason.name(), detail, "a mirror topic has stopped");
+            Ok(())
+        })
+    }
+
+    /// Counts the offsets from `from` to `to` as deleted by the source before they were copied. Call it before the gap is
+    /// appended. Repeating it counts nothing twice.
+    ///
+    /// # Errors
+    /// `CONFLICT` if the topic no longer follows its source, or the quorum is unavailable.
+    pub fn count_lost<'a>(
+        &'a self,
+        partition: &'a MirroredPartition,
+        from: Offset,
+        to: Offset,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        let id = partition.log.id();
+        let step = MirrorStep::CountLost { topic: id.topic, partition: id.index, from, to };
+        Box::pin(self.take_own_step(partition, "count the lost offsets of", step))
+    }
+
+    async fn take_own_step(
+        &self,
+        partition: &MirroredPartition,
+        verb: &str,
+        step: MirrorStep,
+    ) -> Result<(), RequestError> {
+        let (ctx, mirror) = (round_context(), partition.copy.mirror.as_deref().unwrap_or_default());
+        let result = self.take_steps(&ctx, (mirror, None), vec![step]).await?.pop().unwrap_or(Ok(()));
+        result.map_err(|rejection| {
+            self.changed.notify_one();
+            RequestError::rejected(&format!("{verb} topic {}", partition.topic.name), &rejection)
+        })
+    }
+
+    /// A partition's lag now, and why it makes no progress.
+    pub(super) fn partition_status(
+        &self,
+        partition: &MirroredPartition,
+    ) -> Option<(MirrorPartitionStatus, Option<String>)> {
+        let id = partition.log.id();
+        let PartitionProgress { source_end, behind_since, error } = self.progress.lock().get(&id)?.1.clone();
+        let lag = behind_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let end = partition.log.high_watermark();
+        Some((MirrorPartitionStatus { partition: id.index, end, source_end, lag }, error))
+    }
+}

@@ -1,0 +1,167 @@
+//! Turns the settings of a source's topic into the configuration of its copy. Pure.
+
+use std::collections::{BTreeSet, HashMap};
+
+use tidemill_metadata::limits::MAX_HORIZON_MS;
+use tidemill_partition_log::{MAX_COMPACTION_LAG, MIN_COMPACTION_LAG, RETENTION_OVERFLOW};
+use tidemill_types::{
+    TopicConfig,
+    mirror::{MIRROR_KEYS, READ_ONLY},
+};
+
+use crate::{
+    api::SourceSetting,
+    config::BrokerConfig,
+    error::RequestError,
+    limits, topic_config,
+    topic_settings::{DEDUP_WINDOW, DELETE_ON_ACK},
+};
+
+const POLICY: &str = "cleanup.policy";
+const TIMESTAMP_TYPE: &str = "message.timestamp.type";
+
+/// The keys that follow the source. Replication, placement, offload and `read.only` belong to each cluster.
+const COPIED: [&str; 12] = [
+    POLICY,
+    "min.cleanable.dirty.ratio",
+    "delete.retention.ms",
+    MIN_COMPACTION_LAG,
+    MAX_COMPACTION_LAG,
+    "retention.ms",
+    "retention.bytes",
+    RETENTION_OVERFLOW,
+    "max.message.bytes",
+    TIMESTAMP_TYPE,
+    DELETE_ON_ACK,
+    DEDUP_WINDOW,
+];
+
+pub(super) fn value_of<'a>(settings: &'a [SourceSetting], key: &str) -> Option<&'a str> {
+    settings.iter().find(|setting| setting.key == key).map(|setting| setting.value.trim())
+}
+
+/// The nearest value that this cluster allows. It is empty if leaving the key unset means the same.
+fn convert(key: &str, value: &str) -> String {
+    let within = |n: i64, min: u64, max: u64| n.max(0).unsigned_abs().clamp(min, max).to_string();
+    match (key, value.parse::<i64>()) {
+        ("retention.ms", Ok(ms)) if ms < 0 || ms.unsigned_abs() > limits::MAX_MS => "-1".to_owned(),
+        ("retention.bytes", Ok(..0)) => "-1".to_owned(),
+        ("retention.ms" | "retention.bytes", Ok(0)) => "1".to_owned(),
+        ("delete.retention.ms", Ok(ms)) => within(ms, 0, MAX_HORIZON_MS),
+        ("max.message.bytes", Ok(bytes)) => within(bytes, 1_024, limits::MAX_MESSAGE_CEILING.into()),
+        (MIN_COMPACTION_LAG, Ok(0)) | (MAX_COMPACTION_LAG, Ok(i64::MAX)) => String::new(),
+        (TIMESTAMP_TYPE, _) if value == "CreateTime" => String::new(),
+        ("min.cleanable.dirty.ratio", _) => {
+            value.parse::<f64>().map_or_else(|_| value.to_owned(), |ratio| format!("{ratio:.3}"))
+        }
+        _ => value.to_owned(),
+    }
+}
+
+/// `base` with the source's values for the copied keys. It adds the keys that are set at the source and not copied to `skipped`.
+///
+/// # Errors
+/// A value that decides when records are deleted is missing or not understood. A default could then delete too much.
+pub(super) fn copy(
+    base: &TopicConfig,
+    settings: &[SourceSetting],
+    broker: &BrokerConfig,
+    skipped: &mut BTreeSet<String>,
+) -> Result<TopicConfig, RequestError> {
+    let set = |config: TopicConfig, key: &str, value: String| {
+        topic_config::apply(config, &HashMap::from([(key.to_owned(), value)]), broker)
+    };
+    let reset: HashMap<String, String> =
+        COPIED.iter().map(|key| ((*key).to_owned(), String::new())).collect();
+    let mut config = topic_config::apply(base.clone(), &reset, broker)?;
+    // An empty policy deletes nothing.
+    let keeps_all = value_of(settings, POLICY) == Some("");
+    for key in COPIED {
+        let (is_retention, given) =
+            (matches!(key, "retention.ms" | "retention.bytes"), value_of(settings, key));
+        let value = match given {
+            _ if keeps_all && is_retention => "-1".to_owned(),
+            Some(value) => convert(key, value),
+            None if matches!(key, POLICY | "retention.ms") => {
+                return Err(RequestError::missing(key, "a value"));
+            }
+            None => continue,
+        };
+        match set(config.clone(), key, value) {
+            Ok(changed) => config = changed,
+            Err(error) if is_retention || key == POLICY => return Err(error),
+            Err(_) => {
+                skipped.insert(key.to_owned());
+            }
+        }
+    }
+    let is_known = |key: &str| COPIED.contains(&key) || MIRROR_KEYS.contains(&key) || key == READ_ONLY;
+    skipped.extend(settings.iter().filter(|s| s.is_explicit && !is_known(&s.key)).map(|s| s.key.clone()));
+    Ok(config)
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// The settings of a topic that sets `explicit`, and has defaults for the two required keys.
+    pub(in crate::mirrors) fn settings(explicit: &[(&str, &str)]) -> Vec<SourceSetting> {
+        let setting = |&(key, value): &(&str, &str), is_explicit| SourceSetting {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            is_explicit,
+        };
+        let defaults = [(POLICY, "delete"), ("retention.ms", "3600000"), ("flush.ms", "1")];
+        explicit.iter().map(|s| setting(s, true)).chain(defaults.iter().map(|s| setting(s, false))).collect()
+    }
+
+    fn copied(base: &TopicConfig, explicit: &[(&str, &str)]) -> (HashMap<String, String>, Vec<String>) {
+        let (broker, mut skipped) = (BrokerConfig::default(), BTreeSet::new());
+        let config = copy(base, &settings(explicit), &broker, &mut skipped).unwrap();
+        (topic_config::effective(&config, &broker), skipped.into_iter().collect())
+    }
+
+    #[test]
+    fn values_are_brought_into_range_without_deleting_more() {
+        let unlimited = "9223372036854775807";
+        for (key, given, shown) in [
+            ("retention.ms", unlimited, Some("-1")),
+            ("retention.ms", "0", Some("1")),
+            ("retention.bytes", "-1", Some("")),
+            ("delete.retention.ms", unlimited, Some("316224000000")),
+            ("max.message.bytes", "10", Some("1024")),
+            ("min.cleanable.dirty.ratio", "1.0E-2", Some("0.01")),
+            (MAX_COMPACTION_LAG, unlimited, None),
+            (POLICY, "delete,compact", Some("compact,delete")),
+        ] {
+            let (effective, skipped) = copied(&TopicConfig::default(), &[(key, given)]);
+            assert_eq!((effective.get(key).map(String::as_str), skipped.len()), (shown, 0), "{key}={given}");
+        }
+        assert_eq!(copied(&TopicConfig::default(), &[(POLICY, "")]).0["retention.ms"], "-1");
+    }
+
+    #[test]
+    fn the_sources_defaults_are_copied_and_this_clusters_own_keys_stay() {
+        let own = [("offload.enabled", "false"), (DELETE_ON_ACK, "true")];
+        let base = TopicConfig { settings: own.into_iter().collect(), ..TopicConfig::default() };
+        let source =
+            [(READ_ONLY, "true"), ("offload.enabled", "true"), ("segment.ms", "5"), (TIMESTAMP_TYPE, "x")];
+        let (effective, skipped) = copied(&base, &source);
+        assert_eq!(
+            (effective["retention.ms"].as_str(), effective["offload.enabled"].as_str()),
+            ("3600000", "false")
+        );
+        assert!(!effective.contains_key(READ_ONLY) && !effective.contains_key(DELETE_ON_ACK));
+        assert_eq!(skipped, [TIMESTAMP_TYPE, "offload.enabled", "segment.ms"]);
+    }
+
+    #[test]
+    fn an_unknown_cleanup_is_an_error() {
+        let fails = |settings: &[SourceSetting]| {
+            copy(&TopicConfig::default(), settings, &BrokerConfig::default(), &mut BTreeSet::new()).is_err()
+        };
+        assert!(
+            fails(&[]) && fails(&settings(&[(POLICY, "burn")])) && fails(&settings(&[("retention.ms", "x")]))
+        );
+    }
+}

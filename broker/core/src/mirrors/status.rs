@@ -1,0 +1,324 @@
+//! The status of mirrors: the quorum's records, with what every broker reports.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures::future::{BoxFuture, join_all};
+use serde::{Deserialize, Serialize};
+use tidemill_partition_log::WriteMode;
+use tidemill_types::{
+    MemberRole, TopicId, TopicName, Version,
+    mirror::{self, MirrorRecord, MirrorState, PromotionMode},
+};
+
+use super::{
+    Mirrors,
+    admin::unknown_mirror,
+    calls::{Request, Response, unexpected},
+    lead::problem,
+    table::{OwnTopic, Table},
+};
+use crate::{
+    access::{Permission, RequestContext, Resource, Work, authorize, may_describe},
+    api::{
+        MAX_MIRROR_PROBLEMS, MirrorPartitionStatus, MirrorProblem, MirrorProblemKind as Kind, MirrorStatus,
+        MirrorTopicCounts, MirrorTopicStatus, MissingBroker,
+    },
+    error::RequestError,
+    names::address,
+    routing::Target,
+};
+
+/// The longest that a report waits for this broker's logs to take writes after a promotion.
+const WRITABLE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What one broker knows. The order of the fields is the format between brokers.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Report {
+    /// Each with the reason why it makes no progress.
+    partitions: Vec<(TopicId, MirrorPartitionStatus, Option<String>)>,
+    leads: Vec<LeadReport>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct LeadReport {
+    mirror: String,
+    contact: Option<Result<(), String>>,
+    followed: Option<Version>,
+    problems: Vec<MirrorProblem>,
+    blockers: BTreeMap<TopicId, String>,
+    written: Vec<TopicId>,
+}
+
+/// The reports of all brokers.
+#[derive(Default)]
+struct Gathered {
+    partitions: BTreeMap<TopicId, BTreeMap<u32, (MirrorPartitionStatus, Option<String>)>>,
+    leads: BTreeMap<String, LeadReport>,
+    missing: Vec<MissingBroker>,
+}
+
+impl Mirrors {
+    /// The status of all mirrors, in order of name.
+    ///
+    /// # Errors
+    /// The request is not authorized, or the quorum is unavailable.
+    pub fn list_mirrors<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Vec<MirrorStatus>, RequestError>> {
+        Box::pin(self.statuses(ctx, None))
+    }
+
+    /// The status of one mirror. Once it shows a topic as promoted, every broker that is not `missing` accepts writes to it.
+    ///
+    /// # Errors
+    /// `UNKNOWN_MIRROR`, or as [`Self::list_mirrors`].
+    pub fn describe_mirror<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<MirrorStatus, RequestError>> {
+        Box::pin(
+            async move { self.statuses(ctx, Some(name)).await?.pop().ok_or_else(|| unknown_mirror(name)) },
+        )
+    }
+
+    async fn statuses(
+        &self,
+        ctx: &RequestContext,
+        name: Option<&str>,
+    ) -> Result<Vec<MirrorStatus>, RequestError> {
+        authorize(ctx, Permission::Describe, Resource::Cluster)?;
+        let (table, mut wanted, mut all) = (self.read_table(ctx).await?, Vec::new(), Vec::new());
+        wanted.extend(
+            table.mirrors.values().filter(|mirror| name.is_none_or(|name| name == mirror.name)).cloned(),
+        );
+        if wanted.is_empty() {
+            return Ok(all);
+        }
+        ctx.principal.charge_work(Work::Items(table.topics.len()));
+        let gathered = Box::pin(self.gather(ctx, name)).await;
+        for mirror in wanted {
+            let mut status = self.status(&table, &mirror, &gathered);
+            redact(ctx, &mut status);
+            status.problems.truncate(MAX_MIRROR_PROBLEMS);
+            all.push(status);
+        }
+        Ok(all)
+    }
+
+    async fn gather(&self, ctx: &RequestContext, mirror: Option<&str>) -> Gathered {
+        let mut brokers = vec![(self.node.config().name.clone(), Target::Local)];
+        {
+            let metadata = self.metadata.mirror().table();
+            let others = metadata.members_of(MemberRole::Broker);
+            let others = others.filter(|member| member.session.is_some() && member.id != self.node.member());
+            brokers.extend(
+                others.map(|member| (member.name.clone(), Target::Remote(address(&member.endpoint)))),
+            );
+        }
+        let mut requests = Vec::new();
+        for (_, target) in &brokers {
+            requests.push(self.ask(ctx, target.clone(), Request::Report(mirror.map(str::to_owned))));
+        }
+        let (responses, mut gathered) = (join_all(requests).await, Gathered::default());
+        for ((name, _), response) in brokers.into_iter().zip(responses) {
+            let error = match response {
+                Ok(Response::Report(report)) => {
+                    for (topic, status, error) in report.partitions {
+                        gathered
+                            .partitions
+                            .entry(topic)
+                            .or_default()
+                            .insert(status.partition, (status, error));
+                    }
+                    gathered.leads.extend(report.leads.into_iter().map(|lead| (lead.mirror.clone(), lead)));
+                    continue;
+                }
+                Ok(_) => unexpected(),
+                Err(error) => error,
+            };
+            gathered.missing.push(MissingBroker { name, reason: error.to_string() });
+        }
+        gathered
+    }
+
+    /// How the leader's last attempt to reach the source ended. Call it on the leader.
+    pub(super) fn contact(&self, mirror: &MirrorRecord) -> Option<Result<(), String>> {
+        let source = &mirror.spec.source;
+        let is_configured = self.node.config().mirror_sources.iter().any(|known| known.name == *source);
+        let reported = self.leads.lock().get(&mirror.name).and_then(|lead| lead.contact.clone());
+        reported
+            .or_else(|| (!is_configured).then(|| Err(format!("the brokers have no source named {source}"))))
+    }
+
+    pub(super) async fn report(
+        &self,
+        ctx: &RequestContext,
+        name: Option<&str>,
+    ) -> Result<Report, RequestError> {
+        let table = self.read_table(ctx).await?;
+        Box::pin(self.wait_until_writable(ctx, &table)).await?;
+        let (work, mut report) = (self.work.borrow().clone(), Report::default());
+        for work in work.iter().filter(|work| name.is_none_or(|name| name == work.record.name)) {
+            for partition in &work.partitions {
+                let status = self.partition_status(partition);
+                report.partitions.extend(status.map(|(status, error)| (partition.topic.id, status, error)));
+            }
+            let contact = self.contact(&work.record);
+            self.with_lead(&work.record.name, |lead| {
+                report.leads.push(LeadReport {
+                    mirror: work.record.name.clone(),
+                    contact,
+                    followed: lead.followed,
+                    problems: [&lead.topic_problems[..], &lead.group_problems[..]].concat(),
+                    blockers: lead.blockers.clone(),
+                    written: lead
+                        .written
+                        .iter()
+                        .filter(|(_, is_sure)| **is_sure)
+                        .map(|(id, _)| *id)
+                        .collect(),
+                });
+            });
+        }
+        Ok(report)
+    }
+
+    /// A client does not retry a write that is refused as read-only, so a status must not show a promotion earlier than the logs.
+    async fn wait_until_writable(&self, ctx: &RequestContext, table: &Table) -> Result<(), RequestError> {
+        let deadline = ctx.deadline.at_most(WRITABLE_TIMEOUT);
+        for log in self.ownership.owned().logs() {
+            let topic = log.id().topic;
+            let is_promoted = table.topics.contains_key(&topic)
+                && self
+                    .metadata
+                    .mirror()
+                    .table()
+                    .topic(topic)
+                    .is_some_and(|t| !mirror::is_mirrored(&t.config));
+            if is_promoted && log.write_mode().is_mirror() {
+                let writable =
+                    deadline.bound(log.wait_for_write_mode(|mode: WriteMode| !mode.is_mirror())).await;
+                writable.map_err(|_| RequestError::not_ready("it has not applied a promotion yet"))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn status(&self, table: &Table, mirror: &MirrorRecord, gathered: &Gathered) -> MirrorStatus {
+        let lead = gathered.leads.get(&mirror.name);
+        let mut problems = lead.map(|lead| lead.problems.clone()).unwrap_or_default();
+        let (mut counts, mut topics, mut has_all_partitions) =
+            (MirrorTopicCounts::default(), Vec::new(), true);
+        for topic in self.topics_of(table, &mirror.name) {
+            *match topic.copy.state {
+                MirrorState::Mirroring => &mut counts.mirroring,
+                MirrorState::Stopped { .. } => &mut counts.stopped,
+                MirrorState::Promoting(_) => &mut counts.promoting,
+                MirrorState::Promoted(_) => &mut counts.promoted,
+            } += 1;
+            let is_mirroring = topic.copy.state == MirrorState::Mirroring;
+            let reported = gathered.partitions.get(&topic.record.id).filter(|_| is_mirroring);
+            let reported = || reported.into_iter().flat_map(BTreeMap::values);
+            let partitions: Vec<MirrorPartitionStatus> = reported().map(|(status, _)| *status).collect();
+            has_all_partitions &= !is_mirroring || partitions.len() == topic.record.partitions as usize;
+            let error = reported().find_map(|(_, error)| error.as_deref());
+            problems.extend(error.map(|why| problem(Kind::CopyFailed, Some(&topic.record.name), why)));
+            add_topic_problems(mirror, &topic, lead, &mut problems);
+            let offsets = partitions.iter().filter_map(MirrorPartitionStatus::lag_offsets);
+            topics.push(MirrorTopicStatus {
+                name: topic.record.name.clone(),
+                partition_count: topic.record.partitions,
+                promotion: mirror.promotion_of(&topic.record.name, &topic.copy),
+                record: mirror::MirrorTopic::clone(&topic.copy),
+                lag: partitions.iter().map(|partition| partition.lag).max().unwrap_or_default(),
+                lag_offsets: offsets.fold(0, u64::saturating_add),
+                partitions,
+            });
+        }
+        topics.sort_by(|a, b| a.name.cmp(&b.name));
+        for (topic, _) in &mirror.resyncing {
+            let name = self.metadata.topic_name_of(*topic).and_then(|name| TopicName::new(&name).ok());
+            let why = "a resync is pending; the topic is purged once the source is known to have it";
+            problems.push(problem(Kind::CopyFailed, name.as_ref(), why));
+        }
+        let contact = lead.and_then(|lead| lead.contact.as_ref());
+        if let Some(Err(why)) = contact {
+            problems.push(problem(Kind::SourceUnreachable, None, why));
+        }
+        problems.sort();
+        problems.dedup();
+        // After a failover the source may be gone for good.
+        let is_finished = counts.promoted > 0 && counts.promoted as usize == topics.len();
+        let is_unreachable = matches!(contact, Some(Err(_)));
+        let has_round = is_unreachable || lead.is_some_and(|lead| lead.followed == Some(mirror.version));
+        let complete = gathered.missing.is_empty() && has_all_partitions && (has_round || is_finished);
+        let is_harmless = |kind: Kind| {
+            kind.is_warning()
+                || (is_finished && matches!(kind, Kind::SourceUnreachable | Kind::OffsetsNotCopied))
+        };
+        MirrorStatus {
+            record: mirror.clone(),
+            counts,
+            lag: topics.iter().map(|topic| topic.lag).max().unwrap_or_default(),
+            lag_offsets: topics.iter().map(|topic| topic.lag_offsets).fold(0, u64::saturating_add),
+            topics,
+            problem_count: problems.len(),
+            source_reachable: contact.map(Result::is_ok),
+            ready: complete && problems.iter().all(|problem| is_harmless(problem.kind)),
+            problems,
+            complete,
+            missing: gathered.missing.clone(),
+        }
+    }
+}
+
+fn add_topic_problems(
+    mirror: &MirrorRecord,
+    topic: &OwnTopic,
+    lead: Option<&LeadReport>,
+    problems: &mut Vec<MirrorProblem>,
+) {
+    let (id, copy) = (topic.record.id, &topic.copy);
+    let mut add = |kind: Kind, why: &str| problems.push(problem(kind, Some(&topic.record.name), why));
+    if let MirrorState::Stopped { reason, detail } = &copy.state {
+        add(Kind::Stopped(*reason), detail);
+    }
+    let lost = copy.lost.iter().fold(0, |sum: u64, lost| sum.saturating_add(lost.count));
+    if lost > 0 {
+        add(Kind::RecordsLost, &format!("the source deleted {lost} offsets before they were copied"));
+    }
+    let blocker = match (&copy.state, mirror.promotion_of(&topic.record.name, copy)) {
+        (MirrorState::Promoted(_), _) => {
+            if lead.is_some_and(|lead| lead.written.contains(&id)) {
+                add(Kind::SourceWritten, "the source has records that were not copied before the promotion");
+            }
+            return;
+        }
+        (MirrorState::Promoting(_), _) => "it waits for the owners of its partitions to confirm their ends",
+        (_, None) => return,
+        (_, Some(PromotionMode::Forced)) => "it waits for the mirror's leader",
+        (MirrorState::Stopped { .. }, _) => "a stopped topic can only be promoted by force",
+        _ if mirror.resync_of(id).is_some() => "it waits for its resync",
+        _ => match lead {
+            Some(LeadReport { contact: Some(Err(_)), .. }) => "the source is unreachable",
+            _ => lead
+                .and_then(|lead| lead.blockers.get(&id))
+                .map_or("it waits for the next round", String::as_str),
+        },
+    };
+    add(Kind::PromotionBlocked, blocker);
+}
+
+/// Removes the names that the caller may not describe. A grant on the cluster need not extend to its topics and groups.
+fn redact(ctx: &RequestContext, status: &mut MirrorStatus) {
+    let shows = |topic: &TopicName| may_describe(ctx, Resource::Topic(topic.as_str()));
+    status.topics.retain(|topic| shows(&topic.name));
+    // Only a grant on all groups matches the empty name.
+    let shows_groups = may_describe(ctx, Resource::Group(""));
+    status.problems.retain(|problem| {
+        let may_name_group = matches!(problem.kind, Kind::OffsetsNotCopied | Kind::PromotionBlocked);
+        problem.topic.as_ref().is_none_or(shows) && (shows_groups || !may_name_group)
+    });
+}

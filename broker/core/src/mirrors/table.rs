@@ -1,0 +1,160 @@
+//! Reads the quorum's table of mirrors, and sends it the steps for their topics.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    TopicId, TopicRecord, Version,
+    meta::{ControlAction, ControlAnswer, ControlQuery, ControlReply, MAX_BATCH, Rejection},
+    mirror::{MIRRORS_LEVEL, MirrorChange, MirrorPage, MirrorRecord, MirrorStep, MirrorTopic},
+};
+
+use super::Mirrors;
+use crate::{access::RequestContext, error::RequestError, limits::MAX_PARTITIONS};
+
+const READ: &str = "read the mirrors";
+/// Half of the largest request that the quorum accepts.
+const MAX_COMMAND_BYTES: usize = 2 << 20;
+
+/// The mirrors and their topics.
+#[derive(Default)]
+pub(super) struct Table {
+    version: Version,
+    pub(super) mirrors: BTreeMap<String, Arc<MirrorRecord>>,
+    pub(super) topics: BTreeMap<TopicId, Arc<MirrorTopic>>,
+}
+
+/// A topic of a mirror.
+#[derive(Clone)]
+pub(super) struct OwnTopic {
+    pub(super) record: Arc<TopicRecord>,
+    pub(super) copy: Arc<MirrorTopic>,
+}
+
+impl Mirrors {
+    /// The table as the quorum has it now. This broker's metadata then has the topics that it mentions.
+    pub(super) fn read_table<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+    ) -> BoxFuture<'a, Result<Arc<Table>, RequestError>> {
+        Box::pin(async move {
+            if self.metadata.feature_level(ctx).await? < MIRRORS_LEVEL {
+                return Ok(Arc::default());
+            }
+            let _reading =
+                ctx.deadline.bound(self.reading.lock()).await.map_err(|_| RequestError::deadline())?;
+            let known = self.last_table();
+            let mut page = self.read_page(ctx, None, Some(known.version)).await?;
+            if page.version == known.version {
+                return Ok(known);
+            }
+            // If later pages are newer than this version, the next call reads everything again.
+            let mut table = Table { version: page.version, ..Table::default() };
+            loop {
+                let MirrorPage { mirrors, topics, more, .. } = page;
+                table
+                    .mirrors
+                    .extend(mirrors.into_iter().map(|mirror| (mirror.name.clone(), Arc::new(mirror))));
+                table.topics.extend(topics.into_iter().map(|topic| (topic.topic, Arc::new(topic))));
+                if !more {
+                    break;
+                }
+                let after = table.topics.keys().next_back().copied();
+                page = self.read_page(ctx, after, None).await?;
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            *self.table.lock() = Arc::new(table);
+            self.changed.notify_one();
+            Ok(self.last_table())
+        })
+    }
+
+    pub(super) fn last_table(&self) -> Arc<Table> {
+        self.table.lock().clone()
+    }
+
+    async fn read_page(
+        &self,
+        ctx: &RequestContext,
+        after: Option<TopicId>,
+        unless_version: Option<Version>,
+    ) -> Result<MirrorPage, RequestError> {
+        match self.metadata.control_query(ctx, READ, ControlQuery::Mirrors { after, unless_version }).await? {
+            (ControlAnswer::Mirrors(page), _) => Ok(page),
+            _ => Err(RequestError::unexpected_response(READ)),
+        }
+    }
+
+    /// The topics of a mirror in order of ID, without those that are deleted and not purged yet.
+    pub(super) fn topics_of(&self, table: &Table, mirror: &str) -> Vec<OwnTopic> {
+        let metadata = self.metadata.mirror().table();
+        let own = table.topics.values().filter(|copy| copy.mirror.as_deref() == Some(mirror));
+        own.filter(|copy| !metadata.is_tombstone(copy.topic))
+            .filter_map(|copy| {
+                Some(OwnTopic { record: metadata.topic(copy.topic)?.clone(), copy: copy.clone() })
+            })
+            .collect()
+    }
+
+    /// Sends steps to the quorum in as few commands as it allows, and returns the result of each.
+    pub(super) fn take_steps<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        (mirror, version): (&'a str, Option<Version>),
+        steps: Vec<MirrorStep>,
+    ) -> BoxFuture<'a, Result<Vec<Result<(), Rejection>>, RequestError>> {
+        Box::pin(async move {
+            let (action, mut results) = (format!("change the topics of mirror {mirror}"), Vec::new());
+            for steps in commands(steps) {
+                let (count, change) = (steps.len(), MirrorChange::Steps { version, steps });
+                let command = ControlAction::ChangeMirror { name: mirror.to_owned(), change };
+                match self.metadata.control(ctx, &action, command).await? {
+                    ControlReply::Each(each) if each.len() == count => results.extend(each),
+                    _ => return Err(RequestError::unexpected_response(&action)),
+                }
+            }
+            if results.iter().any(Result::is_ok) {
+                self.changed.notify_one();
+            }
+            Ok(results)
+        })
+    }
+}
+
+/// Splits steps by their number, their partitions and their size.
+fn commands(steps: Vec<MirrorStep>) -> Vec<Vec<MirrorStep>> {
+    let (mut all, mut partitions, mut bytes) = (Vec::<Vec<MirrorStep>>::new(), 0, 0);
+    for step in steps {
+        let size = postcard::to_stdvec(&step).map_or(MAX_COMMAND_BYTES, |encoded| encoded.len());
+        (partitions, bytes) = (partitions + step.partitions(), bytes + size);
+        let fits = partitions <= u64::from(MAX_PARTITIONS) && bytes <= MAX_COMMAND_BYTES;
+        match all.last_mut() {
+            Some(command) if fits && command.len() < MAX_BATCH => command.push(step),
+            _ => {
+                (partitions, bytes) = (step.partitions(), size);
+                all.push(vec![step]);
+            }
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::TopicConfig;
+
+    use super::*;
+
+    #[test]
+    fn a_command_has_at_most_a_thousand_topics_and_a_bounded_number_of_partitions() {
+        let sizes = |partitions: Vec<u32>| -> Vec<usize> {
+            let step = |partitions| {
+                let config = TopicConfig::default();
+                MirrorStep::Update { topic: TopicId(1), version: Version(1), partitions, config }
+            };
+            commands(partitions.into_iter().map(step).collect()).iter().map(Vec::len).collect()
+        };
+        assert_eq!(sizes(vec![1; 2_001]), [1_000, 1_000, 1]);
+        assert_eq!(sizes(vec![60_000, 40_000, 1, 200_000]), [2, 1, 1]);
+    }
+}
