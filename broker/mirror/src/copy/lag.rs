@@ -66,7 +66,8 @@ impl Lag {
 
     /// The lag is the time since then.
     pub(super) fn behind_since(&self, now: Instant) -> Option<Instant> {
-        self.samples.front().map(|(_, at)| *at).or(self.is_silent(now).then_some(self.last_contact))
+        let is_unknown = self.source_end.is_none() || self.is_silent(now);
+        self.samples.front().map(|(_, at)| *at).or(is_unknown.then_some(self.last_contact))
     }
 }
 

@@ -229,5 +229,5 @@ fn only_a_lasting_failure_is_shown() {
         shown.push((progress.error, progress.behind_since));
     }
     let why = "the source returns TOPIC_AUTHORIZATION_FAILED".to_owned();
-    assert_eq!(shown, [(None, None), (Some(why), Some(case.start)), (None, None)]);
+    assert_eq!(shown, [(None, Some(case.start)), (Some(why), Some(case.start)), (None, None)]);
 }
