@@ -70,6 +70,7 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
         match key.as_str() {
             "retention.ms" => retention.insert("time".to_owned(), spelled(format_millis)),
             "copies" | "ackQuorum" => None,
+            name if tidemill_types::mirror::MIRROR_KEYS.contains(&name) => None,
             _ if defaults.get(key) == Some(value) => None,
             "retention.bytes" => retention.insert("bytes".to_owned(), spelled(format_size)),
             "retention.overflow" if value == "reject" => {

@@ -13,6 +13,8 @@ pub(super) fn differences(wish: &TopicWish, topic: &TopicSeen, seen: &TopicObser
     }
     let wanted = effective(wish, seen);
     let mut keys: Vec<&String> = wanted.keys().chain(topic.config.keys()).collect();
+    // Only a mirror sets these, and applying the topic again would not remove them.
+    keys.retain(|key| !tidemill_types::mirror::MIRROR_KEYS.contains(&key.as_str()));
     keys.sort_unstable();
     keys.dedup();
     for key in keys {
