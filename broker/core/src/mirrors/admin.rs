@@ -155,3 +155,22 @@ impl Mirrors {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{access::test_users::granted, deadline::Deadline};
+
+    #[tokio::test]
+    async fn only_a_manager_of_the_cluster_changes_mirrors() {
+        for (grant, is_allowed) in
+            [("manage:topic:*", false), ("describe:cluster", false), ("manage:cluster", true)]
+        {
+            let ctx = RequestContext {
+                principal: granted(&[grant]).await,
+                ..RequestContext::system(Deadline::NONE)
+            };
+            assert_eq!(admit(&ctx, "m").is_ok(), is_allowed, "{grant}");
+        }
+    }
+}

@@ -25,6 +25,8 @@ use crate::{
 const OWNER_TIMEOUT: Duration = Duration::from_secs(2);
 const PARTITIONS_PER_REQUEST: usize = 10_000;
 
+type Blocker = Result<Option<String>, RequestError>;
+
 /// What the owner of a partition says once it applies the topic's current state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct OwnerEnd {
@@ -67,14 +69,15 @@ impl Mirrors {
         &'a self,
         ctx: &'a RequestContext,
         names: &'a [String],
-    ) -> BoxFuture<'a, Result<Vec<Result<Option<String>, RequestError>>, RequestError>> {
+    ) -> BoxFuture<'a, Result<Vec<Blocker>, RequestError>> {
         Box::pin(async move {
             crate::access::require_caller(ctx)?;
             RequestError::check_count("names", names.len(), 0, MAX_CONTROL_ITEMS)?;
             // Below this level no topic is read-only, and other brokers may not know the request.
             let has_level = self.metadata.feature_level(ctx).await? >= mirror::MIRRORS_LEVEL;
             self.metadata.refresh_metadata(ctx).await?;
-            let (mut results, mut topics, mut positions) = (Vec::new(), Vec::new(), Vec::new());
+            let (mut results, mut topics) = (Vec::<Blocker>::new(), Vec::<Arc<TopicRecord>>::new());
+            let mut positions = Vec::<usize>::new();
             for name in names {
                 let found = authorize(ctx, Permission::Describe, Resource::Topic(name))
                     .and_then(|()| self.metadata.topic(name))

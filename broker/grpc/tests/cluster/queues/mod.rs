@@ -14,6 +14,7 @@ mod inspect;
 mod length;
 mod limits;
 mod memory;
+mod mirrors;
 mod space;
 mod temporary;
 
