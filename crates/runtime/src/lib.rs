@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | none | [`defaults`], [`retry`], [`Opaque`] and dialling in [`net`]: what the client library needs |
 //! | `server` (default) | everything else that the roles need |
-//! | `test-util` | the simulated disk and tokio's paused clock; never in a release binary |
+//! | `test-util` | the simulated disk, switches for safety rules and tokio's paused clock; never in a release binary |
 
 #[cfg(feature = "server")]
 pub mod clock;
@@ -25,6 +25,8 @@ pub mod io;
 pub mod memory;
 #[cfg(feature = "server")]
 pub mod metrics_token;
+#[cfg(feature = "server")]
+mod mirror_rules;
 pub mod net;
 mod opaque;
 #[cfg(feature = "server")]
@@ -45,6 +47,7 @@ pub use self::opaque::Opaque;
 pub use self::{
     clock::{Clock, ManualClock, SystemClock},
     health::Health,
+    mirror_rules::MirrorRules,
     pace::Pace,
     shutdown::Supervisor,
     telemetry::Metrics,

@@ -166,6 +166,9 @@ impl Mirrors {
         mirror: &MirrorRecord,
         topics: &[OwnTopic],
     ) -> Result<(), RequestError> {
+        if !topics.is_empty() {
+            tracing::debug!(target: "tidemill_rare", "a promotion waits for the final ends");
+        }
         let records: Vec<Arc<TopicRecord>> = topics.iter().map(|topic| topic.record.clone()).collect();
         let all = self.owner_ends(ctx, &records).await;
         let finish = |(topic, ends): (&OwnTopic, Vec<Option<OwnerEnd>>)| {

@@ -6,6 +6,7 @@ use std::{
 };
 
 use tidemill_partition_log::LogState;
+use tidemill_runtime::MirrorRules;
 use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
 
 use super::Ownership;
@@ -55,7 +56,9 @@ impl LogConfigs {
         let deleted = table.is_tombstone(topic);
         drop(table);
         let versions = (record.version, control);
-        if let Some((_, config)) = self.0.get(&topic).filter(|(known, _)| *known == versions) {
+        let has_log = |index| ownership.owned.log(PartitionId { topic, index }).is_some();
+        let keeps_old = !MirrorRules::current().takeover_reads_state && !(0..record.partitions).any(has_log);
+        if let Some((_, config)) = self.0.get(&topic).filter(|(known, _)| *known == versions || keeps_old) {
             return config.clone();
         }
         let mut config = record.config.clone();
@@ -84,7 +87,7 @@ impl LogConfigs {
             // A log whose topic is gone keeps its configuration until it is dropped.
             let topic = log.id().topic;
             let exists = ownership.metadata.mirror().table().topic(topic).is_some();
-            if exists {
+            if exists && MirrorRules::current().takeover_reads_state {
                 log.set_config(self.get(ownership, topic));
             }
         }

@@ -11,6 +11,7 @@ use tidemill_kafka_wire::{
     messages::{EpochEnd, FetchedPartition},
 };
 use tidemill_partition_log::{MirrorPosition, MirroredAppend};
+use tidemill_runtime::MirrorRules;
 use tidemill_types::{Offset, mirror::StopReason};
 use tokio::time::Instant;
 
@@ -231,9 +232,11 @@ impl Follower {
             return None;
         }
         self.source_start = start;
+        let is_gap = self.cleanup.is_some_and(|cleanup| cleanup.deletes_on_ack)
+            || !MirrorRules::current().losses_are_counted;
         Some(if end == Offset(0) && self.lag.source_end().is_none() {
             Write::Start(start)
-        } else if self.cleanup.is_some_and(|cleanup| cleanup.deletes_on_ack) {
+        } else if is_gap {
             let gap = MirroredAppend {
                 expected_offset: end,
                 batches: Vec::new(),

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use tidemill_runtime::MirrorRules;
 use tidemill_types::{
     EntryId, Offset,
     meta::{Command, Reply},
@@ -18,6 +19,7 @@ use crate::{
         owner::Stop,
         pending::{Content, PendingEntry, ProduceHandle, Reservation, Waiter},
     },
+    producers::Sequenced,
 };
 
 impl State {
@@ -97,6 +99,11 @@ impl Appender {
             ProduceOutcome { base_offset: state.sequenced.next_offset, append_time_ms, duplicate: false };
         let mut waiter = Some(Waiter { tx, outcome, reservation });
         for (index, piece) in pieces.into_iter().enumerate() {
+            if !MirrorRules::current().producers_skip_copies {
+                for batch in piece.batches.iter().filter_map(|batch| Sequenced::of(&batch.header)) {
+                    state.producers.replay(&batch, piece.base, append_time_ms);
+                }
+            }
             // An envelope cannot hold a timestamp below -1, but a source's batch can.
             let max_timestamp_ms = piece.batches.iter().map(|b| b.header.max_timestamp).fold(-1, i64::max);
             let entry = PendingEntry {
