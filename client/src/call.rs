@@ -8,7 +8,7 @@ use tidemill_proto::{
     v1::{
         FetchRequest, FetchResponse, admin_client::AdminClient, consumer_client::ConsumerClient,
         control_client::ControlClient, exchanges_client::ExchangesClient, groups_client::GroupsClient,
-        metadata_client::MetadataClient, producer_client::ProducerClient,
+        metadata_client::MetadataClient, mirrors_client::MirrorsClient, producer_client::ProducerClient,
         transactions_client::TransactionsClient, users_client::UsersClient,
     },
 };
@@ -72,6 +72,10 @@ impl Call {
 
     pub(crate) fn exchanges(&self) -> ExchangesClient<Connection> {
         ExchangesClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
+    }
+
+    pub(crate) fn mirrors(&self) -> MirrorsClient<Connection> {
+        MirrorsClient::new(self.channel.clone()).max_decoding_message_size(self.max_answer)
     }
 
     pub(crate) fn users(&self) -> UsersClient<Connection> {

@@ -6,6 +6,7 @@
 //! - [`TransactionalProducer`] writes to many partitions atomically, and [`Pipeline`] consumes, transforms and produces exactly once.
 //! - [`Queues`] sends, leases and acknowledges single messages, and [`Exchanges`] routes messages to queues and topics.
 //! - [`Admin`], [`Groups`] and [`Control`] manage topics, groups and the cluster, and [`Users`] manages access.
+//! - [`Mirrors`] manages the copying of topics from another cluster, and their promotion.
 //! - [`Security`] holds the TLS settings and credentials for [`Client::connect_with`].
 //!
 //! The client finds each partition's owner and retries across failovers. It needs a Tokio runtime. `docs/client.md` describes its
@@ -48,6 +49,7 @@ mod error;
 mod exchange;
 mod group;
 mod isolation;
+mod mirror;
 mod offsets;
 mod pool;
 mod producer;
@@ -77,6 +79,7 @@ pub use group::{
     CommitMode, CommittedPosition, GroupConsumer, GroupConsumerConfig, GroupEvent, Groups, ResetTo,
 };
 pub use isolation::Isolation;
+pub use mirror::Mirrors;
 pub use offsets::{At, OffsetQuery, OffsetResult};
 pub use producer::{
     Counters, Delivery, DeliveryError, NotDelivered, Producer, ProducerConfig, ProducerError, RecordMeta,

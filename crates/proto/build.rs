@@ -18,6 +18,7 @@ const FILES: &[&str] = &[
     "tidemill/v1/queues.proto",
     "tidemill/v1/exchanges.proto",
     "tidemill/v1/messages.proto",
+    "tidemill/v1/mirrors.proto",
     "tidemill/v1/transactions.proto",
     "tidemill/v1/users.proto",
     "tidemill/bookie/v1/bookie.proto",

@@ -11,8 +11,9 @@ use tidemill_proto::{
     v1::{
         admin_server::AdminServer, consumer_server::ConsumerServer, control_server::ControlServer,
         exchanges_server::ExchangesServer, groups_server::GroupsServer, metadata_server::MetadataServer,
-        producer_server::ProducerServer, transaction_peers_server::TransactionPeersServer,
-        transactions_server::TransactionsServer, users_server::UsersServer,
+        mirrors_server::MirrorsServer, producer_server::ProducerServer,
+        transaction_peers_server::TransactionPeersServer, transactions_server::TransactionsServer,
+        users_server::UsersServer,
     },
 };
 use tidemill_runtime::{Supervisor, net};
@@ -40,6 +41,7 @@ use crate::{
         group::GroupService,
         messages::{BoundedServer, MessagesService},
         metadata::MetadataService,
+        mirrors::MirrorsService,
         producer::{self, ProducerService},
         queue_peer::{self, QueuePeerService},
         queues::{BoundedQueues, QueuesService},
@@ -64,7 +66,7 @@ type Control = ControlServer<ControlService>;
 type Groups = GroupsServer<GroupService>;
 
 /// The services that health checks and reflection report.
-const SERVICES: [&str; 11] = [
+const SERVICES: [&str; 12] = [
     BoundedServer::NAME,
     Producer::NAME,
     BoundedQueues::NAME,
@@ -76,6 +78,7 @@ const SERVICES: [&str; 11] = [
     Admin::NAME,
     Control::NAME,
     UsersServer::<UsersService>::NAME,
+    MirrorsServer::<MirrorsService>::NAME,
 ];
 
 /// The running gRPC server.
@@ -160,6 +163,11 @@ pub(crate) async fn start(
         )
         .add_service(
             UsersServer::new(UsersService(slot.clone()))
+                .accept_compressed(Gzip)
+                .max_decoding_message_size(MAX_MESSAGE),
+        )
+        .add_service(
+            MirrorsServer::new(MirrorsService(slot.clone()))
                 .accept_compressed(Gzip)
                 .max_decoding_message_size(MAX_MESSAGE),
         )

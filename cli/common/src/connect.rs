@@ -205,7 +205,7 @@ pub fn failed(e: &ClientError) -> CliError {
 
 /// The help for the code of these subcodes would mislead.
 fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
-    const HELP: [(Subcode<'static>, &str); 8] = [
+    const HELP: [(Subcode<'static>, &str); 9] = [
         (
             Subcode::UNKNOWN_EXCHANGE,
             "`tidemill exchange list` shows the exchanges, `tidemill exchange create NAME` creates one",
@@ -230,6 +230,7 @@ fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
             "write to the other cluster, promote the mirror with `tidemill mirror promote`, or turn the topic's read.only off",
         ),
         (Subcode::UNKNOWN_MIRROR, "list the mirrors with `tidemill mirror list`"),
+        (Subcode::MIRROR_CLAIMED, "change or delete the object that owns it"),
     ];
     HELP.iter().find(|(known, _)| known.wire() == subcode.wire()).map(|(_, help)| *help)
 }

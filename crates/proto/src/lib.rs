@@ -5,6 +5,7 @@ pub mod convert;
 pub mod direct;
 pub mod exchanges;
 pub mod inspect;
+mod mirrors;
 mod unary;
 pub mod users;
 

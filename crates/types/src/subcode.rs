@@ -26,6 +26,7 @@ impl Subcode<'static> {
         Self::TOPIC_FULL,
         Self::TOPIC_READ_ONLY,
         Self::UNKNOWN_MIRROR,
+        Self::MIRROR_CLAIMED,
     ];
     /// With `OVERLOADED`: a queue has no memory for further messages or deduplication IDs.
     pub const QUEUE_FULL: Self = Self("QUEUE_FULL");
@@ -51,6 +52,8 @@ impl Subcode<'static> {
     pub const TOPIC_READ_ONLY: Self = Self("TOPIC_READ_ONLY");
     /// With `UNKNOWN_TOPIC`: no mirror has this name.
     pub const UNKNOWN_MIRROR: Self = Self("UNKNOWN_MIRROR");
+    /// With `TOPIC_CLAIMED`: a resource manages the mirror, or the mirror may not be adopted.
+    pub const MIRROR_CLAIMED: Self = Self("MIRROR_CLAIMED");
     /// The key of the subcode in the metadata of `google.rpc.ErrorInfo`.
     pub const METADATA_KEY: &'static str = "subcode";
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use tidemill_types::{
     Claim, Offset, TopicName,
     meta::Adoption,
-    mirror::{MirrorRecord, MirrorSpec, MirrorTopic, PromotionMode, StopReason},
+    mirror::{MirrorRecord, MirrorSpec, MirrorState, MirrorTopic, PromotionMode, StopReason},
 };
 
 use super::MissingBroker;
@@ -77,6 +77,12 @@ impl MirrorProblemKind {
     #[must_use]
     pub fn is_warning(self) -> bool {
         matches!(self, Self::SourceWritten | Self::RecordsLost | Self::SettingsSkipped | Self::NoTopicIds)
+    }
+
+    /// Whether it usually lasts until somebody resyncs, promotes, excludes or deletes the topic.
+    #[must_use]
+    pub fn needs_intervention(self) -> bool {
+        matches!(self, Self::Stopped(_) | Self::TopicExists)
     }
 }
 
@@ -177,6 +183,31 @@ pub struct MirrorTopicStatus {
     pub lag_offsets: u64,
 }
 
+impl MirrorTopicStatus {
+    /// The mode of a promotion that is requested, has begun or is finished.
+    #[must_use]
+    pub fn promotion_mode(&self) -> Option<PromotionMode> {
+        match &self.record.state {
+            MirrorState::Promoting(mode) => Some(*mode),
+            MirrorState::Promoted(promoted) => Some(promoted.mode),
+            MirrorState::Mirroring | MirrorState::Stopped { .. } => self.promotion,
+        }
+    }
+
+    /// The offsets that the source deleted before they were copied.
+    #[must_use]
+    pub fn lost_offsets(&self) -> u64 {
+        self.record.lost.iter().map(|lost| lost.count).fold(0, u64::saturating_add)
+    }
+
+    /// The offsets that the source was last known to have beyond the promoted ends, if that is known for every partition.
+    #[must_use]
+    pub fn uncopied_offsets(&self) -> Option<u64> {
+        let MirrorState::Promoted(promoted) = &self.record.state else { return None };
+        promoted.ends.iter().try_fold(0, |sum: u64, end| Some(sum.saturating_add(end.lag?)))
+    }
+}
+
 /// A mirror with what all brokers know about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorStatus {
@@ -210,6 +241,12 @@ impl MirrorStatus {
     #[must_use]
     pub fn lag_bucket(&self) -> LagBucket {
         LagBucket::of(self.lag)
+    }
+
+    /// The offsets of all topics that the source deleted before they were copied.
+    #[must_use]
+    pub fn lost_offsets(&self) -> u64 {
+        self.topics.iter().map(MirrorTopicStatus::lost_offsets).fold(0, u64::saturating_add)
     }
 
     /// Whether the lag is at most the mirror's limit.

@@ -151,7 +151,11 @@ impl Mirrors {
             let command = ControlAction::ChangeMirror { name: name.to_owned(), change };
             let reply = self.metadata.control_or_dry_run(ctx, &action, command, dry_run).await;
             self.changed.notify_one();
-            reply.map_err(|e| if e.code() == ErrorCode::UnknownTopic { unknown_mirror(name) } else { e })
+            reply.map_err(|e| match e.code() {
+                ErrorCode::UnknownTopic => unknown_mirror(name),
+                ErrorCode::TopicClaimed => e.with_subcode(Subcode::MIRROR_CLAIMED),
+                _ => e,
+            })
         })
     }
 }

@@ -12,6 +12,7 @@ pub(crate) mod ledger;
 pub(crate) mod member;
 pub(crate) mod membership;
 pub(crate) mod messages;
+pub(crate) mod mirror;
 pub(crate) mod offload;
 pub(crate) mod offsets;
 pub(crate) mod queue;

@@ -36,6 +36,17 @@ pub enum PromotionMode {
     Forced,
 }
 
+impl PromotionMode {
+    /// Its name in a status.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Planned => "Planned",
+            Self::Forced => "Forced",
+        }
+    }
+}
+
 /// The topics to promote.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorPromotion {

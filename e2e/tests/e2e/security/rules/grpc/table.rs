@@ -84,7 +84,7 @@ fn offsets() -> Vec<v1::OffsetToCommit> {
 }
 
 pub(super) fn rules(fixture: &Fixture) -> Vec<Rule> {
-    [records(fixture), groups(), transactions(fixture), queues(), exchanges(), administration()]
+    [records(fixture), groups(), transactions(fixture), queues(), exchanges(), mirrors(), administration()]
         .into_iter()
         .flatten()
         .collect()
@@ -203,6 +203,23 @@ fn exchanges() -> Vec<Rule> {
         rule("v1.Exchanges/ApplyExchange", &manage, Succeeds, &v1::ApplyExchangeRequest { name: "events".into(), ..Default::default() }),
         rule("v1.Exchanges/ReleaseExchange", &manage, Succeeds, &v1::ReleaseExchangeRequest { name: "events".into(), claim_uid: "u".into() }),
         rule("v1.Exchanges/DeleteExchange", &manage, Succeeds, &v1::DeleteExchangeRequest { name: "events".into(), ..Default::default() }),
+    ]
+}
+
+/// The brokers have no source with this name, so nothing is contacted.
+#[rustfmt::skip]
+fn mirrors() -> Vec<Rule> {
+    let config = Some(v1::MirrorConfig { source: "none".into(), ..Default::default() });
+    let resync = Some(v1::MirrorResync { id: "1".into(), topics: vec!["absent".into()] });
+    vec![
+        rule("v1.Mirrors/ApplyMirror", &["manage:cluster"], Succeeds, &v1::ApplyMirrorRequest { name: "m".into(), config, ..Default::default() }),
+        rule("v1.Mirrors/DescribeMirror", &["describe:cluster"], Succeeds, &v1::DescribeMirrorRequest { name: "m".into(), summary: false }),
+        rule("v1.Mirrors/ListMirrors", &["describe:cluster"], Succeeds, &()),
+        rule("v1.Mirrors/PromoteTopics", &["manage:cluster"], Passes, &v1::PromoteTopicsRequest { name: "m".into(), topics: vec!["*".into()], ..Default::default() }),
+        rule("v1.Mirrors/ResyncTopics", &["manage:cluster"], Succeeds, &v1::ResyncTopicsRequest { name: "m".into(), resync }),
+        rule("v1.Mirrors/ReleaseMirror", &["manage:cluster"], Succeeds, &v1::ReleaseMirrorRequest { name: "m".into(), claim_uid: "u".into() }),
+        rule("v1.Mirrors/DeleteMirror", &["manage:cluster"], Succeeds, &v1::DeleteMirrorRequest { name: "m".into(), claim_uid: String::new() }),
+        rule("v1.Mirrors/CheckReadOnly", &["describe:topic:orders"], Succeeds, &v1::CheckReadOnlyRequest { topics: vec!["orders".into()] }),
     ]
 }
 

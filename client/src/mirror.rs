@@ -1,0 +1,163 @@
+//! Mirrors, which copy topics from another cluster.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_proto::v1::{self, mirrors_client::MirrorsClient};
+use tonic::{Request, Response, Status};
+
+use crate::{Client, ClientError, connection::Connection, epoch::Epoch};
+
+type Blocker = Result<Option<String>, ClientError>;
+
+/// Manages mirrors, on any broker. Each method retries within the client's timeout, and returns the broker's error or
+/// `DEADLINE_EXCEEDED` otherwise. A missing mirror gives the subcode `UNKNOWN_MIRROR`.
+///
+/// A change returns whether there was anything to do. After a retry that can be `false`, although this call made the change.
+///
+/// ```no_run
+/// # async fn f(client: tidemill_client::Client) -> Result<(), tidemill_client::ClientError> {
+/// use tidemill_client::v1;
+///
+/// let mirrors = client.mirrors();
+/// let config = Some(v1::MirrorConfig { source: "old".into(), ..Default::default() });
+/// mirrors.apply(v1::ApplyMirrorRequest { name: "move".into(), config, ..Default::default() }).await?;
+/// for topic in mirrors.describe("move").await?.topics {
+///     println!("{} is {} offsets behind", topic.name, topic.lag_offsets);
+/// }
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct Mirrors {
+    client: Client,
+    epoch: Epoch,
+}
+
+impl Client {
+    /// Mirrors, which copy topics from another cluster.
+    #[must_use]
+    pub fn mirrors(&self) -> Mirrors {
+        Mirrors { client: self.clone(), epoch: Epoch::default() }
+    }
+}
+
+impl Mirrors {
+    /// Makes every change fail with `STALE_OPERATOR_EPOCH` once another operator has acquired a later epoch.
+    #[must_use]
+    pub fn with_operator_epoch(mut self, epoch: u64) -> Self {
+        self.epoch = Epoch(Some(epoch));
+        self
+    }
+
+    /// Creates a mirror, or replaces its configuration.
+    pub fn apply(
+        &self,
+        request: v1::ApplyMirrorRequest,
+    ) -> BoxFuture<'_, Result<v1::ApplyMirrorResponse, ClientError>> {
+        Box::pin(async move {
+            let what = format!("apply mirror {}", request.name);
+            self.call(&what, request, |mut stub, r| async move { stub.apply_mirror(r).await }).await
+        })
+    }
+
+    /// The status of a mirror, with its topics and their partitions.
+    pub fn describe<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::MirrorStatus, ClientError>> {
+        self.status(name, false)
+    }
+
+    /// The status of a mirror, without its topics.
+    pub fn summary<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<v1::MirrorStatus, ClientError>> {
+        self.status(name, true)
+    }
+
+    fn status<'a>(
+        &'a self,
+        name: &'a str,
+        summary: bool,
+    ) -> BoxFuture<'a, Result<v1::MirrorStatus, ClientError>> {
+        Box::pin(async move {
+            let what = format!("describe mirror {name}");
+            let request = v1::DescribeMirrorRequest { name: name.to_owned(), summary };
+            self.call(&what, request, |mut stub, r| async move { stub.describe_mirror(r).await }).await
+        })
+    }
+
+    /// The status of all mirrors in order of name, without their topics.
+    pub fn list(&self) -> BoxFuture<'_, Result<Vec<v1::MirrorStatus>, ClientError>> {
+        Box::pin(async move {
+            let request = v1::ListMirrorsRequest {};
+            let all =
+                self.call("list mirrors", request, |mut stub, r| async move { stub.list_mirrors(r).await });
+            Ok(all.await?.mirrors)
+        })
+    }
+
+    /// Requests the promotion of topics, or cancels such a request. A topic accepts writes once [`describe`](Self::describe) shows it
+    /// as `Promoted` and lists no missing broker.
+    pub fn promote(&self, request: v1::PromoteTopicsRequest) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async move {
+            let what = format!("promote topics of mirror {}", request.name);
+            self.call(&what, request, |mut stub, r| async move { stub.promote_topics(r).await }).await?;
+            Ok(())
+        })
+    }
+
+    /// Deletes the local records of topics and copies them again. Nothing happens if the id was used before.
+    pub fn resync(&self, request: v1::ResyncTopicsRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
+        Box::pin(async move {
+            let what = format!("resync topics of mirror {}", request.name);
+            let done = self.call(&what, request, |mut stub, r| async move { stub.resync_topics(r).await });
+            Ok(done.await?.changed)
+        })
+    }
+
+    /// Deletes a mirror, if it exists. Its topics stay, and are read-only unless they were promoted.
+    pub fn delete(&self, request: v1::DeleteMirrorRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
+        Box::pin(async move {
+            let what = format!("delete mirror {}", request.name);
+            let done = self.call(&what, request, |mut stub, r| async move { stub.delete_mirror(r).await });
+            Ok(done.await?.changed)
+        })
+    }
+
+    /// Releases the claim on a mirror, which continues.
+    pub fn release(&self, request: v1::ReleaseMirrorRequest) -> BoxFuture<'_, Result<bool, ClientError>> {
+        Box::pin(async move {
+            let what = format!("release mirror {}", request.name);
+            let done = self.call(&what, request, |mut stub, r| async move { stub.release_mirror(r).await });
+            Ok(done.await?.changed)
+        })
+    }
+
+    /// For each of up to 1,000 topics, what keeps its key `read.only` from having taken effect, or `None` if nothing does. A read-only
+    /// topic then refuses every write and has no open transaction, and a writable one accepts writes.
+    pub fn check_read_only(&self, topics: Vec<String>) -> BoxFuture<'_, Result<Vec<Blocker>, ClientError>> {
+        Box::pin(async move {
+            let (what, request) = ("check read.only", v1::CheckReadOnlyRequest { topics });
+            let response =
+                self.call(what, request, |mut stub, r| async move { stub.check_read_only(r).await }).await?;
+            let blocker = |result: v1::ReadOnlyResult| match result.error {
+                Some(error) => Err(ClientError::from_item(what, &error)),
+                None => Ok(Some(result.blocker).filter(|blocker| !blocker.is_empty())),
+            };
+            Ok(response.results.into_iter().map(blocker).collect())
+        })
+    }
+
+    async fn call<
+        Q: Clone + Sync,
+        R: Send + 'static,
+        A: Future<Output = Result<Response<R>, Status>> + Send,
+    >(
+        &self,
+        what: &str,
+        request: Q,
+        method: impl Fn(MirrorsClient<Connection>, Request<Q>) -> A + Sync,
+    ) -> Result<R, ClientError> {
+        self.client
+            .call_any_patiently(what, Duration::ZERO, |call| {
+                method(call.mirrors(), self.epoch.request(&call, request.clone()))
+            })
+            .await
+    }
+}
