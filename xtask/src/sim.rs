@@ -18,13 +18,13 @@ use crate::workspace::Workspace;
 
 /// Seeds that once failed, one a line with what it showed.
 const KEPT: &str = "sim/cluster/seeds.txt";
-/// The seeds of the mixed scenario that every run includes, in the same format.
-const KEPT_MIXED: &str = "sim/cluster/mixed-seeds.txt";
+/// The other scenarios, each with the seeds that every run includes, in the same format. A scenario's name is its flag, and
+/// begins the names of its rare situations.
+const SCENARIOS: [(&str, &str); 2] =
+    [("mixed", "sim/cluster/mixed-seeds.txt"), ("mirror", "sim/cluster/mirror-seeds.txt")];
 
 /// How a run tells of a rare situation.
 const SOMETIMES: &str = "sometimes: ";
-/// Begins the names of the rare situations of the mixed scenario.
-const MIXED: &str = "mixed: ";
 /// A run of so many seeds has to reach every rare situation.
 const LONG: usize = 300;
 
@@ -37,6 +37,9 @@ pub(crate) struct Args {
     /// Use the mixed scenario for --seeds and --seed, and skip the other regression seeds
     #[arg(long)]
     mixed: bool,
+    /// The same for the mirror scenario
+    #[arg(long, conflicts_with = "mixed")]
+    mirror: bool,
     /// This seed alone
     #[arg(long)]
     seed: Option<u64>,
@@ -57,39 +60,43 @@ pub(crate) struct Args {
 /// One run of the simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Seed {
-    mixed: bool,
+    /// `None` is the usual one.
+    scenario: Option<&'static str>,
     number: u64,
 }
 
 impl Seed {
     /// The flags that select it, for this command and for the simulation.
     fn flags(self) -> Vec<String> {
-        let mixed = self.mixed.then(|| "--mixed".to_owned());
-        mixed.into_iter().chain(["--seed".to_owned(), self.number.to_string()]).collect()
+        let scenario = self.scenario.map(|name| format!("--{name}"));
+        scenario.into_iter().chain(["--seed".to_owned(), self.number.to_string()]).collect()
     }
 }
 
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}seed {}", if self.mixed { "mixed " } else { "" }, self.number)
+        if let Some(name) = self.scenario {
+            write!(f, "{name} ")?;
+        }
+        write!(f, "seed {}", self.number)
     }
 }
 
 /// Runs the seeds and says whether all of them held.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let program = build(workspace, args)?;
+    let scenario = args.mixed.then_some("mixed").or(args.mirror.then_some("mirror"));
     if let Some(number) = args.seed {
         let mut command = Command::new(&program.0);
-        command.args(Seed { mixed: args.mixed, number }.flags());
+        command.args(Seed { scenario, number }.flags());
         if let Some(trace) = &args.trace {
             command.arg("--trace").arg(trace);
         }
         return Ok(command.status().context("cannot start the simulation")?.success());
     }
-    let mut seeds = fixed(workspace, args.mixed)?;
+    let mut seeds = fixed(workspace, scenario)?;
     let regressions = seeds.len();
-    let others =
-        (args.from..args.from.saturating_add(args.seeds)).map(|number| Seed { mixed: args.mixed, number });
+    let others = (args.from..args.from.saturating_add(args.seeds)).map(|number| Seed { scenario, number });
     seeds.extend(others.filter(|seed| !seeds.contains(seed)).collect::<Vec<_>>());
     let jobs = args.jobs.or_else(|| std::thread::available_parallelism().ok().map(Into::into)).unwrap_or(1);
     let begin = Instant::now();
@@ -102,21 +109,28 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
         seeds.len(),
         begin.elapsed().as_secs()
     );
-    let rare = all_rare(workspace)?.into_iter().filter(|name| name.starts_with(MIXED) == args.mixed);
+    let rare = all_rare(workspace)?.into_iter().filter(|name| scenario_of(name) == scenario);
     let (came, never): (Vec<String>, Vec<String>) = rare.partition(|name| seen.contains(name));
     println!("rare situations: {} came, {} did not: {}", came.len(), never.len(), never.join(", "));
     ensure!(failed.is_empty(), "these seeds failed or did not run: {}", failed.join(", "));
     Ok(never.is_empty() || seeds.len() < LONG)
 }
 
-/// The seeds that every run includes.
-fn fixed(workspace: &Workspace, only_mixed: bool) -> anyhow::Result<Vec<Seed>> {
+/// The scenario that a rare situation belongs to.
+fn scenario_of(rare: &str) -> Option<&'static str> {
+    let (prefix, _) = rare.split_once(": ")?;
+    SCENARIOS.into_iter().map(|(name, _)| name).find(|name| *name == prefix)
+}
+
+/// The seeds that every run includes: those of all scenarios, or of `only` one.
+fn fixed(workspace: &Workspace, only: Option<&str>) -> anyhow::Result<Vec<Seed>> {
     let mut seeds = Vec::new();
-    for (file, mixed) in [(KEPT, false), (KEPT_MIXED, true)] {
+    for (scenario, file) in [(None, KEPT)].into_iter().chain(SCENARIOS.map(|(name, file)| (Some(name), file)))
+    {
         let numbers = kept(&workspace.root().join(file))?;
         ensure!(!numbers.is_empty(), "{file} lists no seed");
-        if mixed || !only_mixed {
-            seeds.extend(numbers.into_iter().map(|number| Seed { mixed, number }));
+        if only.is_none() || only == scenario {
+            seeds.extend(numbers.into_iter().map(|number| Seed { scenario, number }));
         }
     }
     Ok(seeds)
@@ -224,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_program_that_exits_without_a_result_passes_no_seed() {
-        let seeds = [false, true].map(|mixed| Seed { mixed, number: 1 });
+        let seeds = [None, Some("mixed")].map(|scenario| Seed { scenario, number: 1 });
         assert!(run_all(Path::new("true"), &seeds, 2).0.is_empty());
     }
 
@@ -235,11 +249,13 @@ mod tests {
     }
 
     #[test]
-    fn every_run_includes_the_fixed_mixed_seeds() {
+    fn every_run_includes_the_fixed_seeds_of_each_scenario() {
         let workspace = Workspace::find().unwrap();
-        let (all, only_mixed) = (fixed(&workspace, false).unwrap(), fixed(&workspace, true).unwrap());
-        assert!(all.len() > only_mixed.len() && all.ends_with(&only_mixed), "{all:?}");
-        assert_eq!(only_mixed[0].to_string(), "mixed seed 1");
-        assert_eq!(only_mixed[0].flags(), ["--mixed", "--seed", "1"]);
+        let [all, mixed, mirror] =
+            [None, Some("mixed"), Some("mirror")].map(|only| fixed(&workspace, only).unwrap());
+        assert!(all[0].scenario.is_none() && all.ends_with(&[&mixed[..], &mirror[..]].concat()), "{all:?}");
+        assert_eq!(mixed[0].to_string(), "mixed seed 1");
+        assert_eq!(mirror[0].flags(), ["--mirror", "--seed", "1"]);
+        assert_eq!(["mirror: a", "fault: b"].map(scenario_of), [Some("mirror"), None]);
     }
 }

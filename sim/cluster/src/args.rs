@@ -2,8 +2,25 @@
 
 use std::path::PathBuf;
 
-use clap::Parser;
-use tidemill_sim_cluster::plan::Plan;
+use clap::{Parser, ValueEnum};
+use tidemill_runtime::MirrorRules;
+use tidemill_sim_cluster::{
+    plan::Plan,
+    run::{Outcome, run},
+    trace::Trace,
+    two_clusters,
+};
+
+/// A rule of mirroring that can be turned off.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Rule {
+    /// A new owner uses the topic's current state
+    TakeoverReadsState,
+    /// Mirrored batches do not enter the producer state
+    ProducersSkipCopies,
+    /// Records that the source has deleted are counted as lost
+    LossesAreCounted,
+}
 
 /// One simulated run of a whole cluster.
 #[derive(Parser)]
@@ -14,6 +31,12 @@ pub(crate) struct Args {
     /// Run the mixed scenario
     #[arg(long)]
     pub(crate) mixed: bool,
+    /// Run the mirror scenario
+    #[arg(long, conflicts_with_all = ["mixed", "sabotage"])]
+    pub(crate) mirror: bool,
+    /// Turn a rule off: the run has to fail
+    #[arg(long, value_enum, requires = "mirror")]
+    without: Option<Rule>,
     /// Nothing goes wrong
     #[arg(long)]
     pub(crate) calm: bool,
@@ -35,7 +58,33 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    pub(crate) fn plan(&self) -> Plan {
+    pub(crate) fn rules(&self) -> MirrorRules {
+        MirrorRules {
+            takeover_reads_state: self.without != Some(Rule::TakeoverReadsState),
+            producers_skip_copies: self.without != Some(Rule::ProducersSkipCopies),
+            losses_are_counted: self.without != Some(Rule::LossesAreCounted),
+        }
+    }
+
+    /// The scenario as a result names it, and the flag that selects it.
+    pub(crate) fn scenario(&self) -> (&'static str, &'static str) {
+        match (self.mixed, self.mirror) {
+            (true, _) => ("mixed ", " --mixed"),
+            (_, true) => ("mirror ", " --mirror"),
+            _ => ("", ""),
+        }
+    }
+
+    pub(crate) fn run(&self, trace: &Trace) -> anyhow::Result<Outcome> {
+        if self.mirror {
+            return two_clusters::run(self.seed, !self.calm, trace);
+        }
+        let plan = self.plan();
+        trace.line(format_args!("plan: {plan:?}"));
+        run(&plan, trace)
+    }
+
+    fn plan(&self) -> Plan {
         let faults = !self.calm && !self.sabotage;
         let mut plan = if self.mixed { Plan::mixed(self.seed, faults) } else { Plan::new(self.seed, faults) };
         if self.sabotage {

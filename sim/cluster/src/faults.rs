@@ -46,7 +46,11 @@ pub(crate) struct Faults<'a> {
     later: Vec<(Duration, Fault)>,
     /// What comes when the trace has a line with these words.
     upon: Vec<(&'static str, Vec<(Duration, Fault)>)>,
+    pub(crate) requests: Requests,
 }
+
+/// Faults that the clients ask for, each with its delay.
+pub(crate) type Requests = Arc<Mutex<Vec<(Duration, Fault)>>>;
 
 /// What the clients came to, once they have ended.
 pub(crate) type Done = Arc<Mutex<Option<Result<(usize, u64)>>>>;
@@ -71,6 +75,7 @@ impl<'a> Faults<'a> {
             next: 0,
             later: Vec::new(),
             upon: Vec::new(),
+            requests: Requests::default(),
         }
     }
 
@@ -101,6 +106,7 @@ impl<'a> Faults<'a> {
                     self.apply(fault, now - begin);
                 }
                 self.ambush(now - begin);
+                self.later.extend(self.requests.lock().drain(..).map(|(after, f)| (now - begin + after, f)));
                 let (due, later) =
                     std::mem::take(&mut self.later).into_iter().partition(|(at, _)| begin + *at <= now);
                 self.later = later;

@@ -5,7 +5,9 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tidemill_bookie::BookieConfig;
 use tidemill_broker::BrokerConfig;
+use tidemill_broker_core::SourceConfig;
 use tidemill_meta::MetaConfig;
+use tidemill_mirror::Timing;
 use tidemill_runtime::{
     Clock, Health, Metrics, Supervisor,
     io::{CrashPlan, Disk, OpenMode, SimDisk},
@@ -24,6 +26,8 @@ use crate::{
 pub const PORT: u16 = 7450;
 /// The host of all clients.
 pub const CLIENT: &str = "client";
+/// The name of a cluster's only mirror source.
+pub(crate) const SOURCE: &str = "peer";
 /// Bytes of a simulated disk.
 const DISK_BYTES: u64 = 256 << 20;
 
@@ -78,6 +82,8 @@ pub struct Settings {
     pub restore_from: Option<String>,
     /// Brokers also serve AMQP, on its usual port.
     pub amqp: bool,
+    /// The hosts of another cluster's brokers. If there are any, brokers serve Kafka's protocol, run mirrors and use one bookie.
+    pub source_brokers: &'static [&'static str],
 }
 
 impl Host {
@@ -256,7 +262,7 @@ impl Host {
                 }
             }
             Role::Broker => {
-                let config = BrokerConfig {
+                let mut config = BrokerConfig {
                     listen,
                     advertise,
                     name,
@@ -283,6 +289,14 @@ impl Host {
                     let address = SocketAddr::new(listen.ip(), tidemill_amqp::DEFAULT_PORT);
                     fronts.push(tidemill_amqp::front(net::bind("AMQP", address).await?, &config));
                 }
+                if !self.settings.source_brokers.is_empty() {
+                    let address = SocketAddr::new(listen.ip(), tidemill_kafka::DEFAULT_PORT);
+                    config = self.with_source(config, address);
+                    fronts.push(tidemill_kafka::front(net::bind("Kafka", address).await?, &config));
+                    let (topics, positions) = (Duration::from_secs(2), Duration::from_secs(1));
+                    let timing = Timing { topics, positions, ..Timing::default() };
+                    fronts.push(tidemill_mirror::front_with(&config, timing));
+                }
                 let handle = tidemill_broker::start_with_fronts(clock, config, fronts, sup, &metrics).await?;
                 if ends.await {
                     handle.stop().await;
@@ -290,6 +304,22 @@ impl Host {
             }
         }
         Ok(())
+    }
+
+    fn with_source(&self, config: BrokerConfig, kafka: SocketAddr) -> BrokerConfig {
+        let address = |host: &str| format!("{host}:{}", kafka.port());
+        let bootstrap_servers = self.settings.source_brokers.iter().copied().map(address).collect();
+        BrokerConfig {
+            kafka_listen: Some(kafka),
+            kafka_advertise: Some(address(&self.name)),
+            mirror_sources: vec![SourceConfig {
+                name: SOURCE.to_owned(),
+                bootstrap_servers,
+                ..SourceConfig::default()
+            }],
+            max_copies: Some(1),
+            ..config
+        }
     }
 }
 

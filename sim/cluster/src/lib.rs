@@ -17,6 +17,7 @@ pub mod schedule;
 pub mod settle;
 pub mod sometimes;
 pub mod trace;
+pub mod two_clusters;
 pub mod world;
 
 use std::{cell::Cell, time::Duration};

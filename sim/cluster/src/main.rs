@@ -9,7 +9,7 @@ use std::{fs::File, process::ExitCode};
 use clap::Parser;
 use mad_turmoil::{rand::set_rng, time::SimClocksGuard};
 use rand::{SeedableRng, rngs::StdRng};
-use tidemill_sim_cluster::{run::run, trace::Trace};
+use tidemill_sim_cluster::trace::Trace;
 
 use args::Args;
 
@@ -26,9 +26,8 @@ fn main() -> ExitCode {
     let _clocks = SimClocksGuard::init();
     let trace = Trace::new(file, args.loud);
     trace.take_logs(&args.logs);
-    let plan = args.plan();
-    trace.line(format_args!("plan: {plan:?}"));
-    let outcome = run(&plan, &trace);
+    args.rules().install();
+    let outcome = args.run(&trace);
     if args.sometimes {
         trace.seen().iter().for_each(|s| println!("sometimes: {s}"));
     }
@@ -37,7 +36,7 @@ fn main() -> ExitCode {
         eprintln!("error: the trace was not written: {e}");
         return ExitCode::from(2);
     }
-    let (seed, (kind, flag)) = (args.seed, if args.mixed { ("mixed ", " --mixed") } else { ("", "") });
+    let (seed, (kind, flag)) = (args.seed, args.scenario());
     match outcome {
         Ok(o) => {
             println!(

@@ -39,16 +39,7 @@ pub struct Outcome {
 /// What must hold did not.
 pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
     let machines = Machines::default();
-    tidemill_runtime::world::enter(Arc::new(Simulated { machines: machines.clone() }));
-    let mut sim = turmoil::Builder::new()
-        .simulation_duration(LONGEST + Duration::from_secs(10))
-        .tick_duration(TICK)
-        .min_message_latency(Duration::from_micros(200))
-        .max_message_latency(plan.latency)
-        .tcp_capacity(4096)
-        .enable_random_order()
-        .rng_seed(plan.seed)
-        .build();
+    let mut sim = simulation(plan, TICK, &machines);
     let settings = Settings {
         meta: plan.metas().iter().map(|m| format!("{m}:{PORT}")).collect(),
         roll: plan.roll,
@@ -57,6 +48,7 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
         bucket: plan.offload.then(crate::bucket::Bucket::new),
         restore_from: None,
         amqp: plan.routing || plan.restore,
+        source_brokers: &[],
     };
     let mut hosts = BTreeMap::new();
     for (name, role) in roles(plan) {
@@ -106,6 +98,20 @@ pub fn run(plan: &Plan, trace: &Trace) -> Result<Outcome> {
     let (records, copies) = done.lock().take().ok_or_else(|| anyhow!("the clients did not end"))??;
     settings.bucket.iter().try_for_each(crate::bucket::Bucket::check_used)?;
     Ok(Outcome { took, records, copies })
+}
+
+/// Makes this thread a simulation that has no hosts yet.
+pub(crate) fn simulation<'a>(plan: &Plan, tick: Duration, machines: &Machines) -> turmoil::Sim<'a> {
+    tidemill_runtime::world::enter(Arc::new(Simulated { machines: machines.clone() }));
+    turmoil::Builder::new()
+        .simulation_duration(LONGEST + Duration::from_secs(10))
+        .tick_duration(tick)
+        .min_message_latency(Duration::from_micros(200))
+        .max_message_latency(plan.latency)
+        .tcp_capacity(4096)
+        .enable_random_order()
+        .rng_seed(plan.seed)
+        .build()
 }
 
 fn roles(plan: &Plan) -> Vec<(String, Role)> {

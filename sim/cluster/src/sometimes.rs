@@ -107,4 +107,11 @@ pub const SOMETIMES: &[(&str, &str)] = &[
     ("mixed: rejected message routed", "routing: a rejected message was routed"),
     ("mixed: overflowing message routed", "routing: an overflowing message was routed"),
     ("mixed: consumer left with messages", "routing: a consumer left with messages"),
+    // The mirror scenario.
+    ("mirror: planned promotion", "mirror: Planned promotion"),
+    ("mirror: forced promotion", "mirror: Forced promotion"),
+    ("mirror: topics were promoting", "a promotion waits for the final ends"),
+    ("mirror: records left at the source", "stays at the source"),
+    ("mirror: failback without a copy", "fails back without a copy"),
+    ("mirror: failback by a resync", "must be copied again"),
 ];

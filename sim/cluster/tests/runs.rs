@@ -42,3 +42,24 @@ fn a_lost_cluster_is_not_called_clean() {
     assert!(!ok, "{said}");
     assert!(said.contains("FAILED") && said.contains("cargo xtask sim --seed 1"), "{said}");
 }
+
+/// Runs the mirror scenario without random faults and without one rule, and expects this complaint.
+fn fails_without(rule: &str, complaint: &str) {
+    let (ok, said) = run(&["--mirror", "--seed", "1", "--calm", "--without", rule]);
+    assert!(!ok && said.contains("FAILED") && said.contains(complaint), "{said}");
+}
+
+#[test]
+fn a_new_owner_that_trusts_its_cache_takes_a_promoted_topic_for_a_mirror() {
+    fails_without("takeover-reads-state", "after the failover: no record to app-payments/0 was acknowledged");
+}
+
+#[test]
+fn mirrored_batches_in_the_producer_state_swallow_a_new_producers_records() {
+    fails_without("producers-skip-copies", "after the failover: lost: app-orders/");
+}
+
+#[test]
+fn a_mirror_that_skips_deleted_records_silently_is_caught() {
+    fails_without("losses-are-counted", "has skipped 2 offsets, and counted 0");
+}

@@ -4,6 +4,7 @@ mod amqp;
 pub mod churn;
 pub mod group;
 pub mod kept;
+pub(crate) mod mirror;
 pub(crate) mod mixed;
 pub mod operator;
 mod produce;
