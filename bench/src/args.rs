@@ -101,6 +101,10 @@ pub(crate) struct Args {
     /// With --security: the flooding tenant's quota of bytes in, in MiB per second.
     #[arg(long, default_value_t = 5, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..=65_536))]
     pub(crate) flood_quota: u64,
+    /// Instead of the usual work: a mirror between two clusters. --only and --skip choose among `catch-up`, `lag`, `resume`, `planned` and
+    /// `many topics`.
+    #[arg(long, conflicts_with_all = ["profile", "scaling", "queues", "amqp", "transactions", "kafka_tools", "security", "peers"])]
+    pub(crate) mirror: bool,
     /// Leave out the limits of the machine.
     #[arg(long)]
     pub(crate) no_limits: bool,

@@ -14,6 +14,7 @@ mod files;
 mod job;
 mod kafka_tools;
 mod limits;
+mod mirror;
 mod outcome;
 mod piece;
 mod process;
@@ -40,6 +41,7 @@ fn main() -> ExitCode {
         () if args.scaling => scaling::run(&args),
         () if args.queues => queues::run(&args),
         () if args.amqp => amqp::run(&args),
+        () if args.mirror => mirror::run(&args),
         () if args.security => security::run(&args),
         () if args.kafka_tools => kafka_tools::run(&args),
         () if args.transactions => transactions::run(&args),
