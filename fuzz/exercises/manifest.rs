@@ -4,12 +4,14 @@ use std::{collections::BTreeMap, sync::LazyLock};
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
-use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Topic, exchange, group, structure, topic};
+use tidemill_crd::{
+    Cluster, ConsumerGroup, Exchange, Mirror, Topic, exchange, group, mirror, structure, topic,
+};
 
 /// They are made from the types, which takes longer than all the rest.
 static SCHEMAS: LazyLock<BTreeMap<&str, Value>> = LazyLock::new(|| {
     let of = |kind| Some((kind, structure::schema_of(kind).ok()??));
-    ["Cluster", "Topic", "ConsumerGroup", "Exchange"].into_iter().filter_map(of).collect()
+    ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror"].into_iter().filter_map(of).collect()
 });
 
 /// Gives 1 when the manifest was read, has the form of its definition and breaks no rule.
@@ -31,6 +33,7 @@ pub(crate) fn exercise(data: &[u8]) -> usize {
             new
         }),
         "Exchange" => alike::<Exchange>(&manifest).map(|x| exchange::validate(&x).is_empty()),
+        "Mirror" => alike::<Mirror>(&manifest).map(|m| mirror::validate(&m).is_empty()),
         _ => alike::<Cluster>(&manifest).map(|_| true),
     };
     usize::from(formed && allowed == Some(true))

@@ -1,4 +1,4 @@
-//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup, Exchange, User) and the pure plans of topics, groups and exchanges.
+//! Custom resources of Tidemill (Cluster, Topic, ConsumerGroup, Exchange, Mirror, User) and their pure plans.
 //!
 //! ```text
 //! shared     conditions and the verdict table, cluster references, sizes, durations, parts of pod templates
@@ -8,9 +8,10 @@
 //! group      kind ConsumerGroup
 //! exchange   kind Exchange
 //! binding    spec.bindings, which all three have
+//! mirror     kind Mirror
 //! user       kind User, and the access that it gets
 //! structure  whether a manifest has the form of its definition
-//! plan       what there is to do for a Topic, a ConsumerGroup or an Exchange
+//! plan       what there is to do for a Topic, a ConsumerGroup, an Exchange or a Mirror
 //! wire       between plans and messages of the cluster's interface
 //! generate   the definitions as an API server wants them: crds/*.yaml is written from here
 //! ```
@@ -27,6 +28,7 @@ pub mod exchange;
 #[cfg(feature = "kube")]
 pub mod generate;
 pub mod group;
+pub mod mirror;
 pub mod object;
 pub mod plan;
 mod shared;
@@ -38,6 +40,7 @@ pub mod wire;
 pub use cluster::{Cluster, ClusterSpec, ClusterStatus};
 pub use exchange::{Exchange, ExchangeSpec, ExchangeStatus};
 pub use group::{ConsumerGroup, ConsumerGroupSpec, ConsumerGroupStatus};
+pub use mirror::{Mirror, MirrorSpec, MirrorStatus};
 pub use shared::{
     ClusterRef, Condition, ConditionChange, Duration, LocalRef, Outcome, ParseError, PodTemplate, Quantity,
     Reason, Resources, Toleration, Verdict, apply_conditions, find, is_true,

@@ -32,6 +32,7 @@ pub fn schema_of(kind: &str) -> Result<Option<Value>, SchemaError> {
         "Cluster" => include_str!("../../../crds/clusters.yaml"),
         "ConsumerGroup" => include_str!("../../../crds/consumergroups.yaml"),
         "Exchange" => include_str!("../../../crds/exchanges.yaml"),
+        "Mirror" => include_str!("../../../crds/mirrors.yaml"),
         "Topic" => include_str!("../../../crds/topics.yaml"),
         "User" => include_str!("../../../crds/users.yaml"),
         _ => return Ok(None),

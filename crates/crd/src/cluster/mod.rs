@@ -4,6 +4,7 @@
 
 mod defaults;
 mod listener;
+mod mirror_source;
 mod offload;
 mod security;
 mod spec;
@@ -14,6 +15,9 @@ mod updates;
 
 pub use defaults::{default_brokers, default_meta};
 pub use listener::{External, ExternalType, Listener, ListenerTls, Protocol};
+pub use mirror_source::{
+    CaSecretRef, MirrorSource, MirrorSourceEgress, MirrorSourceSasl, MirrorSourceTls, SaslMechanism,
+};
 pub use offload::{
     Offload, OffloadChecksums, OffloadCredentials, OffloadEgress, OffloadProvider, WorkloadIdentity,
 };

@@ -22,7 +22,8 @@ pub struct Security {
     /// CA certificates that sign client certificates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_ca: Option<CaRef>,
-    /// Address ranges of the Kubernetes API server and the OIDC issuers. Only used with `offload.egress`. Defaults to all addresses.
+    /// Address ranges of the Kubernetes API server and the OIDC issuers. Only used with `offload.egress` or `mirrorSources[].egress`.
+    /// Defaults to all addresses.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "kube", schemars(length(max = 64), inner(length(min = 1, max = 43))))]
     pub egress_cidrs: Vec<String>,

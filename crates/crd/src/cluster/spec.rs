@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterStatus, Listener, Offload, Security, Storage, StoragePolicy, Tls, Updates, defaults};
+use super::{
+    ClusterStatus, Listener, MirrorSource, Offload, Security, Storage, StoragePolicy, Tls, Updates, defaults,
+};
 use crate::{Duration, LocalRef, PodTemplate, Quantity, Resources};
 
 #[cfg(not(feature = "kube"))]
@@ -98,6 +100,11 @@ pub struct ClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(regex(pattern = "^(s3|gs|az)://[^/]"), length(max = 512)))]
     pub restore_from: Option<String>,
+    /// Kafka or Tidemill clusters that Mirrors may copy from. A change restarts the brokers. The Secrets are optional volumes, so a
+    /// missing one affects only its Mirrors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "kube", schemars(length(max = 32)))]
+    pub mirror_sources: Vec<MirrorSource>,
     /// Pod placement.
     #[serde(default)]
     pub placement: Placement,

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use polish::Extra;
 
-use crate::{Cluster, ConsumerGroup, Exchange, Topic, User};
+use crate::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
 
 /// Why a definition could not be made: a mistake in this crate, shown by its tests.
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +49,7 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
         list_maps: &[
             ("spec.bookiePools", "name"),
             ("spec.listeners", "name"),
+            ("spec.mirrorSources", "name"),
             ("spec.security.delegations", "namespace"),
             ("status.members", "uuid"),
             ("status.pools", "name"),
@@ -63,6 +64,7 @@ pub fn definitions() -> Result<Vec<Definition>, GenerateError> {
         definition("clusters.yaml", &Cluster::crd(), &cluster)?,
         definition("consumergroups.yaml", &ConsumerGroup::crd(), &group)?,
         definition("exchanges.yaml", &Exchange::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
+        definition("mirrors.yaml", &Mirror::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
         definition("topics.yaml", &Topic::crd(), &topic)?,
         definition("users.yaml", &User::crd(), &Extra { list_maps: &[], empty_defaults: &[] })?,
     ])

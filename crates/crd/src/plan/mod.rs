@@ -1,4 +1,4 @@
-//! What there is to do for a Topic, a ConsumerGroup or an Exchange: pure, the same for the operator and for `tidemill apply`.
+//! What there is to do for a Topic, a ConsumerGroup, an Exchange or a Mirror: pure, the same for the operator and for `tidemill apply`.
 //!
 //! ```text
 //! observe ──> plan_topic / plan_group ──> actions, verdict (the table), conditions ──> apply
@@ -15,6 +15,7 @@ mod exchange;
 mod gate;
 mod group;
 mod limits;
+mod mirror;
 mod refusal;
 mod topic;
 
@@ -27,6 +28,10 @@ pub use group::{
     plan_group, shown_assignor, shown_retention, shown_start,
 };
 pub use limits::{STORAGE_FULL, WITHIN_LIMITS, limits_condition, storage_condition, tenants};
+pub use mirror::{
+    MirrorPlan, is_beside_its_cluster, mirror_blocked, mirror_conditions, mirror_verdict, plan_mirror,
+    problem_text,
+};
 pub use refusal::{Refusal, refused};
 pub use topic::{
     Claim, Tombstone, TopicAction, TopicObject, TopicObserved, TopicPlan, TopicSeen, plan_topic,

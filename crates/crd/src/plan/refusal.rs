@@ -41,6 +41,8 @@ pub fn refused(r: &Refusal) -> Verdict {
     let rejected = |reason: &str| Verdict::new(Outcome::Rejected, reason, message.clone());
     match ErrorCode::from_wire(&r.code) {
         _ if r.subcode == Subcode::EXCHANGE_CLAIMED.wire() => rejected("Conflict"),
+        _ if r.subcode == Subcode::MIRROR_CLAIMED.wire() => rejected("Conflict"),
+        _ if r.subcode == Subcode::TOPIC_READ_ONLY.wire() => rejected("ReadOnly"),
         _ if r.subcode == Subcode::TENANT_LIMIT.wire() => rejected("LimitExceeded"),
         _ if r.subcode == Subcode::UNKNOWN_EXCHANGE.wire() => {
             Verdict::new(Outcome::Working, "WaitingForExchange", message)

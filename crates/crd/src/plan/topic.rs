@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_types::mirror::MIRROR_STATE;
+
 use super::{ClusterGate, difference::differences, is_former};
 use crate::{
     ConditionChange, Outcome, Reason, Topic, Verdict,
@@ -42,6 +44,13 @@ pub struct TopicSeen {
     pub tombstone: Option<Tombstone>,
     /// Partitions that no broker owns.
     pub without_owner: u32,
+}
+
+impl TopicSeen {
+    /// Whether a mirror copies it and has not promoted it.
+    fn is_mirror_topic(&self) -> bool {
+        self.tombstone.is_none() && self.config.get(MIRROR_STATE).is_some_and(|state| !state.is_empty())
+    }
 }
 
 /// What was seen.
@@ -170,9 +179,12 @@ pub fn plan_topic(object: TopicObject<'_>, seen: &TopicObserved) -> TopicPlan {
     };
     let mut plan = match &seen.topic {
         None => apply(object, &wish, "Creating", format!("topic {} is being created", wish.name)),
+        Some(topic) if topic.is_mirror_topic() && wish.partitions > topic.partitions => {
+            of_smaller_mirror(object, &wish, topic, seen)
+        }
         Some(topic) => of_existing(object, &wish, topic, seen),
     };
-    plan.warnings.clone_from(&wish.warnings);
+    plan.warnings.extend_from_slice(&wish.warnings);
     if plan.verdict.outcome != Outcome::Rejected {
         plan.conditions = conditions(&wish, seen);
     }
@@ -193,6 +205,26 @@ fn apply(object: TopicObject<'_>, wish: &TopicWish, reason: &str, message: Strin
     plan
 }
 
+/// A mirror topic has the partitions of its source. Everything else in the spec is applied while the source has fewer.
+fn of_smaller_mirror(
+    object: TopicObject<'_>,
+    wish: &TopicWish,
+    topic: &TopicSeen,
+    seen: &TopicObserved,
+) -> TopicPlan {
+    let mut plan =
+        of_existing(object, &TopicWish { partitions: topic.partitions, ..wish.clone() }, topic, seen);
+    let why = format!(
+        "mirror topic {} has {} partitions instead of {} until its source has more, or it is promoted",
+        wish.name, topic.partitions, wish.partitions
+    );
+    if plan.verdict.outcome == Outcome::Done {
+        plan.verdict = Verdict::new(Outcome::Working, "WaitingForSource", why.clone());
+    }
+    plan.warnings.push(why);
+    plan
+}
+
 fn of_existing(
     object: TopicObject<'_>,
     wish: &TopicWish,
@@ -202,7 +234,8 @@ fn of_existing(
     let name = &wish.name;
     let differences = differences(wish, topic, seen);
     let shrinks = wish.partitions < topic.partitions;
-    let adoption = object.topic.spec.adoption;
+    // Two regions can then share their manifests, whichever of the Topic and the Mirror comes first.
+    let adoption = if topic.is_mirror_topic() { Adoption::Take } else { object.topic.spec.adoption };
     let mut plan = if let Some(t) = &topic.tombstone {
         let same = t.former.as_ref().is_none_or(|f| f.owner == object.owner || f.uid == object.uid);
         let by = t.former.as_ref().map_or_else(String::new, |f| format!(" by {}", f.owner));

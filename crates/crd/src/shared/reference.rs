@@ -11,7 +11,7 @@ pub struct ClusterRef {
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 24)))]
     pub name: String,
     /// Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
-    /// `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`.
+    /// `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "kube", schemars(length(min = 1, max = 63)))]
     pub namespace: Option<String>,

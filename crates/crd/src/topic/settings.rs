@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tidemill_types::mirror::READ_ONLY;
+
 use super::{
     RetentionOverflow, TopicSpec,
     wish::{Refused, invalid},
@@ -10,6 +12,9 @@ use crate::{Duration, ParseError};
 
 /// Adds the keys of the fields that are set. A key may be given in `spec.config` instead, but not in both places.
 pub(super) fn add(spec: &TopicSpec, config: &mut BTreeMap<String, String>) -> Result<(), Refused> {
+    if spec.read_only == Some(false) && config.contains_key(READ_ONLY) {
+        return Err(invalid("spec.config[read.only]", "spec.readOnly is set too: remove one of them"));
+    }
     let mut set = |key: &str, field: &str, value: Option<Result<String, ParseError>>| {
         let Some(value) = value else { return Ok(()) };
         match config.insert(key.to_owned(), value.map_err(|e| invalid(field, e.to_string()))?) {
@@ -37,9 +42,11 @@ pub(super) fn add(spec: &TopicSpec, config: &mut BTreeMap<String, String>) -> Re
             local.bytes.map(|size| size.limit().map_or_else(unlimited, |size| Ok(size.bytes()?.to_string())));
         set("local.retention.bytes", "spec.offload.localRetention.bytes", bytes)?;
     }
-    // The default is not sent, so it also works below the key's feature level.
+    // The defaults of these two are not sent, so they also work below the keys' feature levels.
     let rejects = spec.retention_overflow == Some(RetentionOverflow::Reject);
     set("retention.overflow", "spec.retentionOverflow", rejects.then(|| Ok("reject".to_owned())))?;
+    let is_read_only = spec.read_only == Some(true);
+    set(READ_ONLY, "spec.readOnly", is_read_only.then(|| Ok("true".to_owned())))?;
     set("dedup.window.ms", "spec.dedupWindow", spec.dedup_window.as_ref().map(millis))?;
     set("delete.on.ack", "spec.deleteOnAck", spec.delete_on_ack.map(|on| Ok(on.to_string())))
 }

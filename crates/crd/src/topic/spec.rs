@@ -81,6 +81,10 @@ pub struct TopicSpec {
     /// If true, records are deleted once every queue that reads the topic has settled them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_on_ack: Option<bool>,
+    /// If true, the topic refuses writes. The Topic is Ready once every broker does so and no transaction is open, so set it before a
+    /// planned promotion in another Cluster. It stays in effect when a mirror topic is promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub read_only: Option<bool>,
     /// Maximum size of a record batch, such as 1Mi.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_message_bytes: Option<Quantity>,

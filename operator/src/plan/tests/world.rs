@@ -47,6 +47,7 @@ pub(super) fn spec(metas: i32, bookies: i32, brokers: i32) -> ClusterSpec {
         brokers: Brokers { replicas: brokers, ..Brokers::default() },
         offload: None,
         restore_from: None,
+        mirror_sources: vec![],
         placement: Default::default(),
         listeners: vec![],
         tls: None,

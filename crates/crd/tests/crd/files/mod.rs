@@ -29,7 +29,7 @@ fn health() -> Vec<(String, String)> {
     let script = format!("{HEALTH_HEAD}{HEALTH}");
     let mut out = Vec::new();
     let mut map = ARGO_HEAD.to_owned();
-    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "User"] {
+    for kind in ["Cluster", "Topic", "ConsumerGroup", "Exchange", "Mirror", "User"] {
         out.push((format!("examples/argocd/health/{}.lua", kind.to_lowercase()), script.clone()));
         map.push_str(&format!("  resource.customizations.health.tidemill.dev_{kind}: |\n"));
         for line in script.lines() {

@@ -1,0 +1,1 @@
+# Generated from crates/crd: cargo run -p tidemill-crd --example generate
