@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::LazyLock};
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use tidemill_cli_admin::{
-    admin, cluster, exchange, group, ledger, manifest, offload, queue, stats, tenant, top, topic,
+    admin, cluster, exchange, group, ledger, manifest, mirror, offload, queue, stats, tenant, top, topic,
     transaction, user,
 };
 use tidemill_cli_bench::BenchArgs;
@@ -79,7 +79,7 @@ pub(crate) enum Command {
     /// Save the addresses and credentials of clusters under names, and choose the current one.
     #[command(subcommand)]
     Context(tidemill_cli_admin::context::ContextCommand),
-    /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups, queues and exchanges.
+    /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups, queues, exchanges and mirrors.
     Completion(CompletionArgs),
 }
 
@@ -143,13 +143,13 @@ pub(crate) struct CompletionArgs {
 /// Commands that talk to a cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Create or update topics, consumer groups, exchanges and users from manifests.
+    /// Create or update topics, consumer groups, exchanges, mirrors and users from manifests.
     Apply(manifest::ApplyArgs),
-    /// List topics, consumer groups or exchanges, or print them as manifests.
+    /// List topics, consumer groups, exchanges or mirrors, or print them as manifests.
     Get(manifest::GetArgs),
-    /// Show the owner, configuration and state of a topic, consumer group or exchange.
+    /// Show the owner, configuration and state of a topic, consumer group, exchange or mirror.
     Describe(manifest::DescribeArgs),
-    /// Delete topics, exchanges, consumer group objects, or the users in manifests. A deleted topic can be restored with `apply` until it is purged.
+    /// Delete topics, exchanges, mirrors, consumer group objects, or the users in manifests. A deleted topic can be restored with `apply` until it is purged.
     Delete(manifest::DeleteArgs),
     /// Show what `apply` would change, and exit with code 1 if there are changes.
     Diff(manifest::DiffArgs),
@@ -171,6 +171,9 @@ pub(crate) enum ClientCommand {
     /// Route messages to queues and topics by their keys and headers.
     #[command(subcommand)]
     Exchange(ExchangeCommand),
+    /// Copy topics from a Kafka or Tidemill cluster with their offsets, and promote them.
+    #[command(subcommand)]
+    Mirror(mirror::MirrorCommand),
     /// Inspect and abort transactions.
     #[command(subcommand)]
     Transaction(transaction::TransactionCommand),

@@ -2,8 +2,8 @@
 
 use clap::ArgMatches;
 use tidemill_cli_admin::{
-    admin, bookie_drain, bookie_inspect, cluster, context, exchange, group, ledger, manifest, offload, queue,
-    stats, tenant, top, topic, transaction, user,
+    admin, bookie_drain, bookie_inspect, cluster, context, exchange, group, ledger, manifest, mirror,
+    offload, queue, stats, tenant, top, topic, transaction, user,
 };
 use tidemill_cli_common::{error::CliError, global::Global, table};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
@@ -65,6 +65,7 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Queue(QueueCommand::Request(r)) => queue::run(global, r),
         ClientCommand::Exchange(ExchangeCommand::Publish(a)) => publish::run(global, a),
         ClientCommand::Exchange(ExchangeCommand::Request(r)) => exchange::run(global, r),
+        ClientCommand::Mirror(c) => mirror::run(global, c),
         ClientCommand::Copy(a) => copy::run(global, a),
         ClientCommand::Transaction(c) => transaction::run(global, c),
         ClientCommand::User(c) => user::run(global, c),

@@ -47,6 +47,7 @@ enum Names {
     Groups,
     Queues,
     Exchanges,
+    Mirrors,
     Users,
 }
 
@@ -154,6 +155,7 @@ fn expected(words: &[String]) -> Option<Names> {
             "topic" | "topics" | "tmt" => Some(Names::Topics),
             "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Some(Names::Groups),
             "exchange" | "exchanges" | "tmx" => Some(Names::Exchanges),
+            "mirror" | "mirrors" | "tmm" => Some(Names::Mirrors),
             _ => None,
         },
         ([_, "create" | "list" | "import"], _) => None,
@@ -163,6 +165,8 @@ fn expected(words: &[String]) -> Option<Names> {
         (["group", _], 0) => Some(Names::Groups),
         (["queue", _] | ["stats", "workers"], 0) => Some(Names::Queues),
         (["exchange", _], 0) => Some(Names::Exchanges),
+        (["mirror", _], 0) => Some(Names::Mirrors),
+        (["mirror", "promote" | "resync"], _) => Some(Names::Topics),
         (["user", _], 0) => Some(Names::Users),
         _ => None,
     }
@@ -175,6 +179,13 @@ async fn list(client: &Client, names: Names) -> Result<Vec<String>, ClientError>
         }
         Names::Groups => client.groups().list().await?.groups.into_iter().map(|g| g.name).collect(),
         Names::Exchanges => client.exchanges().list().await?.into_iter().map(|x| x.name).collect(),
+        Names::Mirrors => client
+            .mirrors()
+            .list()
+            .await?
+            .into_iter()
+            .filter_map(|status| Some(status.mirror?.name))
+            .collect(),
         Names::Users => client.users().list().await?.into_iter().map(|u| u.name).collect(),
         Names::Queues => client.queues().list().await?.into_iter().map(|q| q.name).collect(),
     })
@@ -209,6 +220,8 @@ mod tests {
             ("queue work", Some(Names::Queues)),
             ("exchange bind", Some(Names::Exchanges)),
             ("exchange bind events --queue", Some(Names::Queues)),
+            ("mirror promote", Some(Names::Mirrors)),
+            ("mirror promote move", Some(Names::Topics)),
             ("get topic", Some(Names::Topics)),
             ("describe tmcg a", Some(Names::Groups)),
             ("get", None),

@@ -14,6 +14,7 @@ mod health;
 pub mod ledger;
 pub mod manifest;
 pub mod metadata;
+pub mod mirror;
 pub mod offload;
 pub mod queue;
 pub mod stats;

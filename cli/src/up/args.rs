@@ -7,7 +7,7 @@ use tidemill_cli_common::store::StoreArgs;
 use tidemill_offload::Location;
 use tidemill_types::units;
 
-use super::{child::Restart, listeners::Listen};
+use super::{child::Restart, listeners::Listen, mirror::MirrorArgs};
 
 /// `tidemill up`.
 #[derive(Clone, Debug, Args)]
@@ -65,6 +65,8 @@ pub(crate) struct UpArgs {
     pub(crate) manifests: Vec<PathBuf>,
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
+    #[command(flatten)]
+    pub(crate) mirror: MirrorArgs,
 }
 
 /// One `--set`.

@@ -8,6 +8,7 @@ mod child;
 mod layout;
 mod listeners;
 mod members;
+mod mirror;
 mod pages;
 mod plan;
 mod ready;
@@ -115,11 +116,11 @@ impl Cluster {
                     secure_files::Files::of(layout.root()).announce(args);
                 }
                 let applied = tokio::select! {
-                    applied = manifests(args, plan) => applied,
+                    applied = Box::pin(configure(global, args, plan)) => applied,
                     () = sup.token().cancelled() => Err(wait::stopped(sup)),
                 };
                 if let Err(e) = applied {
-                    sup.fatal("the manifests were not applied");
+                    sup.fatal("the manifests or the mirror were not applied");
                     self.stop().await;
                     return Err(e);
                 }
@@ -200,14 +201,18 @@ impl Cluster {
     }
 }
 
-/// `-f`: applied once the cluster serves. What is refused ends it: whoever gives manifests wants them.
-async fn manifests(args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
-    let Some(first) = plan.brokers.first().filter(|_| !args.manifests.is_empty()) else { return Ok(()) };
+/// Applies `-f` and `--mirror-from` once the cluster serves. A refusal stops the cluster.
+async fn configure(global: &Global, args: &UpArgs, plan: &Plan) -> Result<(), CliError> {
+    let is_needed = !args.manifests.is_empty() || args.mirror.is_set();
+    let Some(first) = plan.brokers.first().filter(|_| is_needed) else { return Ok(()) };
     let config = tidemill_client::ClientConfig::new([first.listen.to_string()]);
     let security = tidemill_client::Security::default().dialer(Dialer::to(Role::Broker));
     let client = tidemill_client::Client::connect_with(config, security).await;
     let client = client.map_err(|e| connect::failed(&e))?;
-    manifest::apply_files(&client, &args.manifests).await
+    if !args.manifests.is_empty() {
+        manifest::apply_files(&client, &args.manifests).await?;
+    }
+    args.mirror.start(&client, global.quiet).await
 }
 
 fn announce(args: &UpArgs, plan: &Plan, id: ClusterId) {

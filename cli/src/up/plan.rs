@@ -58,10 +58,12 @@ impl Plan {
                 ("meta".to_owned(), meta_list.clone()),
             ]
         })?;
+        let mirror_source = args.mirror.broker_key(&args.set)?;
         let mut brokers = members(args.brokers, "broker", layout, |layout, _| {
             let mut keys = vec![("meta".to_owned(), meta_list.clone())];
             keys.push(("memory-bytes".to_owned(), BROKER_MEMORY.to_string()));
             keys.extend(args.bucket.broker_keys());
+            keys.extend(mirror_source.clone());
             // Ports change when another program takes them, and a copy of the directory has the same ones.
             let site = std::fs::canonicalize(layout.root()).unwrap_or_else(|_| layout.root().to_owned());
             keys.push(("offload-site".to_owned(), site.display().to_string()));

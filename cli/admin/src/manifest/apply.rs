@@ -15,8 +15,9 @@ use tidemill_types::ErrorCode;
 use super::{
     bindings, cluster, exchanges, groups,
     kind::Kind,
-    observe,
+    mirrors, observe,
     read::{self, Manifest},
+    read_only,
     topics::{self, Done},
     users,
 };
@@ -42,6 +43,11 @@ pub(super) async fn apply(
     done.extend(topics::apply(client, plans, dry_run, wait).await?);
     done.extend(groups::apply(client, manifests, dry_run).await?);
     done.extend(Box::pin(exchanges::apply(client, manifests, dry_run)).await?);
+    if !dry_run {
+        Box::pin(read_only::wait(client, &done, &seen, wait)).await?;
+    }
+    // After the topics, because a resync needs its topic to be read-only.
+    done.extend(Box::pin(mirrors::apply(client, manifests, dry_run)).await?);
     done.extend(users::apply(client, manifests, dry_run).await?);
     Box::pin(bindings::apply(client, &mut done, dry_run)).await?;
     print(&done, dry_run, form)?;
@@ -136,6 +142,7 @@ pub(super) fn refusals(done: &[(&Manifest, Done)], dry_run: bool) -> Result<(), 
         "WaitingForEmptyGroup" => ErrorCode::GroupNotEmpty,
         "WaitingForTopic" | "WaitingForExchange" => ErrorCode::UnknownTopic,
         "Conflict" | "Exists" => ErrorCode::TopicClaimed,
+        "ReadOnly" | "LimitExceeded" => ErrorCode::WrongState,
         "NotEmpty" => ErrorCode::TopicNotEmpty,
         // A code that has no reason of its own is at the end of the message.
         "Refused" => code_at_end(message).unwrap_or(ErrorCode::QuorumUnavailable),

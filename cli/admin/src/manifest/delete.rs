@@ -13,7 +13,7 @@ use tidemill_types::ErrorCode;
 use super::{
     apply, bindings, exchanges, groups,
     kind::Kind,
-    observe,
+    mirrors, observe,
     read::Manifest,
     show,
     topics::{self, Done},
@@ -25,10 +25,11 @@ const BATCH: usize = 1_000;
 
 /// What stands in manifests, by their own policies.
 pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) -> Result<(), CliError> {
+    // First, because a mirror would copy a deleted topic again.
+    let mut done: Vec<(&Manifest, Done)> = Box::pin(mirrors::delete(client, all, dry_run)).await?;
     let seen = observe::named(client, topics::names(all)).await?;
     let mut deletions = Vec::new();
     let mut releases = Vec::new();
-    let mut done: Vec<(&Manifest, Done)> = Vec::new();
     for (m, plan) in topics::plans(all, &seen, true) {
         match plan.actions.into_iter().next().map(wire::topic::request) {
             Some(Request::Delete(deletion)) => deletions.push((m, deletion)),
@@ -91,6 +92,9 @@ pub(super) async fn named(
     }
     if kind == Kind::Exchange {
         return exchanges::delete_named(client, names, namespace, dry_run).await;
+    }
+    if kind == Kind::Mirror {
+        return Box::pin(mirrors::delete_named(client, names, namespace, dry_run)).await;
     }
     let all = observe::all(client).await?;
     let purge_after_ms = i64::try_from(purge_after.as_millis()).unwrap_or(i64::MAX);

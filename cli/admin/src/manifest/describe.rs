@@ -4,7 +4,7 @@ use tidemill_cli_common::{connect::failed, error::CliError, output, table};
 use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
-use super::{exchanges, get, groups, kind::Kind, show};
+use super::{exchanges, get, groups, kind::Kind, mirrors, show};
 
 pub(super) async fn describe(
     client: &Client,
@@ -17,6 +17,9 @@ pub(super) async fn describe(
     }
     if kind == Kind::Exchange {
         return exchanges::describe(client, names, namespace).await;
+    }
+    if kind == Kind::Mirror {
+        return Box::pin(mirrors::describe(client, names)).await;
     }
     for (i, t) in get::topics(client, kind, names, namespace).await?.iter().enumerate() {
         let answer = client.admin().describe([t.name.clone()]).await.map_err(|e| failed(&e))?;

@@ -37,7 +37,7 @@ async fn stored(exchanges: &Exchanges, name: &str) -> Result<Option<v1::Exchange
     }
 }
 
-/// The refusal of one object's exchange or bindings, or else an error that ends the command.
+/// The refusal of one object's exchange, bindings or mirror, or else an error that ends the command.
 pub(super) fn refusal(e: &ClientError) -> Result<Done, CliError> {
     let Some(code) = e.code.filter(|code| !code.retryable()) else { return Err(failed(e)) };
     let verdict = plan::refused(&Refusal {
@@ -89,7 +89,7 @@ async fn apply_one(
     Ok(if stored.is_some() { Done::Configured(plan.differences) } else { Done::Created })
 }
 
-fn print_deleted(object: &str, dry_run: bool) -> Result<(), CliError> {
+pub(super) fn print_deleted(object: &str, dry_run: bool) -> Result<(), CliError> {
     output::print(&format!("{object} deleted{}\n", if dry_run { " (dry run)" } else { "" }))
 }
 

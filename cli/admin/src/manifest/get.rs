@@ -6,7 +6,7 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, v1};
 
-use super::{bindings, exchanges, groups, kind::Kind, observe, show};
+use super::{bindings, exchanges, groups, kind::Kind, mirrors, observe, show};
 
 /// The topics that are named, or all.
 pub(super) async fn topics(
@@ -38,6 +38,7 @@ pub(super) async fn listing(
     let (heads, wide_heads, mut rows) = match kind {
         Kind::ConsumerGroup => groups::listing(client, names, namespace).await?,
         Kind::Exchange => exchanges::listing(client, names, namespace).await?,
+        Kind::Mirror => Box::pin(mirrors::listing(client, names)).await?,
         _ => topic_listing(client, names, namespace).await?,
     };
     if matches!(form, Output::Json | Output::Yaml) {

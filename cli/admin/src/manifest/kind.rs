@@ -9,6 +9,7 @@ pub(crate) enum Kind {
     Topic,
     ConsumerGroup,
     Exchange,
+    Mirror,
     User,
 }
 
@@ -20,6 +21,7 @@ impl Kind {
             "Topic" => Self::Topic,
             "ConsumerGroup" => Self::ConsumerGroup,
             "Exchange" => Self::Exchange,
+            "Mirror" => Self::Mirror,
             "User" => Self::User,
             _ => return None,
         })
@@ -32,6 +34,7 @@ impl Kind {
             Self::Topic => "Topic",
             Self::ConsumerGroup => "ConsumerGroup",
             Self::Exchange => "Exchange",
+            Self::Mirror => "Mirror",
             Self::User => "User",
         }
     }
@@ -43,6 +46,7 @@ impl Kind {
             "topic" | "topics" | "tmt" => Self::Topic,
             "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Self::ConsumerGroup,
             "exchange" | "exchanges" | "tmx" => Self::Exchange,
+            "mirror" | "mirrors" | "tmm" => Self::Mirror,
             "cluster" | "clusters" | "tmc" => Self::Cluster,
             "user" | "users" => Self::User,
             _ => return None,
@@ -56,6 +60,7 @@ impl Kind {
             Self::Topic => "topic.tidemill.dev",
             Self::ConsumerGroup => "consumergroup.tidemill.dev",
             Self::Exchange => "exchange.tidemill.dev",
+            Self::Mirror => "mirror.tidemill.dev",
             Self::User => "user.tidemill.dev",
         }
     }
@@ -64,7 +69,7 @@ impl Kind {
 /// `KIND NAME...`, `KIND/NAME NAME...`.
 pub(super) fn parse(text: &str, mut names: Vec<String>) -> Result<(Kind, Vec<String>), CliError> {
     let (kind, first) = text.split_once('/').map_or((text, None), |(k, n)| (k, Some(n)));
-    let allowed = "topic (tmt), consumergroup (tmcg) or exchange (tmx)";
+    let allowed = "topic (tmt), consumergroup (tmcg), exchange (tmx) or mirror (tmm)";
     let kind = Kind::typed(kind)
         .ok_or_else(|| CliError::usage(format!("unknown kind {kind:?}"), format!("expected {allowed}")))?;
     if kind == Kind::Cluster {

@@ -13,9 +13,11 @@ mod folders;
 mod get;
 mod groups;
 mod kind;
+mod mirrors;
 mod normalise;
 mod observe;
 mod read;
+mod read_only;
 mod show;
 mod topics;
 mod users;
@@ -49,7 +51,7 @@ pub struct ApplyArgs {
     /// Show what would happen without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// How long to wait for every partition to get an owner, at most 30s.
+    /// How long to wait for every partition to get an owner (at most 30s), and for readOnly to take effect.
     #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
     wait: std::time::Duration,
     /// Output format.
@@ -60,7 +62,7 @@ pub struct ApplyArgs {
 /// `tidemill get`.
 #[derive(Debug, Args)]
 pub struct GetArgs {
-    /// Kind of object: topic, consumergroup or exchange, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -79,7 +81,7 @@ pub struct GetArgs {
 /// `tidemill describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// Kind of object: topic, consumergroup or exchange, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -92,7 +94,7 @@ pub struct DescribeArgs {
 /// `tidemill delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// Kind of object: topic, consumergroup or exchange, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]", required_unless_present = "files")]
     kind: Option<String>,
     /// Object names.

@@ -12,7 +12,7 @@ use crate::topic::config::plain_value;
 type Rewrite = fn(&str) -> Result<String, String>;
 
 /// The fields below `spec` that take effect without Kubernetes and hold a typed value.
-const FIELDS: [(&str, Rewrite); 23] = [
+const FIELDS: [(&str, Rewrite); 25] = [
     ("retention.time", |text| or_unlimited(text, duration)),
     ("retention.bytes", |text| or_unlimited(text, size)),
     ("maxMessageBytes", size),
@@ -34,6 +34,8 @@ const FIELDS: [(&str, Rewrite); 23] = [
     ("offsetsRetention", |text| or_unlimited(text, duration)),
     ("quotas.bytesInPerSecond", size),
     ("quotas.bytesOutPerSecond", size),
+    ("maxLag", duration),
+    ("bytesPerSecond", size),
     ("startAt", position),
     ("reset.to", position),
 ];

@@ -14,9 +14,9 @@ use tidemill_cli_common::{
     output,
 };
 use tidemill_crd::{
-    Cluster, ConsumerGroup, Exchange, GROUP, Topic, VERSION,
+    Cluster, ConsumerGroup, Exchange, GROUP, Mirror, Topic, VERSION,
     binding::DesiredBindings,
-    exchange, group, plan, structure,
+    exchange, group, mirror, plan, structure,
     topic::{self, Violation},
 };
 
@@ -39,7 +39,7 @@ pub(crate) struct Manifest {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) object: Object,
-    /// `get` printed it for a topic, group or exchange that no object manages. Applying it unedited must not claim that.
+    /// `get` printed it for a topic, group, exchange or mirror that no object manages. Applying it unedited must not claim that.
     pub(crate) unmanaged_export: bool,
 }
 
@@ -50,6 +50,7 @@ pub(crate) enum Object {
     Topic(Box<Topic>),
     Group(Box<ConsumerGroup>),
     Exchange(Box<Exchange>),
+    Mirror(Box<Mirror>),
     User(Box<users::Desired>),
 }
 
@@ -60,6 +61,7 @@ impl Manifest {
             Object::Topic(_) => Kind::Topic,
             Object::Group(_) => Kind::ConsumerGroup,
             Object::Exchange(_) => Kind::Exchange,
+            Object::Mirror(_) => Kind::Mirror,
             Object::User(_) => Kind::User,
         }
     }
@@ -89,7 +91,7 @@ impl Manifest {
             Object::Topic(topic) => topic.desired_bindings(),
             Object::Group(group) => group.desired_bindings(),
             Object::Exchange(exchange) => exchange.desired_bindings(),
-            Object::Cluster(..) | Object::User(_) => None,
+            Object::Cluster(..) | Object::Mirror(_) | Object::User(_) => None,
         }
     }
 }
@@ -215,7 +217,7 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
     let kind = Kind::of(&kind_name);
     if kind.is_none() {
         wrong.push(format!(
-            "kind: {kind_name:?} is not supported; expected Cluster, Topic, ConsumerGroup, Exchange or User"
+            "kind: {kind_name:?} is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror or User"
         ));
     }
     let name = text("/metadata/name").unwrap_or_default();
@@ -223,7 +225,7 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
     // `get` prints no bindings for an unmanaged object, so those are an edit.
     let unmanaged_export = exported.is_some_and(Value::is_null) && value.pointer("/spec/bindings").is_none();
     // `get` names an unmanaged object after its topic or group, whose names allow more characters.
-    let own_name = ["/status/topicName", "/status/groupName", "/status/exchangeName"]
+    let own_name = ["/status/topicName", "/status/groupName", "/status/exchangeName", "/status/mirrorName"]
         .map(text)
         .contains(&Some(name.clone()));
     if !(is_object_name(&name) || exported.is_some() && own_name) {
@@ -277,6 +279,15 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
             violations(exchange::validate(&exchange))?;
             Object::Exchange(Box::new(exchange))
         }
+        Kind::Mirror => {
+            let mirror: Mirror = serde_json::from_value(value).map_err(malformed)?;
+            violations(mirror::validate(&mirror))?;
+            if !plan::is_beside_its_cluster(&mirror, &namespace) {
+                let why = "spec.clusterRef.namespace: a Mirror must be in the namespace of its Cluster";
+                return Err(vec![why.to_owned()]);
+            }
+            Object::Mirror(Box::new(mirror))
+        }
         Kind::User => {
             let user = serde_json::from_value(value).map_err(malformed)?;
             Object::User(Box::new(users::Desired::of(user, &namespace, &name).map_err(|why| vec![why])?))
@@ -287,13 +298,14 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
 
 /// Parsing a schema takes far longer than checking a manifest against it, so each is parsed once.
 fn schema(kind: Kind) -> &'static Result<Value, String> {
-    static SCHEMAS: [OnceLock<Result<Value, String>>; 5] = [const { OnceLock::new() }; 5];
+    static SCHEMAS: [OnceLock<Result<Value, String>>; 6] = [const { OnceLock::new() }; 6];
     let slot = match kind {
         Kind::Cluster => &SCHEMAS[0],
         Kind::Topic => &SCHEMAS[1],
         Kind::ConsumerGroup => &SCHEMAS[2],
         Kind::User => &SCHEMAS[3],
         Kind::Exchange => &SCHEMAS[4],
+        Kind::Mirror => &SCHEMAS[5],
     };
     slot.get_or_init(|| {
         structure::schema_of(kind.name()).map(Option::unwrap_or_default).map_err(|e| e.to_string())
@@ -308,12 +320,13 @@ fn is_object_name(name: &str) -> bool {
         && name.ends_with(inner)
 }
 
-/// Two manifests of one object, or two objects for one topic, group or exchange: the second would undo the first.
+/// Two manifests of one object, or two objects for one topic, group, exchange or mirror: the second would undo the first.
 fn twice(all: &[Manifest], problems: &mut Vec<String>) {
     let mut objects: BTreeMap<(Kind, &str, &str), &str> = BTreeMap::new();
     let mut topics: BTreeMap<&str, &Manifest> = BTreeMap::new();
     let mut groups: BTreeMap<&str, &Manifest> = BTreeMap::new();
     let mut exchanges: BTreeMap<&str, &Manifest> = BTreeMap::new();
+    let mut mirrors: BTreeMap<&str, &str> = BTreeMap::new();
     for m in all {
         if let Some(first) = objects.insert((m.kind(), &m.namespace, &m.name), &m.at) {
             problems.push(format!("{}: {} is already defined in {first}", m.at, m.full_name()));
@@ -347,6 +360,11 @@ fn twice(all: &[Manifest], problems: &mut Vec<String>) {
                 first.full_name(),
                 first.at
             ));
+        } else if m.kind() == Kind::Mirror
+            && let Some(first) = mirrors.insert(&m.name, &m.at)
+        {
+            problems
+                .push(format!("{}: metadata.name: mirror {} is already defined in {first}", m.at, m.name));
         }
     }
 }
@@ -405,7 +423,7 @@ mod tests {
             ),
             (
                 topic("a", "").replace("Topic", "Pod"),
-                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic, ConsumerGroup, Exchange or User",
+                "f.yaml document 1: kind: \"Pod\" is not supported; expected Cluster, Topic, ConsumerGroup, Exchange, Mirror or User",
             ),
             (
                 topic("a", "").replace("v1alpha1", "v9"),

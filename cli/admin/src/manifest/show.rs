@@ -36,6 +36,7 @@ pub(super) fn not_found(kind: Kind, name: &str) -> CliError {
     let (code, help) = match kind {
         Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` lists the groups"),
         Kind::Exchange => (ErrorCode::UnknownTopic, "`tidemill get exchanges` lists the exchanges"),
+        Kind::Mirror => (ErrorCode::UnknownTopic, "`tidemill get mirrors` lists the mirrors"),
         _ => (ErrorCode::UnknownTopic, "`tidemill get topics` lists the topics"),
     };
     CliError::new(format!("{}/{name}", kind.full()), "the object does not exist", code).help(help)
@@ -75,6 +76,9 @@ fn add_settings(spec: &mut Map<String, Value>, t: &v1::TopicState, defaults: &BT
             "retention.bytes" => retention.insert("bytes".to_owned(), spelled(format_size)),
             "retention.overflow" if value == "reject" => {
                 spec.insert("retentionOverflow".to_owned(), json!("Reject"))
+            }
+            tidemill_types::mirror::READ_ONLY if value == "true" => {
+                spec.insert("readOnly".to_owned(), json!(true))
             }
             "max.message.bytes" => spec.insert("maxMessageBytes".to_owned(), spelled(format_size)),
             "cleanup.policy" => {
@@ -146,6 +150,14 @@ pub(super) fn manifest(t: &v1::TopicState, defaults: &BTreeMap<String, String>) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn read_only_is_a_field_and_the_keys_of_a_mirror_are_left_out() {
+        let keys = [("read.only", "true"), ("mirror.state", "mirroring")];
+        let config = keys.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+        let m = manifest(&v1::TopicState { config, ..v1::TopicState::default() }, &BTreeMap::new());
+        assert_eq!((&m["spec"]["readOnly"], m["spec"].get("config")), (&json!(true), None));
+    }
 
     #[test]
     fn an_object_is_known_by_both_names() {

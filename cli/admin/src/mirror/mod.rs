@@ -1,0 +1,220 @@
+//! `tidemill mirror`.
+
+mod promote;
+mod settings;
+pub(crate) mod show;
+
+use clap::Subcommand;
+use tidemill_cli_common::{
+    connect::{self, failed},
+    error::CliError,
+    global::Global,
+    output,
+    table::Output,
+};
+use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, Subcode, v1};
+
+use self::{promote::PromoteArgs, settings::Settings};
+use crate::confirm;
+
+/// Below `tidemill mirror`.
+#[derive(Debug, Subcommand)]
+pub enum MirrorCommand {
+    /// Create a mirror. This succeeds if it already exists with the same configuration.
+    Create {
+        /// Mirror name: 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-'.
+        name: String,
+        /// The cluster to copy from, by its name in the brokers' mirror-sources.
+        #[arg(long, value_name = "NAME")]
+        source: String,
+        /// What it copies.
+        #[command(flatten)]
+        settings: Settings,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Change what a mirror copies, or its limits. Options that are not given stay as they are.
+    Alter {
+        /// Mirror name.
+        name: String,
+        /// What it copies.
+        #[command(flatten)]
+        settings: Settings,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// List mirrors with their state and lag.
+    List {
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Show a mirror's problems, and the state and lag of each topic. The wide format adds the partitions.
+    Describe {
+        /// Mirror name.
+        name: String,
+        /// Output format.
+        #[arg(long, short, value_enum, default_value = "table")]
+        output: Output,
+    },
+    /// Stop copying topics and make them writable. This cannot be undone. On a terminal, it asks for confirmation.
+    ///
+    /// Without --force, the promotion waits until the source's producers and consumers have stopped and everything is copied, so
+    /// that nothing is lost or repeated. The command prints what it waits for.
+    Promote(PromoteArgs),
+    /// Delete the local records of topics and copy them again. On a terminal, this asks for confirmation.
+    Resync {
+        /// Mirror name.
+        name: String,
+        /// The topics. Each must be a mirror topic, or have read.only=true.
+        #[arg(value_name = "TOPIC", required = true)]
+        topics: Vec<String>,
+        /// An ID that makes the command safe to repeat, because each ID is carried out once. [default: a new one]
+        #[arg(long)]
+        id: Option<String>,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Delete a mirror. Its topics stay, and are read-only unless they were promoted. On a terminal, this asks for confirmation.
+    Delete {
+        /// Mirror name.
+        name: String,
+        /// Do not ask for confirmation.
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+/// The status of a mirror without its topics, if it exists.
+pub(crate) async fn find(mirrors: &Mirrors, name: &str) -> Result<Option<v1::MirrorStatus>, ClientError> {
+    match mirrors.summary(name).await {
+        Err(e) if e.subcode() == Some(Subcode::UNKNOWN_MIRROR) => Ok(None),
+        found => found.map(Some),
+    }
+}
+
+/// The status of a mirror that a command is about to change.
+async fn look_up(mirrors: &Mirrors, name: &str) -> Result<v1::MirrorStatus, CliError> {
+    mirrors.describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:cluster"))
+}
+
+async fn confirm_unless(yes: bool, consequence: String) -> Result<(), CliError> {
+    if yes || !confirm::is_interactive() { Ok(()) } else { confirm::ask_async(consequence).await }
+}
+
+/// Says that a deleted mirror has left topics that nobody can write to.
+pub(crate) fn note_unpromoted(status: &v1::MirrorStatus) {
+    if let Some(text) = unpromoted(status) {
+        output::note(&format!("note: {text}; a new mirror of the same source continues or promotes them"));
+    }
+}
+
+fn unpromoted(status: &v1::MirrorStatus) -> Option<String> {
+    let counts = status.counts.unwrap_or_default();
+    let left = u64::from(counts.mirroring) + u64::from(counts.stopped) + u64::from(counts.promoting);
+    (left > 0).then(|| format!("topics that are not promoted ({left}) stay read-only"))
+}
+
+async fn create(
+    mirrors: &Mirrors,
+    name: String,
+    config: v1::MirrorConfig,
+    form: Output,
+) -> Result<(), CliError> {
+    let request = v1::ApplyMirrorRequest { name, config: Some(config), dry_run: true, ..Default::default() };
+    let mut applied = mirrors.apply(request.clone()).await.map_err(|e| failed(&e))?;
+    if applied.created {
+        let request = v1::ApplyMirrorRequest { dry_run: false, ..request };
+        applied = mirrors.apply(request).await.map_err(|e| failed(&e))?;
+    } else if applied.changed {
+        let what = format!("create mirror {}", request.name);
+        return Err(CliError::new(what, "it exists with another configuration", ErrorCode::TopicExists)
+            .help("`tidemill mirror describe NAME` shows it, `tidemill mirror alter` changes it"));
+    } else {
+        output::note(&format!("note: mirror {} already exists", request.name));
+    }
+    show::definition(form, &applied.mirror.unwrap_or_default())
+}
+
+async fn alter(mirrors: &Mirrors, name: String, settings: Settings, form: Output) -> Result<(), CliError> {
+    if settings == Settings::default() {
+        return Err(CliError::usage("mirror alter", "no change was given")
+            .help("`tidemill mirror alter --help` lists the options"));
+    }
+    let stored = look_up(mirrors, &name).await?.mirror.and_then(|mirror| mirror.config).unwrap_or_default();
+    let request =
+        v1::ApplyMirrorRequest { name, config: Some(settings.apply_to(stored)), ..Default::default() };
+    let applied = mirrors.apply(request).await.map_err(|e| failed(&e))?;
+    show::definition(form, &applied.mirror.unwrap_or_default())
+}
+
+async fn resync(
+    client: &Client,
+    name: String,
+    topics: Vec<String>,
+    id: Option<String>,
+    yes: bool,
+) -> Result<(), CliError> {
+    let mirrors = client.mirrors();
+    look_up(&mirrors, &name).await?;
+    // The cluster skips a name that it does not have, because a manifest may be ahead of it.
+    let request = v1::ListTopicsRequest { names: topics.clone(), ..Default::default() };
+    let found = client.control().list_topics(request).await.map_err(|e| failed(&e))?.topics;
+    if let Some(absent) = topics.iter().find(|topic| !found.iter().any(|state| state.name == **topic)) {
+        return Err(CliError::new(
+            "resync",
+            format!("topic {absent:?} does not exist"),
+            ErrorCode::UnknownTopic,
+        )
+        .help(format!("`tidemill mirror describe {name}` shows the topics")));
+    }
+    let listed = topics.join(", ");
+    confirm_unless(yes, format!("this deletes all local records and committed offsets of {listed}")).await?;
+    let is_generated = id.is_none();
+    let resync = v1::MirrorResync { id: id.unwrap_or_else(|| uuid::Uuid::new_v4().to_string()), topics };
+    let request = v1::ResyncTopicsRequest { name: name.clone(), resync: Some(resync) };
+    // A generated ID can be known only from an earlier attempt of this call.
+    if mirrors.resync(request).await.map_err(|e| failed(&e))? || is_generated {
+        output::note(&format!("note: `tidemill mirror describe {name}` shows the progress"));
+        output::print(&format!("resync of {listed} requested\n"))
+    } else {
+        output::note("note: a resync with this ID was requested before; nothing was changed");
+        Ok(())
+    }
+}
+
+async fn delete(mirrors: &Mirrors, name: String, yes: bool) -> Result<(), CliError> {
+    let status = look_up(mirrors, &name).await?;
+    let left = unpromoted(&status).map(|text| format!("; {text}")).unwrap_or_default();
+    confirm_unless(yes, format!("this deletes mirror {name}{left}")).await?;
+    let request = v1::DeleteMirrorRequest { name: name.clone(), claim_uid: String::new() };
+    mirrors.delete(request).await.map_err(|e| failed(&e))?;
+    note_unpromoted(&status);
+    output::print(&format!("mirror {name} deleted\n"))
+}
+
+async fn execute(client: Client, command: MirrorCommand) -> Result<(), CliError> {
+    let mirrors = client.mirrors();
+    match command {
+        MirrorCommand::Create { name, source, settings, output } => {
+            let config = settings.apply_to(v1::MirrorConfig { source, ..Default::default() });
+            create(&mirrors, name, config, output).await
+        }
+        MirrorCommand::Alter { name, settings, output } => alter(&mirrors, name, settings, output).await,
+        MirrorCommand::List { output } => show::list(output, &mirrors.list().await.map_err(|e| failed(&e))?),
+        MirrorCommand::Describe { name, output } => {
+            show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
+        }
+        MirrorCommand::Promote(args) => promote::run(&mirrors, args).await,
+        MirrorCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
+        MirrorCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
+    }
+}
+
+/// Runs `tidemill mirror`.
+pub fn run(global: &Global, command: MirrorCommand) -> Result<(), CliError> {
+    connect::run(global, |client| Box::pin(execute(client, command)))
+}

@@ -1,0 +1,210 @@
+//! `tidemill mirror promote`.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use clap::Args;
+use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_client::{ErrorCode, Mirrors, v1};
+use tidemill_crd::plan::problem_text;
+use tidemill_types::{units::parse_duration, user::NamePattern};
+use tokio::time::Instant;
+
+use super::{confirm_unless, look_up};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+const PROMOTED: &str = "Promoted";
+const PROMOTION_BLOCKED: &str = "PromotionBlocked";
+/// The topics that a message names.
+const NAMED_TOPICS: usize = 10;
+
+/// The arguments of `tidemill mirror promote`.
+#[derive(Debug, Args)]
+pub struct PromoteArgs {
+    /// Mirror name.
+    name: String,
+    /// Topic names, or prefixes that end in *. Without any, all topics that the mirror has now.
+    #[arg(value_name = "TOPIC")]
+    topics: Vec<String>,
+    /// Promote at once, without contacting the source. Records that were not copied stay there.
+    #[arg(long)]
+    force: bool,
+    /// Cancel an earlier request whose promotion has not begun.
+    #[arg(long, conflicts_with_all = ["force", "no_wait"])]
+    cancel: bool,
+    /// How long to wait for the promotion. The request stays in place afterwards.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration)]
+    wait: Duration,
+    /// Return once the promotion is requested.
+    #[arg(long)]
+    no_wait: bool,
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+fn named(topics: &[&str]) -> String {
+    let shown = topics.iter().take(NAMED_TOPICS).copied().collect::<Vec<_>>().join(", ");
+    match topics.len().saturating_sub(NAMED_TOPICS) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
+}
+
+pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliError> {
+    let PromoteArgs { name, topics, force, cancel, wait, no_wait, yes } = args;
+    let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
+    let patterns: Vec<NamePattern> = topics.iter().map(|text| NamePattern::parse(text)).collect();
+    let is_named = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
+    let before = look_up(mirrors, &name).await?;
+    let chosen: Vec<&v1::MirrorTopic> = before.topics.iter().filter(|topic| is_named(&topic.name)).collect();
+    let open: Vec<&str> = chosen.iter().filter(|t| t.state != PROMOTED).map(|t| t.name.as_str()).collect();
+    if !cancel && !open.is_empty() {
+        let loss = if force { "; records that were not copied stay at the source" } else { "" };
+        confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
+    }
+    let request = v1::PromoteTopicsRequest { name: name.clone(), topics, forced: force, cancel };
+    mirrors.promote(request).await.map_err(|e| failed(&e))?;
+    let chosen: BTreeSet<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
+    if cancel {
+        return report_cancellation(&mirrors.describe(&name).await.map_err(|e| failed(&e))?, &chosen);
+    }
+    if chosen.is_empty() && !no_wait {
+        output::note("note: the command cannot wait for topics that you may not describe");
+    }
+    if chosen.is_empty() || no_wait {
+        return output::print("promotion requested\n");
+    }
+    let after = wait_for(mirrors, &name, &chosen, wait).await?;
+    // A topic that the mirror could not create or adopt matches the pattern too, but is not promoted.
+    let concerns = |problem: &&v1::MirrorProblem| problem.topic.is_empty() || is_named(&problem.topic);
+    for problem in after.problems.iter().filter(concerns) {
+        output::note(&format!("warning: {}: {}", problem.reason, problem_text(problem)));
+    }
+    let promoted = after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str()));
+    output::print(&promoted.map(outcome).collect::<String>())
+}
+
+fn outcome(topic: &v1::MirrorTopic) -> String {
+    let left = match (topic.promotion.as_str(), topic.uncopied_offsets) {
+        ("Forced", Some(offsets)) => format!(" by force; the source was last seen {offsets} offsets ahead"),
+        ("Forced", None) => " by force; how far the source is ahead is unknown".to_owned(),
+        _ => String::new(),
+    };
+    format!("topic {} promoted{left}\n", topic.name)
+}
+
+fn report_cancellation(after: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<(), CliError> {
+    let (mut cancelled, mut kept) = (String::new(), Vec::new());
+    for topic in after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str())) {
+        if topic.promotion.is_empty() {
+            cancelled.push_str(&format!("topic {} is not being promoted\n", topic.name));
+        } else {
+            kept.push(topic.name.as_str());
+        }
+    }
+    output::print(&cancelled)?;
+    if kept.is_empty() {
+        return Ok(());
+    }
+    let why = format!("the promotion of {} has begun, or the mirror's manifest asks for it", named(&kept));
+    Err(CliError::new("cancel the promotion", why, ErrorCode::WrongState)
+        .help("a promotion that has begun cannot be undone; otherwise remove spec.promote from the Mirror"))
+}
+
+/// What the promotion of the `chosen` topics still waits for, or `None` once every broker accepts writes to them.
+fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option<Vec<String>>, CliError> {
+    let (mut absent, mut pending) = (chosen.clone(), BTreeSet::new());
+    for topic in status.topics.iter().filter(|topic| !topic.promotion.is_empty()) {
+        if absent.remove(topic.name.as_str()) && topic.state != PROMOTED {
+            pending.insert(topic.name.as_str());
+        }
+    }
+    if !absent.is_empty() {
+        let names: Vec<&str> = absent.into_iter().collect();
+        let why =
+            format!("the request for {} was cancelled, or the mirror no longer has them", named(&names));
+        return Err(CliError::new("promote", why, ErrorCode::WrongState));
+    }
+    if pending.is_empty() && status.missing.is_empty() {
+        return Ok(None);
+    }
+    let blocks = |p: &&v1::MirrorProblem| {
+        !p.warning && (pending.contains(p.topic.as_str()) || (p.topic.is_empty() && !pending.is_empty()))
+    };
+    let text = |p: &v1::MirrorProblem| match p.reason.as_str() {
+        PROMOTION_BLOCKED => problem_text(p),
+        reason => format!("{reason}: {}", problem_text(p)),
+    };
+    let mut all: Vec<String> = status.problems.iter().filter(blocks).map(text).collect();
+    all.extend(status.missing.iter().map(|broker| format!("broker {} has not responded", broker.name)));
+    Ok(Some(all))
+}
+
+async fn wait_for(
+    mirrors: &Mirrors,
+    name: &str,
+    chosen: &BTreeSet<&str>,
+    limit: Duration,
+) -> Result<v1::MirrorStatus, CliError> {
+    let (started, mut printed) = (Instant::now(), Vec::new());
+    loop {
+        let status = mirrors.describe(name).await.map_err(|e| failed(&e))?;
+        let Some(waiting) = blockers(&status, chosen)? else { return Ok(status) };
+        for text in waiting.iter().filter(|text| !printed.contains(*text)) {
+            output::note(&format!("waiting: {text}"));
+        }
+        if started.elapsed() >= limit {
+            let why = waiting.first().map_or_else(String::new, |text| format!(": {text}"));
+            return Err(CliError::new("promote", format!("timed out{why}"), ErrorCode::DeadlineExceeded).help(format!(
+                "the promotion still takes place once nothing blocks it; `tidemill mirror promote {name} --cancel` withdraws the request"
+            )));
+        }
+        printed = waiting;
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn topic(name: &str, state: &str, promotion: &str) -> v1::MirrorTopic {
+        v1::MirrorTopic {
+            name: name.into(),
+            state: state.into(),
+            promotion: promotion.into(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn the_wait_ends_once_the_chosen_topics_are_promoted_on_every_broker() {
+        let chosen = BTreeSet::from(["a"]);
+        let blocked = |topic: &str| v1::MirrorProblem {
+            reason: PROMOTION_BLOCKED.into(),
+            topic: topic.into(),
+            message: "group g has members".into(),
+            ..Default::default()
+        };
+        let mut status = v1::MirrorStatus {
+            topics: vec![topic("a", "Mirroring", "Planned"), topic("b", "Mirroring", "Planned")],
+            problems: vec![blocked("a"), blocked("b")],
+            ..Default::default()
+        };
+        assert_eq!(blockers(&status, &chosen).unwrap().unwrap(), ["topic a: group g has members"]);
+        status.topics[0] = topic("a", PROMOTED, "Planned");
+        status.missing.push(v1::MissingBroker { name: "x".into(), reason: String::new() });
+        assert_eq!(blockers(&status, &chosen).unwrap().unwrap(), ["broker x has not responded"]);
+        status.missing.clear();
+        assert_eq!(blockers(&status, &chosen).unwrap(), None);
+        status.topics[0] = topic("a", "Mirroring", "");
+        assert!(blockers(&status, &chosen).unwrap_err().why.contains("was cancelled"));
+    }
+
+    #[test]
+    fn a_forced_promotion_says_what_it_left_behind() {
+        let forced = v1::MirrorTopic { uncopied_offsets: Some(7), ..topic("a", PROMOTED, "Forced") };
+        assert_eq!(outcome(&forced), "topic a promoted by force; the source was last seen 7 offsets ahead\n");
+        assert_eq!(outcome(&topic("a", PROMOTED, "Planned")), "topic a promoted\n");
+    }
+}
