@@ -1,4 +1,4 @@
-//! The Kubernetes operator of Tidemill: reconciles Cluster, Topic, ConsumerGroup, Exchange and User.
+//! The Kubernetes operator of Tidemill: reconciles Cluster, Topic, ConsumerGroup, Exchange, Mirror and User.
 //!
 //! ```text
 //! controller   watches, and runs one pass at a time per object

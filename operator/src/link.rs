@@ -178,6 +178,16 @@ impl Link {
         Ok(client.exchanges().with_operator_epoch(epoch))
     }
 
+    /// Mirrors, under the same epoch.
+    ///
+    /// # Errors
+    /// No broker responds.
+    pub async fn mirrors(&self) -> Result<tidemill_client::Mirrors, String> {
+        let client = self.client().await?;
+        let epoch = self.epoch().await?;
+        Ok(client.mirrors().with_operator_epoch(epoch))
+    }
+
     /// Users, under the same epoch.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::queue::Queues;
 /// A kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct KindLabel {
-    /// cluster, topic, consumergroup, exchange or user.
+    /// cluster, topic, consumergroup, exchange, mirror or user.
     pub kind: &'static str,
 }
 

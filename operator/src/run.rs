@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Context as _;
 use kube::{Api, Client, Resource, api::ListParams};
-use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Topic, User};
+use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
 use tidemill_runtime::{Health, Metrics, Supervisor, http, telemetry};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -116,7 +116,11 @@ async fn work(client: Client, args: &Args, metrics: OperatorMetrics, sup: &Super
         wait_for_definition::<Exchange>(&context.client, args).await;
         sup.spawn("exchanges", controller::exchange::run(context.clone(), sup.clone()));
     };
-    Box::pin(futures::future::join(users, exchanges)).await;
+    let mirrors = async {
+        wait_for_definition::<Mirror>(&context.client, args).await;
+        sup.spawn("mirrors", controller::mirror::run(context.clone(), sup.clone()));
+    };
+    Box::pin(futures::future::join3(users, exchanges, mirrors)).await;
     sup.token().cancelled().await;
 }
 
@@ -139,7 +143,7 @@ async fn wait_for_definitions(client: &Client, args: &Args, sup: &Supervisor) {
     }
 }
 
-/// An installation whose CRDs or roles predate Users or Exchanges must keep reconciling the other kinds.
+/// An installation whose CRDs or roles predate Users, Exchanges or Mirrors must keep reconciling the other kinds.
 async fn wait_for_definition<K>(client: &Client, args: &Args)
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>

@@ -13,11 +13,11 @@ metadata:
     {{- include "tidemill-operator.labels" . | nindent 4 }}
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     # patch sets and takes away finalizers, never the spec.
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "users/status"]
+    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "mirrors/status", "users/status"]
     verbs: ["patch"]
   - apiGroups: ["tidemill.dev"]
     # Children carry blockOwnerDeletion.
@@ -146,7 +146,7 @@ metadata:
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
-    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "users.tidemill.dev"]
+    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "mirrors.tidemill.dev", "users.tidemill.dev"]
     verbs: ["get"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -175,7 +175,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     verbs: ["get", "list", "watch", "create", "update", "patch", "delete"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -187,6 +187,6 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     verbs: ["get", "list", "watch"]
 {{- end }}

@@ -10,6 +10,7 @@ pub mod exchange;
 mod finalizer;
 pub mod group;
 pub(crate) mod limits;
+pub mod mirror;
 mod parent;
 mod status;
 pub mod topic;

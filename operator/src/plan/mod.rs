@@ -13,6 +13,7 @@ mod delete;
 mod health;
 mod kept;
 mod listeners;
+mod mirror_sources;
 mod offload;
 mod permission;
 mod pools;

@@ -41,6 +41,7 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), Refusal> {
     }
     super::offload::check(spec)
         .and_then(|()| super::listeners::check(spec))
+        .and_then(|()| super::mirror_sources::check(spec))
         .and_then(|()| super::security::check(spec))
         .or_else(invalid)?;
     if spec.listeners.iter().any(|l| l.tls.is_some()) {

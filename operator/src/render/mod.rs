@@ -6,6 +6,7 @@
 mod budget;
 mod claims;
 mod listeners;
+mod mirror_sources;
 mod offload;
 mod origin;
 mod pod;
@@ -27,6 +28,7 @@ use crate::{
 
 pub use claims::{CLAIM, claim_annotations, claim_name, claim_of};
 pub use listeners::{ServicePort, listeners, service_ports};
+pub use mirror_sources::source_port;
 pub use security::{ca_config, certificate_hosts, public_certificate, public_secret};
 
 /// What decides the children besides the spec.

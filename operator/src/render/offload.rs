@@ -9,15 +9,12 @@ use tidemill_crd::{
 };
 
 use super::security::push;
-use crate::names::{LABEL_CLUSTER, Names};
 
 /// Where the Secret with a GCS key file is mounted.
 const KEY_FOLDER: &str = "/etc/tidemill/offload";
 /// Where the ConfigMap with the store's CA is mounted.
 const CA_FOLDER: &str = "/etc/tidemill/offload-ca";
 const CA_KEY: &str = "ca.crt";
-/// A policy sees the port of the DNS pods, which is 5353 on OpenShift.
-const DNS_PORTS: [i32; 2] = [53, 5_353];
 
 fn is_gcs(spec: &ClusterSpec) -> bool {
     spec.offload.as_ref().is_some_and(|offload| offload.provider == Some(OffloadProvider::Gcs))
@@ -102,10 +99,10 @@ pub(super) fn identity(spec: &ClusterSpec) -> Option<&BTreeMap<String, String>> 
     Some(&credentials(spec)?.workload_identity.as_ref()?.annotations)
 }
 
-/// Egress rules of the brokers, if the spec asks for them.
-pub(super) fn egress(spec: &ClusterSpec, names: &Names) -> Option<Value> {
-    let offload = spec.offload.as_ref()?;
-    let egress = offload.egress.as_ref()?;
+/// The rules with which brokers reach the bucket, once their egress is restricted.
+pub(super) fn egress(spec: &ClusterSpec) -> Vec<Value> {
+    let Some(offload) = &spec.offload else { return Vec::new() };
+    let egress = offload.egress.clone().unwrap_or_default();
     let ports: BTreeSet<i32> = if egress.ports.is_empty() {
         [443, endpoint_port(offload)].into()
     } else {
@@ -115,15 +112,7 @@ pub(super) fn egress(spec: &ClusterSpec, names: &Names) -> Option<Value> {
     if !egress.cidrs.is_empty() {
         bucket["to"] = egress.cidrs.iter().map(|cidr| json!({"ipBlock": {"cidr": cidr}})).collect();
     }
-    let dns: Vec<Value> = DNS_PORTS
-        .into_iter()
-        .flat_map(|port| ["UDP", "TCP"].map(|protocol| json!({"port": port, "protocol": protocol})))
-        .collect();
-    let mut rules = vec![
-        json!({"to": [{"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}}]}),
-        json!({"ports": dns}),
-        bucket,
-    ];
+    let mut rules = vec![bucket];
     if let Some((cidrs, ports)) = credential_service(spec) {
         let mut rule = json!({"ports": tcp(ports.iter().copied())});
         // Some network plugins never match the node's own addresses with an ipBlock, so the default names none.
@@ -132,7 +121,7 @@ pub(super) fn egress(spec: &ClusterSpec, names: &Names) -> Option<Value> {
         }
         rules.push(rule);
     }
-    Some(Value::Array(rules))
+    rules
 }
 
 fn tcp(ports: impl IntoIterator<Item = i32>) -> Vec<Value> {

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
-use super::{Wishes, listeners, offload, pod::Part, security::Additions};
+use super::{Wishes, listeners, mirror_sources::Sources, offload, pod::Part, security::Additions};
 use crate::{
     digest,
     names::{ANNOTATION_FORM, ANNOTATION_INPUTS, Names, Role},
@@ -40,6 +40,7 @@ fn inputs(spec: &ClusterSpec, names: &Names, wishes: &Wishes, part: &Part<'_>) -
         json!({
             "listeners": listeners::args(spec, names),
             "offload": offload::flags(spec),
+            "mirrorSources": Sources::of(spec),
             "offloadCa": spec.offload.as_ref().map(|offload| &offload.ca),
             "credentials": spec.offload.as_ref().map(|offload| (&offload.credentials, &offload.storage_account)),
         })

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 use tidemill_crd::{ClusterSpec, PodTemplate, Quantity, Resources};
 
-use super::{CLAIM, RenderError, Wishes, listeners, offload, security::Additions};
+use super::{CLAIM, RenderError, Wishes, listeners, mirror_sources::Sources, offload, security::Additions};
 use crate::names::{Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// User and group of all processes.
 const USER: i64 = 65_532;
 /// Keys that the operator sets itself.
-const RESERVED: [&str; 36] = [
+const RESERVED: [&str; 37] = [
     "listen",
     "advertise",
     "name",
@@ -28,6 +28,7 @@ const RESERVED: [&str; 36] = [
     "offload-kms-key",
     "offload-checksums",
     "restore-from",
+    "mirror-sources",
     "sqs-listen",
     "amqp-listen",
     "amqp-management-listen",
@@ -98,6 +99,7 @@ pub(super) fn template(
     if part.role == Role::Broker {
         offload::add_credentials(spec, &mut pod);
         offload::add_ca(spec, &mut pod);
+        Sources::of(spec).add_to(&mut pod);
     }
     let mut annotations = more.annotations.clone();
     if let Some(identity) = offload::identity(spec).filter(|_| part.role == Role::Broker) {

@@ -3,11 +3,13 @@
 use serde_json::{Value, json};
 use tidemill_crd::ClusterSpec;
 
-use super::{listeners, offload, security};
+use super::{listeners, mirror_sources, offload, security};
 use crate::names::{LABEL_CLUSTER, Names, PORT_GRPC, PORT_HTTP, Role};
 
 /// Istio's ambient mode tunnels all traffic to a pod through this port, so it is open to exactly those who may use gRPC.
 const PORT_HBONE: i32 = 15_008;
+/// A policy sees the port of the DNS pods, which is 5353 on OpenShift.
+const DNS_PORTS: [i32; 2] = [53, 5_353];
 
 /// Quorum and bookies: the cluster's own pods and the operator. Brokers: everybody. The HTTP port is open to scrapers.
 pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
@@ -40,12 +42,30 @@ pub(super) fn network(spec: &ClusterSpec, names: &Names, role: Role) -> Value {
             "ingress": ingress,
         },
     });
-    if let Some(egress) = offload::egress(spec, names).filter(|_| role == Role::Broker) {
+    if let Some(egress) = egress(spec, names).filter(|_| role == Role::Broker) {
         policy["spec"]["policyTypes"] = json!(["Ingress", "Egress"]);
-        policy["spec"]["egress"] = egress;
-        if let Some(rules) = policy["spec"]["egress"].as_array_mut() {
-            rules.extend(security::egress(spec));
-        }
+        policy["spec"]["egress"] = Value::Array(egress);
     }
     policy
+}
+
+/// The egress rules of the brokers, if the spec asks for any. One rule denies all other traffic, so they cover everything that brokers reach.
+fn egress(spec: &ClusterSpec, names: &Names) -> Option<Vec<Value>> {
+    let is_restricted = spec.offload.as_ref().is_some_and(|offload| offload.egress.is_some())
+        || spec.mirror_sources.iter().any(|source| source.egress.is_some());
+    if !is_restricted {
+        return None;
+    }
+    let dns: Vec<Value> = DNS_PORTS
+        .into_iter()
+        .flat_map(|port| ["UDP", "TCP"].map(|protocol| json!({"port": port, "protocol": protocol})))
+        .collect();
+    let mut rules = vec![
+        json!({"to": [{"podSelector": {"matchLabels": {LABEL_CLUSTER: names.cluster}}}]}),
+        json!({"ports": dns}),
+    ];
+    rules.extend(offload::egress(spec));
+    rules.extend(security::egress(spec));
+    rules.extend(spec.mirror_sources.iter().map(mirror_sources::egress));
+    Some(rules)
 }

@@ -50,7 +50,7 @@ pub struct Offload {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<OffloadCredentials>,
     /// Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
-    /// Cluster, DNS, the node's service for their credentials and what is listed here.
+    /// Cluster, DNS, the node's service for their credentials, their mirror sources and what is listed here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub egress: Option<OffloadEgress>,
 }

@@ -325,7 +325,7 @@ metadata:
 rules:
   - apiGroups: ["apiextensions.k8s.io"]
     resources: ["customresourcedefinitions"]
-    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "users.tidemill.dev"]
+    resourceNames: ["clusters.tidemill.dev", "topics.tidemill.dev", "consumergroups.tidemill.dev", "exchanges.tidemill.dev", "mirrors.tidemill.dev", "users.tidemill.dev"]
     verbs: ["get"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -344,7 +344,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "clusters/scale", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     verbs: ["get", "list", "watch", "create", "update", "patch", "delete"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -361,7 +361,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     verbs: ["get", "list", "watch"]
 ---
 # Source: tidemill-operator/templates/rbac.yaml
@@ -399,11 +399,11 @@ metadata:
     helm.sh/chart: tidemill-operator-0.2.0
 rules:
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters", "topics", "consumergroups", "exchanges", "users"]
+    resources: ["clusters", "topics", "consumergroups", "exchanges", "mirrors", "users"]
     # patch sets and takes away finalizers, never the spec.
     verbs: ["get", "list", "watch", "patch"]
   - apiGroups: ["tidemill.dev"]
-    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "users/status"]
+    resources: ["clusters/status", "topics/status", "consumergroups/status", "exchanges/status", "mirrors/status", "users/status"]
     verbs: ["patch"]
   - apiGroups: ["tidemill.dev"]
     # Children carry blockOwnerDeletion.

@@ -5,6 +5,7 @@ mod feed;
 mod finalize;
 mod owners;
 mod pass;
+mod read_only;
 mod say;
 mod sweep;
 

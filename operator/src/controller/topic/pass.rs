@@ -13,7 +13,7 @@ use tidemill_crd::{
     wire::{self, topic::Request},
 };
 
-use super::{Shared, finalize, say};
+use super::{Shared, finalize, read_only, say};
 use crate::{
     context::Connection,
     controller::{DENIED, PassError, bindings, jittered, limits, parent},
@@ -151,6 +151,9 @@ async fn decide(topic: &Topic, shared: &Shared, cluster: Option<&Cluster>) -> Ju
     let mut judged = result
         .unwrap_or_else(|why| Judged::only(Verdict::new(Outcome::Retrying, Reason::ClusterUnavailable, why)));
     judged.conditions.extend(storage);
+    if judged.verdict.outcome == Outcome::Done && !was_ready {
+        Box::pin(read_only::confirm(&connection, topic, &mut judged)).await;
+    }
     if judged.verdict.outcome == Outcome::Done {
         let recorded = topic.status.as_ref().and_then(|s| s.bindings);
         let owner = bindings::Owner { desired: topic.desired_bindings(), claim, recorded, was_ready };

@@ -6,6 +6,7 @@ mod consent;
 mod deletion;
 mod health;
 mod listeners;
+mod mirror_sources;
 mod offload;
 mod pools;
 mod property;
