@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Tests the Kafka listener with real clients against temporary clusters on loopback. Arguments are passed to pytest.
-# --full adds the suites in ecosystem/, which need a JDK, Maven, Go and Postgres. `-k test_streams` selects one.
+# The test of mirroring runs a real Kafka, which needs a JDK and Maven.
+# --full adds the suites in ecosystem/, which also need Go and Postgres. `-k test_streams` selects one.
 # TIDEMILL_BIN names the binary; the default is the debug build.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
@@ -21,5 +22,6 @@ if [[ ! -e $clients/installed || $(<"$clients/installed") != "$pins" ]]; then
 fi
 
 TIDEMILL_TEST_BINARY=$(realpath -m "${TIDEMILL_BIN:-$target/debug/tidemill}") NODE_PATH=$clients/node_modules \
-    TIDEMILL_TEST_CACHE=$target/kafka-ecosystem PYTHONPATH=$PWD/examples/check PYTHONPYCACHEPREFIX=$clients/pycache \
+    TIDEMILL_TEST_CACHE=$target/kafka-ecosystem PYTHONPATH=$PWD/examples/check:$PWD/$here/ecosystem \
+    PYTHONPYCACHEPREFIX=$clients/pycache \
     exec "$clients/venv/bin/python" -m pytest --quiet -p no:cacheprovider --rootdir "$here" "$here" "$@"

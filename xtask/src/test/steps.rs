@@ -338,9 +338,9 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "kafka-clients",
-        about: "the Kafka listener with kcat, confluent-kafka and kafkajs; --full adds Java and Go suites",
+        about: "the Kafka listener with kcat, confluent-kafka and kafkajs, and a mirror of Kafka; --full adds Java and Go suites",
         lane: Lane::Clients,
-        needs: &[&BASH, &PYTHON, &NODE, &KCAT],
+        needs: &[&BASH, &PYTHON, &NODE, &KCAT, &JAVA],
         after: &["build"],
         run: |job| {
             let args: &[&str] = if job.args.full { &["--full"] } else { &[] };

@@ -16,6 +16,7 @@ from helpers import WAIT
 CACHE = Path(os.environ["TIDEMILL_TEST_CACHE"])
 EXAMPLES = Path(__file__).parents[4] / "examples"
 POMS = Path(__file__).parent / "java"
+CLUSTER_ID = "AAAAAAAAQACAAAAAAAAAAA"
 TOOLS = "org.apache.kafka.tools"
 # These programs are short-lived, so the optimizing compiler would only cost CPU.
 JVM_FLAGS = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m"]
@@ -151,7 +152,7 @@ def kafka_broker(folder: Path, version: str, overrides: dict[str, object], *list
         **overrides,
     }
     file = properties(folder / "server.properties", config)
-    run(kafka("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAQACAAAAAAAAAAA", "-c", file, version=version))
+    run(kafka("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", file, version=version))
     with background(folder / "kafka", kafka("kafka.Kafka", file, version=version)) as server:
         server.wait_until("Kafka", lambda: all(listens(listener.partition("://")[2]) for listener in advertised))
         yield clients
