@@ -15,10 +15,11 @@ const CORE: &str = "api/v1";
 const TIDEMILL: &str = "apis/tidemill.dev/v1alpha1";
 
 /// The namespaced resources that tests poll, with the path of their API group.
-const RESOURCES: [(&str, &str); 12] = [
+const RESOURCES: [(&str, &str); 13] = [
     ("clusters", TIDEMILL),
     ("consumergroups", TIDEMILL),
     ("exchanges", TIDEMILL),
+    ("mirrors", TIDEMILL),
     ("topics", TIDEMILL),
     ("configmaps", CORE),
     ("persistentvolumeclaims", CORE),

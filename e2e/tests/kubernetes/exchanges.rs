@@ -1,4 +1,5 @@
 //! One `kubectl apply` creates a routing topology. Stock AMQP and Kafka clients use it while the brokers are killed.
+//! The Cluster then takes part in [`crate::mirrors`], which saves starting another.
 
 use std::{
     collections::BTreeSet,
@@ -21,7 +22,7 @@ use tidemill_e2e::{
     run,
 };
 
-use crate::{listeners::node_address, merge::merged};
+use crate::{listeners::node_address, merge::merged, mirrors};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const BROKERS: u8 = 2;
@@ -113,7 +114,7 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
         { "name": "amqp", "port": 5672, "protocol": "AMQP", "external": { "type": "NodePort" } },
         { "name": "kafka", "port": 9092, "protocol": "Kafka", "external": { "type": "NodePort", "nodePort": 30020 } },
     ]);
-    let base = cluster(Size { brokers: BROKERS, ..Size::SMALL });
+    let base = mirrors::with_standby_source(&cluster(Size { brokers: BROKERS, ..Size::SMALL }));
     let namespace =
         Namespace::with("exchanges", &merged(&base, &json!({ "spec": { "listeners": listeners } })))?;
     let ns = namespace.name();
@@ -154,7 +155,9 @@ fn every_confirmed_line_reaches_its_queues_and_the_topic() -> Result<()> {
         "{} lines were confirmed, with {} retries, while both brokers were killed; the queues and the topic have their lines",
         publisher.confirmed.len(),
         publisher.retries
-    ))
+    ))?;
+    drop(publisher);
+    mirrors::fail_over_and_back(&namespace).map_err(|error| namespace.explain(&error))
 }
 
 fn removes_only_what_it_has_claimed(namespace: &Namespace) -> Result<()> {

@@ -24,6 +24,7 @@ mod manifests;
 mod merge;
 mod messages;
 mod minio;
+mod mirrors;
 mod offload;
 mod placement;
 mod platforms;
