@@ -11,6 +11,7 @@ mod level_11;
 mod level_12;
 mod level_13;
 mod level_14;
+mod level_15;
 mod level_9;
 mod record;
 mod unpacked;
