@@ -6,6 +6,7 @@ import { connections } from "./connections.js";
 import { h, muted, problem } from "./dom.js";
 import { exchange, exchanges } from "./exchanges.js";
 import { group, groups } from "./groups.js";
+import { mirror, mirrors } from "./mirrors.js";
 import { overview } from "./overview.js";
 import { queue, queues } from "./queues.js";
 import { topic, topics } from "./topics.js";
@@ -21,6 +22,7 @@ const SECTIONS = new Map([
   ["queues", ["Queues", queues, queue]],
   ["exchanges", ["Exchanges", exchanges, exchange]],
   ["connections", ["Connections", connections]],
+  ["mirrors", ["Mirrors", mirrors, mirror]],
   ["users", ["Users", users]],
 ]);
 
@@ -42,6 +44,7 @@ async function start() {
     setTimeout(start, RETRY_MS);
     return;
   }
+  if (session.cluster) document.querySelector("nav").append(h("a", { href: "/ui/mirrors" }, "Mirrors"));
   if (session.users) document.querySelector("nav").append(h("a", { href: "/ui/users" }, "Users"));
   if (session.user) document.querySelector("header").append(account());
   const [, , kind = "", encoded = ""] = location.pathname.split("/");

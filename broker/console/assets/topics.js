@@ -1,7 +1,7 @@
 // The topic pages.
 
 import { act, read } from "./api.js";
-import { action, actions, code, field, h, link, live, ownership, pager, searchableList, section, table } from "./dom.js";
+import { action, actions, code, field, h, link, live, muted, ownership, pager, searchableList, section, table } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { groupsOf } from "./groups.js";
 import { queuesOf } from "./queues.js";
@@ -54,6 +54,12 @@ function sendRecord(name, sent) {
   });
 }
 
+/** Says why a topic refuses writes, if it does. @param {Record<string, string>} config */
+function readOnly(config) {
+  if (config["mirror.state"]) return muted("A mirror copies this topic. It refuses writes until it is promoted.");
+  return config["read.only"] === "true" && muted("This topic refuses writes, because ", code("read.only"), " is set.");
+}
+
 /** @param {string} name */
 export function topic(name) {
   const state = { page: 0 };
@@ -62,7 +68,7 @@ export function topic(name) {
   const details = live(() => read("topic", { name, ...state }), (t) => [
     section("Partitions", table(["Partition", "Broker", "First offset", "End offset", "On bookies", "In the bucket", ""], t.rows.map(row)),
       pager(state, t.total, details.refresh)),
-    section("Configuration", ownership(t.owner),
+    section("Configuration", ownership(t.owner), readOnly(t.config),
       table(["Key", "Value"], Object.entries(t.config).map(([key, value]) => [code(key), setting(key, value)]))),
   ]);
   const records = browser(name);

@@ -25,6 +25,7 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "format.js": SCRIPT,
     "groups.js": SCRIPT,
     "messages.js": SCRIPT,
+    "mirrors.js": SCRIPT,
     "overview.js": SCRIPT,
     "queues.js": SCRIPT,
     "record.js": SCRIPT,

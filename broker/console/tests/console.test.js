@@ -28,14 +28,16 @@ function start(...args) {
 }
 
 async function up(name, ...flags) {
-  const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", "--kafka=off", "--sqs=off", "--amqp=off", ...flags);
-  let server;
+  const off = ["kafka", "sqs", "amqp"].filter((front) => !flags.some((flag) => flag.startsWith(`--${front}=`))).map((front) => `--${front}=off`);
+  const child = start("up", `--data-dir=${join(folder, name)}`, "--listen=127.0.0.1:0", "--http=127.0.0.1:0", ...off, ...flags);
+  let server, kafka;
   for await (const line of createInterface(child.stderr)) {
     server ??= line.match(/serves on (\S+)/)?.[1];
+    kafka ??= line.match(/^Kafka bootstrap server: (\S+)/)?.[1];
     const url = line.match(/^console: (\S+)/)?.[1];
     if (url) {
       child.stderr.resume();
-      return { server, url, child };
+      return { server, kafka, url, child };
     }
   }
   throw new Error("tidemill up exited");
@@ -80,6 +82,8 @@ test("empty pages and errors say what to do", async () => {
   await see("tidemill topic create orders");
   await click("link", "Queues");
   await see("tidemill queue create jobs");
+  await click("link", "Mirrors");
+  await see("tidemill up --mirror-from");
   await page.goto(`${cluster.url}topics/missing`);
   await see("does not exist");
 });
@@ -554,6 +558,28 @@ test("a frozen bookie shows its last reported free space, and the others their d
   await meter("bookie-1").waitFor();
 });
 
+test("a mirror shows its topics, its lag, and a source that is gone", async () => {
+  const small = ["--bookies=1", "--set=broker.internal-partitions=2"];
+  const source = await up("source", ...small, "--kafka=127.0.0.1:0");
+  cluster = source;
+  cli(["topic", "create", "orders", "--partitions=1"]);
+  cli(["produce", "orders"], "first\n");
+  cluster = await up("standby", ...small, `--mirror-from=${source.kafka}`);
+  await page.goto(`${cluster.url}mirrors`);
+  await click("link", "default");
+  await click("link", "orders");
+  await see("It refuses writes until it is promoted.");
+  cli(["consume", "orders", "--max=1"]);
+  cli(["mirror", "alter", "default", "--max-lag=1s"]);
+  source.child.kill();
+  await page.goto(`${cluster.url}mirrors/default`);
+  await see("SourceUnreachable");
+  await see("above the limit");
+  await screenshot("mirror");
+  cli(["mirror", "promote", "default", "--force"]);
+  await page.getByRole("row").filter({ hasText: "Promoted" }).filter({ hasText: "Forced" }).waitFor();
+});
+
 /** A browser that trusts only the key of the server at `url`, after Node has verified its certificate. */
 async function trusting(url, ca) {
   const socket = connect({ host: "127.0.0.1", port: Number(new URL(url).port), ca });
@@ -601,7 +627,7 @@ test("a secure console shows each user what its grants allow", async () => {
   await click("link", "Connections");
   await page.getByRole("cell", { name: "reader", exact: true }).first().waitFor();
   assert.deepEqual(new Set(await page.locator("tbody td:first-child").allTextContents()), new Set(["reader"]));
-  for (const path of ["cluster", "disks", "traffic", "users", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x"]) {
+  for (const path of ["cluster", "disks", "traffic", "users", "mirrors", "mirror?name=m", "workers?name=q", "groups?topic=salaries", "queues?topic=salaries", "topic?name=salaries", "records?name=salaries", "record?name=salaries&partition=0&offset=0", "group?name=g", "queue?name=q", "messages?name=q", "message?name=q&from=1-0-0", "exchange?name=x", "route?name=x"]) {
     assert.deepEqual([await status(path), await status(path, token)], [401, 403], path);
   }
   let log = "";

@@ -7,6 +7,7 @@ mod exchanges;
 mod groups;
 mod lists;
 mod messages;
+mod mirrors;
 mod queues;
 mod records;
 mod topics;
@@ -43,7 +44,7 @@ const PAGE: usize = 50;
 /// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
 const MAX_REQUESTS: usize = 10_000;
 /// The operations of [`run`].
-const OPERATIONS: [&str; 29] = [
+const OPERATIONS: [&str; 31] = [
     "session",
     "users",
     "cluster",
@@ -65,6 +66,8 @@ const OPERATIONS: [&str; 29] = [
     "exchanges",
     "exchange",
     "route",
+    "mirrors",
+    "mirror",
     "publish",
     "reset",
     "purge",
@@ -232,6 +235,8 @@ async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
         (false, "exchanges") => exchanges::list(call).await,
         (false, "exchange") => exchanges::describe(call).await,
         (false, "route") => exchanges::route(call).await,
+        (false, "mirrors") => mirrors::list(call).await,
+        (false, "mirror") => mirrors::describe(call).await,
         (true, "publish") => records::publish(call).await,
         (true, "reset") => groups::reset(call).await,
         (true, "purge") => queues::purge(call).await,
