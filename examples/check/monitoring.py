@@ -1,4 +1,4 @@
-"""Lets Prometheus scrape real clusters. Every query must return data, and seven alerts must fire when provoked.
+"""Lets Prometheus scrape real clusters. Every query must return data, and nine alerts must fire when provoked.
 
 The rules are loaded without their `for` durations, so that the check does not take a quarter of an hour.
 """
@@ -80,7 +80,7 @@ def configure(folder: Path, targets: dict[str, list[str]]) -> Path:
     return folder / "prometheus.yaml"
 
 
-def provoke(cluster: Cluster, prometheus: str, folder: Path) -> None:
+def provoke(cluster: Cluster, source: Cluster, prometheus: str, folder: Path) -> None:
     """Check the queries on a busy cluster, and then the alerts."""
 
     def fires(alert: str, name: str) -> bool:
@@ -103,12 +103,19 @@ def provoke(cluster: Cluster, prometheus: str, folder: Path) -> None:
         wait_until(f"data for {expression}", partial(has_data, expression))
     wait_until("the lag alert", lambda: fires("TidemillGroupLagHigh", "demo"))
     wait_until("the alert for the full tenant", lambda: fires("TidemillTenantFull", "demo"))
-    for alert in ("TidemillUnderReplicated", "TidemillPartitionsUnavailable", "TidemillQuorumHasNoLeader"):
+    mirror_alerts = ("TidemillMirrorIsBehind", "TidemillMirrorSourceUnreachable")
+    cluster_alerts = ("TidemillUnderReplicated", "TidemillPartitionsUnavailable", "TidemillQuorumHasNoLeader")
+    for alert in (*cluster_alerts, *mirror_alerts):
         wait_until(f"{alert} to be quiet on a healthy cluster", partial(is_quiet, alert))
     if fires("TidemillQueueLostMessages", "demo"):
         raise CheckError("TidemillQueueLostMessages fires although the queue has lost nothing")
     cluster.cli("topic", "truncate", "jobs", "--before=latest", "--yes")
     wait_until("the alert for the truncated queue", lambda: fires("TidemillQueueLostMessages", "demo"))
+    cluster.cli("consume", "mirrored", "--max=1")
+    cluster.cli("mirror", "alter", "default", "--max-lag=1s")
+    source.kill("broker-0")
+    for alert in mirror_alerts:
+        wait_until(f"{alert} without a source", partial(fires, alert, "demo"))
     cluster.kill("bookie-2")
     cluster.cli("produce", "orders", f"--file={folder / 'records'}")
     wait_until("the under-replication alert", lambda: fires("TidemillUnderReplicated", "demo"))
@@ -125,7 +132,16 @@ def main() -> None:
     binary = Path(sys.argv[1])
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        with start_cluster(binary, folder / "data", 1, f"--offload={folder / 'bucket'}", *GRPC_ONLY) as cluster:
+        (kafka,) = free_addresses(1)
+        source_flags = ["--bookies=1", "--set=broker.internal-partitions=2", f"--kafka={kafka}", *GRPC_ONLY[1:]]
+        flags = [f"--offload={folder / 'bucket'}", f"--mirror-from={kafka}", *GRPC_ONLY]
+        with (
+            start_cluster(binary, folder / "source", 1, *source_flags) as source,
+            start_cluster(binary, folder / "data", 1, *flags) as cluster,
+        ):
+            (folder / "record").write_text("x\n")
+            source.cli("topic", "create", "mirrored", "--partitions=1")
+            source.cli("produce", "mirrored", f"--file={folder / 'record'}")
             prometheus, grpc, http = free_addresses(3)
             ports = json.loads((folder / "data/up.json").read_text())["ports"]
             members = [f"127.0.0.1:{port}" for member, port in ports.items() if member.endswith("-http")]
@@ -137,8 +153,8 @@ def main() -> None:
             server = ["prometheus", f"--config.file={config}", f"--storage.tsdb.path={folder / 'tsdb'}"]
             server += [f"--web.listen-address={prometheus}"]
             with running(full, folder / "full.log"), running(server, folder / "prometheus.log"):
-                provoke(cluster, prometheus, folder)
-    print(f"{len(expressions())} queries returned data, and seven alerts fired")
+                provoke(cluster, source, prometheus, folder)
+    print(f"{len(expressions())} queries returned data, and nine alerts fired")
 
 
 if __name__ == "__main__":

@@ -216,3 +216,43 @@ groups:
         annotations:
           summary: "The recovery point is not advancing, so a restore would lose more and more."
           runbook_url: docs/ops/alerts.md#tidemillrecoverypointstalled
+      - alert: TidemillMirrorIsBehind
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)
+          > max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_max_lag_seconds)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source."
+          runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
+      - alert: TidemillMirrorSourceUnreachable
+        # After every topic is promoted, the source may be gone for good.
+        expr: >-
+          min by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_source_reachable) == 0
+          unless (sum by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state!="Promoted"}) == 0
+          and sum by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Promoted"}) > 0)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} cannot reach its source."
+          runbook_url: docs/ops/alerts.md#tidemillmirrorsourceunreachable
+      - alert: TidemillMirrorTopicStopped
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Stopped"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Some topics of mirror {{ $labels.mirror }} no longer follow the source."
+          runbook_url: docs/ops/alerts.md#tidemillmirrortopicstopped
+      - alert: TidemillMirrorLostRecords
+        expr: >-
+          max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lost_offsets)
+          > min by (namespace, tidemill_dev_cluster, mirror) (min_over_time(tidemill_broker_mirror_lost_offsets[15m]))
+        labels:
+          severity: warning
+        annotations:
+          summary: "The source of mirror {{ $labels.mirror }} deleted records before they were copied."
+          runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords

@@ -306,7 +306,12 @@ data:
         {"id": 24, "type": "row", "title": "Offload", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 53}},
         {"id": 25, "type": "timeseries", "title": "Bytes", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 0, "y": 54}, "fieldConfig": {"defaults": {"unit": "bytes"}, "overrides": []}, "targets": [{"expr": "sum(tidemill_broker_offload_backlog_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "waiting for upload", "refId": "A"}, {"expr": "sum(tidemill_broker_offload_stored_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "in the bucket", "refId": "B"}, {"expr": "max(tidemill_broker_offload_leftover_bytes{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "waiting for deletion", "refId": "C"}]},
         {"id": 26, "type": "timeseries", "title": "Age of the backlog", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 8, "y": 54}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "tidemill_broker_offload_backlog_age_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}", "legendFormat": "{{member}}", "refId": "A"}]},
-        {"id": 27, "type": "timeseries", "title": "Requests to the bucket", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 54}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (operation) (rate(tidemill_broker_store_requests_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}}", "refId": "A"}, {"expr": "sum by (operation) (rate(tidemill_broker_store_errors_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}} failed", "refId": "B"}]}
+        {"id": 27, "type": "timeseries", "title": "Requests to the bucket", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 8, "x": 16, "y": 54}, "fieldConfig": {"defaults": {"unit": "ops"}, "overrides": []}, "targets": [{"expr": "sum by (operation) (rate(tidemill_broker_store_requests_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}}", "refId": "A"}, {"expr": "sum by (operation) (rate(tidemill_broker_store_errors_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{operation}} failed", "refId": "B"}]},
+        {"id": 28, "type": "row", "title": "Mirrors", "gridPos": {"h": 1, "w": 24, "x": 0, "y": 62}},
+        {"id": 29, "type": "timeseries", "title": "Lag", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 6, "x": 0, "y": 63}, "fieldConfig": {"defaults": {"unit": "s"}, "overrides": []}, "targets": [{"expr": "topk(20, max by (mirror, topic) (tidemill_broker_mirror_lag_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}))", "legendFormat": "{{mirror}} {{topic}}", "refId": "A"}, {"expr": "max by (mirror) (tidemill_broker_mirror_max_lag_seconds{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "{{mirror}} limit", "refId": "B"}]},
+        {"id": 30, "type": "timeseries", "title": "Offsets behind", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 6, "x": 6, "y": 63}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "topk(20, sum by (mirror, topic) (tidemill_broker_mirror_lag_offsets{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}))", "legendFormat": "{{mirror}} {{topic}}", "refId": "A"}]},
+        {"id": 31, "type": "timeseries", "title": "Copied", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 6, "x": 12, "y": 63}, "fieldConfig": {"defaults": {"unit": "Bps"}, "overrides": []}, "targets": [{"expr": "sum by (member) (rate(tidemill_broker_mirror_bytes_total{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"}[5m]))", "legendFormat": "{{member}}", "refId": "A"}]},
+        {"id": 32, "type": "timeseries", "title": "Topics", "datasource": {"type": "prometheus", "uid": "${datasource}"}, "gridPos": {"h": 8, "w": 6, "x": 18, "y": 63}, "fieldConfig": {"defaults": {"unit": "short"}, "overrides": []}, "targets": [{"expr": "max by (mirror, state) (tidemill_broker_mirror_topics{namespace=~\"$namespace\", tidemill_dev_cluster=~\"$cluster\"})", "legendFormat": "{{mirror}} {{state}}", "refId": "A"}]}
       ]
     }
 ---
@@ -932,6 +937,45 @@ spec:
         expr: max by (namespace, tidemill_dev_cluster) (tidemill_broker_store_recovery_point_stalled)
           > 0
         for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillMirrorIsBehind
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillmirrorisbehind
+          summary: Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind
+            its source.
+        expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lag_seconds)
+          > max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_max_lag_seconds)
+        for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillMirrorSourceUnreachable
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillmirrorsourceunreachable
+          summary: Mirror {{ $labels.mirror }} cannot reach its source.
+        expr: min by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_source_reachable)
+          == 0 unless (sum by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state!="Promoted"})
+          == 0 and sum by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Promoted"})
+          > 0)
+        for: 5m
+        labels:
+          severity: warning
+      - alert: TidemillMirrorTopicStopped
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillmirrortopicstopped
+          summary: Some topics of mirror {{ $labels.mirror }} no longer follow the source.
+        expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_topics{state="Stopped"})
+          > 0
+        for: 1m
+        labels:
+          severity: warning
+      - alert: TidemillMirrorLostRecords
+        annotations:
+          runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords
+          summary: The source of mirror {{ $labels.mirror }} deleted records before they
+            were copied.
+        expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lost_offsets)
+          > min by (namespace, tidemill_dev_cluster, mirror) (min_over_time(tidemill_broker_mirror_lost_offsets[15m]))
         labels:
           severity: warning
 ---
