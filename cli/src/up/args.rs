@@ -66,7 +66,7 @@ pub(crate) struct UpArgs {
     #[command(flatten)]
     pub(crate) bucket: BucketArgs,
     #[command(flatten)]
-    pub(crate) mirror: MirrorArgs,
+    pub(crate) mirror: Box<MirrorArgs>,
 }
 
 /// One `--set`.

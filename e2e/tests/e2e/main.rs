@@ -12,6 +12,7 @@ mod faults;
 mod groups;
 mod identity;
 mod input;
+mod mirror_commands;
 mod offload;
 mod orders;
 mod queues;

@@ -16,6 +16,7 @@ mod long_lists;
 mod markers;
 mod memory;
 mod messages;
+mod mirrors;
 mod placement;
 mod queues;
 mod raw;

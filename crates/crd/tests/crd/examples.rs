@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Topic, User};
+use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Mirror, Topic, User};
 
 /// Every field that the file names is there after a round through the type.
 fn contains(whole: &Value, part: &Value, path: &str) {
@@ -42,6 +42,9 @@ fn check(path: &Path) -> usize {
             "Exchange" => {
                 serde_json::to_value(serde_json::from_value::<Exchange>(document.clone()).unwrap()).unwrap()
             }
+            "Mirror" => {
+                serde_json::to_value(serde_json::from_value::<Mirror>(document.clone()).unwrap()).unwrap()
+            }
             "User" => {
                 serde_json::to_value(serde_json::from_value::<User>(document.clone()).unwrap()).unwrap()
             }
@@ -61,6 +64,7 @@ fn examples_are_what_the_types_say() {
         ("production", 1),
         ("queue", 4),
         ("exchanges", 9),
+        ("mirroring", 5),
         ("users", 4),
         ("kustomize/base", 2),
     ] {

@@ -6,4 +6,5 @@ mod examples;
 mod exchanges;
 mod groups;
 mod invalid;
+mod mirrors;
 mod plan;

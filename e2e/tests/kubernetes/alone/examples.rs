@@ -19,7 +19,7 @@ struct Scenario {
     folders: &'static [&'static str],
 }
 
-const SCENARIOS: [Scenario; 5] = [
+const SCENARIOS: [Scenario; 6] = [
     Scenario {
         namespaces: &["example-quickstart"],
         folders: &["quickstart", "queue", "replay", "exchanges"],
@@ -27,6 +27,7 @@ const SCENARIOS: [Scenario; 5] = [
     Scenario { namespaces: &["example-kustomize"], folders: &["kustomize/base"] },
     Scenario { namespaces: &["messaging"], folders: &["kustomize/overlays/production"] },
     Scenario { namespaces: &["example-production"], folders: &["production"] },
+    Scenario { namespaces: &["example-mirroring"], folders: &["mirroring"] },
     Scenario { namespaces: &["messaging", "shop"], folders: &["users"] },
 ];
 

@@ -1,0 +1,98 @@
+//! Mirrors as users meet them without Kubernetes: `up --mirror-from`, the CLI and manifests.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+use tidemill_e2e::{Cluster, Finished, Options, free, kube::until, tidemill};
+
+const LIMIT: Duration = Duration::from_secs(180);
+const READ_ONLY: &str = "{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: orders}, \
+                         spec: {clusterRef: {name: c}, adoption: Take, readOnly: true}}";
+const MIRROR: &str = "{apiVersion: tidemill.dev/v1alpha1, kind: Mirror, metadata: {name: default}, \
+                      spec: {clusterRef: {name: c}, source: default, adoption: Take, topics: {include: [orders]}, maxLag: 1m}}";
+
+/// The arguments of `line` contain no spaces.
+fn cli(cluster: &Cluster, line: &str, input: &str) -> Result<Finished> {
+    let line = format!("--server={} {line}", cluster.server());
+    tidemill(&line.split(' ').collect::<Vec<_>>(), input.as_bytes(), LIMIT)
+}
+
+fn stdout(cluster: &Cluster, line: &str) -> Result<String> {
+    Ok(cli(cluster, line, "")?.ok()?.stdout)
+}
+
+fn fails(cluster: &Cluster, line: &str, input: &str, code: i32, text: &str) -> Result<()> {
+    let done = cli(cluster, line, input)?;
+    ensure!(done.code == Some(code) && done.stderr.contains(text), "{line}: {done:?}");
+    Ok(())
+}
+
+fn refuses_writes(cluster: &Cluster) -> Result<()> {
+    let done = cli(cluster, "produce orders", "x\n")?;
+    ensure!(done.code != Some(0) && done.stderr.contains("read-only"), "{done:?}");
+    Ok(())
+}
+
+/// The status of the mirror, once its only topic has copied this many offsets.
+fn copied(cluster: &Cluster, end: u64) -> Result<Value> {
+    until(&format!("{end} copied offsets"), LIMIT, || {
+        let status: Value = serde_json::from_str(&stdout(cluster, "mirror describe default -o json")?)?;
+        ensure!(status["ready"] == true && status["topics"][0]["partitions"][0]["end"] == end, "{status}");
+        Ok(Some(status))
+    })
+}
+
+#[test]
+fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
+    let small = || Options { bookies: 1, processes: false, ..Options::default() };
+    let kafka = free()?;
+    let mut source = Cluster::with_args(small(), &[&format!("--kafka={kafka}")], &[])?;
+    for topic in ["orders", "other"] {
+        stdout(&source, &format!("topic create {topic} --partitions 1"))?;
+    }
+    cli(&source, "produce orders", "a\nb\nc\n")?.ok()?;
+    let flags = ["--kafka=off", &format!("--mirror-from={kafka}"), "--mirror-topics=ord*"];
+    let mut copy = Cluster::with_args(small(), &flags, &[])?;
+    assert_eq!(
+        copied(&copy, 3)?["counts"],
+        json!({"mirroring": 1, "stopped": 0, "promoting": 0, "promoted": 0})
+    );
+    refuses_writes(&copy)?;
+
+    stdout(&copy, "mirror create default --source default --topics ord*")?;
+    fails(&copy, "mirror create default --source default", "", 4, "another configuration")?;
+    stdout(&copy, "mirror alter default --exclude-groups reports")?;
+    assert!(stdout(&copy, "mirror describe default")?.contains("groups: * except reports\n"));
+    fails(&copy, "mirror describe absent", "", 3, "tidemill mirror list")?;
+    fails(&copy, "mirror resync default ordres", "", 3, "does not exist")?;
+    fails(&copy, "mirror promote default other", "", 2, "matches no topic")?;
+
+    // What `get` prints changes nothing, with and without a claim.
+    let unchanged = || -> Result<()> {
+        let printed = stdout(&copy, "get mirrors -o json")?;
+        assert_eq!(cli(&copy, "diff -f -", &printed)?.ok()?.stdout, "");
+        Ok(())
+    };
+    unchanged()?;
+    assert!(cli(&copy, "diff -f -", MIRROR)?.stdout.contains("  maxLag: 30s -> 1m\n"));
+    cli(&copy, "apply -f -", MIRROR)?.ok()?;
+    unchanged()?;
+    fails(&copy, "mirror delete default", "", 4, "claimed by Mirror default/default")?;
+
+    // Once `apply` has returned, the source's end is final.
+    let applied = cli(&source, "apply -f - --wait 150s", READ_ONLY)?.ok()?;
+    ensure!(!applied.stderr.contains("has not taken effect"), "{applied:?}");
+    refuses_writes(&source)?;
+    source.stop()?;
+
+    fails(&copy, "mirror promote default --wait 0s", "", 5, "--cancel")?;
+    assert_eq!(stdout(&copy, "mirror promote default --cancel")?, "topic orders is not being promoted\n");
+    assert!(stdout(&copy, "mirror promote default --force")?.starts_with("topic orders promoted by force"));
+    cli(&copy, "produce orders", "d\n")?.ok()?;
+    assert_eq!(stdout(&copy, "consume orders --until-end")?, "a\nb\nc\nd\n");
+    fails(&copy, "mirror promote default --cancel", "", 4, "has begun")?;
+    cli(&copy, "delete -f -", MIRROR)?.ok()?;
+    assert_eq!(stdout(&copy, "mirror list -o name")?, "");
+    copy.stop()
+}
