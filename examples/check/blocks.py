@@ -130,5 +130,5 @@ def _objects(path: Path) -> set[str]:
     files = sorted(path.glob("*.yaml")) if path.is_dir() else [path]
     text = "".join(file.read_text(encoding="utf-8") for file in files)
     found = re.findall(r"^kind: (\w+)\nmetadata:\n  name: (\S+)", text, re.MULTILINE)
-    short = {"Cluster": "tmc", "Topic": "tmt", "ConsumerGroup": "tmcg"}
+    short = {"Cluster": "tmc", "Topic": "tmt", "ConsumerGroup": "tmcg", "Mirror": "tmm"}
     return {f"{spelling}/{name}" for kind, name in found for spelling in (kind.lower(), short.get(kind, kind.lower()))}

@@ -1,4 +1,4 @@
-"""The migration of docs/guides/from-kafka.md: MirrorMaker 2 copies topics and offsets from a real Kafka."""
+"""The configuration in docs/guides/from-kafka.md: MirrorMaker 2 copies topics and offsets from a real Kafka."""
 
 import pytest
 from confluent_kafka import TopicPartition
