@@ -134,7 +134,7 @@ impl Mirrors {
                     Ok(Response::Ends(ends)) => found.extend(ids.iter().copied().zip(ends)),
                     Ok(_) => {}
                     Err(error) => {
-                        tracing::debug!(%error, "an owner has not reported the ends of its partitions")
+                        tracing::debug!(%error, "an owner has not reported the ends of its partitions");
                     }
                 }
             }

@@ -29,7 +29,7 @@ impl Mirrors {
     }
 
     /// Counts records that were copied.
-    pub fn count_copied(&self, partition: &MirroredPartition, records: u64, bytes: u64) {
+    pub fn count_copied(&self, records: u64, bytes: u64) {
         let metrics = self.node.metrics();
         metrics.mirrors.records.inc_by(records);
         metrics.mirrors.bytes.inc_by(bytes);

@@ -135,7 +135,7 @@ impl Mirrors {
             match (planner.decide(topic, local.as_ref()), local) {
                 (Decision::Step(step), _) => plan.steps.push((topic.name.clone(), *step)),
                 (Decision::Refuse(kind, why), _) => {
-                    plan.problems.push(problem(kind, Some(&topic.name), &why))
+                    plan.problems.push(problem(kind, Some(&topic.name), &why));
                 }
                 (Decision::Compare(digest), Some(local)) => {
                     plan.candidates.push(Candidate { topic: local.record, source_topic: topic.id, digest });

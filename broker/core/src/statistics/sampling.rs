@@ -27,7 +27,8 @@ pub(crate) async fn run(statistics: Arc<Statistics>) {
         let now = Instant::now();
         statistics.history.lock().record(statistics.totals(), now - sampled);
         sampled = now;
-        let total = statistics.node.metrics().produce_records.get();
+        let metrics = statistics.node.metrics();
+        let total = metrics.produce_records.get() + metrics.mirrors.records.get();
         if total != produced {
             (produced, acknowledged) = (total, statistics.sample_writes(&acknowledged, now));
         }

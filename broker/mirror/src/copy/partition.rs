@@ -125,7 +125,7 @@ impl Partition {
         let (now, mut state) = (Instant::now(), self.state());
         match submitted.unwrap_or_else(|_| Err(late())) {
             Ok(durable) => {
-                context.mirrors.count_copied(&local, records, bytes as u64);
+                context.mirrors.count_copied(records, bytes as u64);
                 state.follower.succeed();
                 state.last_data = now;
                 state.pending_bytes += bytes + WRITE_OVERHEAD_BYTES;

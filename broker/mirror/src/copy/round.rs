@@ -165,7 +165,7 @@ fn unchanged<'a>(items: &'a [Item], metadata: &MetadataResponse, now: Instant) -
         match leaders.route(name, item.partition.source_id, index) {
             Ok(route) if route == item.route => same.push(item),
             Ok(_) => {
-                item.partition.state().follower.lose_route("the source's brokers name different leaders", now)
+                item.partition.state().follower.lose_route("the source's brokers name different leaders", now);
             }
             Err(why) => item.partition.state().follower.lose_route(&why, now),
         }
@@ -186,7 +186,7 @@ async fn validate(
         let follower = &mut item.partition.state().follower;
         match ends.get(&item.key()) {
             Some(end) => {
-                follower.on_epoch_end(&item.position, (item.route, latest), end, context.timing.patience, now)
+                follower.on_epoch_end(&item.position, (item.route, latest), end, context.timing.patience, now);
             }
             None => follower.lose_route(LEFT_OUT, now),
         }
@@ -205,7 +205,7 @@ async fn locate(connection: &mut Connection, items: &[Item]) -> Result<Outcome, 
         let follower = &mut item.partition.state().follower;
         match (starts.get(&item.key()).copied(), ends.get(&item.key()).copied()) {
             (Some(Ok(start)), Some(Ok(end))) => {
-                outcome.add(item, follower.on_range(&item.position, (start, end), now))
+                outcome.add(item, follower.on_range(&item.position, (start, end), now));
             }
             (Some(Err(code)), _) | (_, Some(Err(code))) => follower.reject(code, now),
             _ => follower.lose_route(LEFT_OUT, now),

@@ -109,7 +109,7 @@ impl Leader {
             match self.mirrors.follow_topics(record, found).await {
                 Ok(()) => self.next_topics = Instant::now() + self.timing.topics,
                 Err(error) => {
-                    tracing::info!(mirror = %record.name, %error, "cannot follow the source's topics; retrying")
+                    tracing::info!(mirror = %record.name, %error, "cannot follow the source's topics; retrying");
                 }
             }
         }

@@ -53,7 +53,7 @@ impl Coordinator {
                     .is_some_and(|old| old.offset == source.offset && old.metadata == source.metadata) => {}
                 // The epoch stays unknown: a client would wait for one that this cluster may never reach.
                 None => {
-                    changed.push((p, Committed { epoch: 0, commit_ms: now.wall_ms, copied: true, ..source }))
+                    changed.push((p, Committed { epoch: 0, commit_ms: now.wall_ms, copied: true, ..source }));
                 }
             }
         }

@@ -117,6 +117,11 @@ impl PendingEntry {
         }
     }
 
+    /// The offsets that its batches cover, without the gaps between them.
+    pub(super) fn records(&self) -> u32 {
+        self.batches.iter().fold(0, |sum, (count, _)| sum.wrapping_add(*count))
+    }
+
     /// The offset after its last record.
     pub(super) fn end(&self) -> Offset {
         Offset(self.base.0 + self.span)

@@ -175,7 +175,7 @@ impl Tail {
             while let Some(mut entry) = t.pending.pop_front_if(|entry| entry.id <= lac) {
                 n += 1;
                 t.acked = entry.end_position();
-                t.acked_records = t.acked_records.wrapping_add(entry.count);
+                t.acked_records = t.acked_records.wrapping_add(entry.records());
                 t.acked_bytes += entry.bytes as u64;
                 waiters.append(&mut entry.waiters);
                 sizes.push(entry.bytes as u64);

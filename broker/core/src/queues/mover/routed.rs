@@ -251,7 +251,7 @@ impl Mover<'_> {
                         Err(e)
                             if e.code() == ErrorCode::UnknownQueue || e.has_subcode(Subcode::QUEUE_FULL) => {}
                         Err(e) if e.code().retryable() || e.is_over_limit() || e.is_read_only() => {
-                            failed.push(copy)
+                            failed.push(copy);
                         }
                         Err(e) => return Err(e),
                     }

@@ -42,8 +42,8 @@ impl Appender {
             self.chain.shrink();
             self.tail.shrink();
         }
-        if now.as_secs().saturating_sub(Duration::from_secs(state.expired_at_s)) >= EXPIRY_INTERVAL.as_secs() {
-            state.expired_at_s = now.as_secs();
+        if now.saturating_sub(Duration::from_secs(state.expired_at)) >= EXPIRY_INTERVAL {
+            state.expired_at = now.as_secs();
             let expired = self.expired_before(state.sequenced.append_time_ms.max(self.quorum_bound()));
             state.producers.expire(expired);
             if let Some(transactions) = state.producers.transactions() {

@@ -94,7 +94,7 @@ pub(super) struct State {
     pub(super) barrier_running: bool,
     pub(super) counters: LogCounters,
     /// Monotonic time of the last scan for expired producers, in seconds.
-    pub(super) expired_at_s: u64,
+    pub(super) expired_at: u64,
     /// Bytes of the closed ledgers that have records at or after the log start, and whether that may be too high.
     pub(super) closed_bytes: u64,
     pub(super) is_size_stale: bool,
@@ -134,7 +134,7 @@ impl State {
             closed_bytes: 0,
             is_size_stale: false,
             counters: LogCounters::default(),
-            expired_at_s: 0,
+            expired_at: 0,
         }
     }
 

@@ -34,7 +34,8 @@ pub(super) struct RetentionState(Mutex<Schedule>);
 #[derive(Default)]
 struct Schedule {
     running: bool,
-    not_before: Duration,
+    /// Monotonic time in milliseconds, which takes half the memory of a `Duration`.
+    not_before_ms: u64,
     kept: Summary,
     /// No ledger before this offset is left to reclaim.
     reclaimed_to: Offset,
@@ -76,7 +77,7 @@ impl<'a> Retention<'a> {
     /// Returns true if a run is due. The caller must then call [`Self::run`].
     pub(super) fn claim_run(&self, now: Duration) -> bool {
         let mut schedule = self.schedule.lock();
-        if schedule.running || now < schedule.not_before {
+        if schedule.running || now < Duration::from_millis(schedule.not_before_ms) {
             return false;
         }
         schedule.running = self.may_have_expired(schedule.kept)
@@ -128,7 +129,8 @@ impl<'a> Retention<'a> {
         };
         let mut schedule = self.schedule.lock();
         schedule.running = false;
-        schedule.not_before = self.owner.ctx.clock.boottime() + interval;
+        let next = self.owner.ctx.clock.boottime() + interval;
+        schedule.not_before_ms = u64::try_from(next.as_millis()).unwrap_or(u64::MAX);
     }
 
     async fn run_once(&self) -> Result<(), RewriteError> {
