@@ -11,6 +11,8 @@ pub struct Timing {
     pub positions: Duration,
     /// How long a topic, a group or a leader epoch must be missing before that is believed. A source broker's view may be stale.
     pub patience: Duration,
+    /// How long the source's high watermarks must stand still before a planned promotion.
+    pub quiet: Duration,
 }
 
 impl Default for Timing {
@@ -19,6 +21,7 @@ impl Default for Timing {
             topics: Duration::from_secs(10),
             positions: Duration::from_secs(2),
             patience: Duration::from_secs(10),
+            quiet: Duration::from_secs(10),
         }
     }
 }

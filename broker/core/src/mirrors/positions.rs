@@ -1,6 +1,9 @@
 //! The leader's round for positions: it copies the offsets of groups and queues, and begins planned promotions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::{BoxFuture, join_all};
 use tidemill_group::{Committed, NotCopied};
@@ -90,7 +93,8 @@ fn requests(groups: Positions) -> Vec<Positions> {
 
 impl Mirrors {
     /// Copies the positions of the source's groups and queues, on the mirror's leader, and begins the planned promotions that
-    /// nothing blocks. `mirror` is the record for which the source was read. Unchanged positions cause no write.
+    /// nothing blocks. `mirror` is the record for which the source was read at `read_at`. A planned promotion waits until the
+    /// source's high watermarks have stood still for `quiet_period`. Unchanged positions cause no write.
     ///
     /// # Errors
     /// This broker no longer leads the mirror, the mirror has changed, or the quorum is unavailable.
@@ -98,19 +102,8 @@ impl Mirrors {
         &'a self,
         mirror: &'a MirrorRecord,
         source: SourcePositions,
-    ) -> BoxFuture<'a, Result<(), RequestError>> {
-        self.follow_positions_at(mirror, source, Instant::now())
-    }
-
-    /// [`Self::follow_positions`] for positions that were read at `read_at`.
-    ///
-    /// # Errors
-    /// The same.
-    pub fn follow_positions_at<'a>(
-        &'a self,
-        mirror: &'a MirrorRecord,
-        source: SourcePositions,
         read_at: Instant,
+        quiet_period: Duration,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let ctx = &round_context();
@@ -153,6 +146,7 @@ impl Mirrors {
                         source: source_ends.get(&topic.record.name).copied(),
                         local: local.collect(),
                         groups: found.blockers.get(&id).or(source.errors.first()).map(String::as_str),
+                        quiet_period,
                     };
                     match readiness.check(&mut since, read_at) {
                         Ok(()) => steps.push(MirrorStep::BeginPromotion {

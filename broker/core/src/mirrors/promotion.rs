@@ -19,8 +19,6 @@ use super::{
 };
 use crate::{access::RequestContext, error::RequestError};
 
-/// How long the source's high watermarks must stand still before a planned promotion.
-const QUIET: Duration = Duration::from_secs(10);
 /// How soon a step that could not be taken is tried again.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Topics in one request to a coordinator.
@@ -34,6 +32,8 @@ pub(super) struct Readiness<'a> {
     pub(super) local: Vec<Option<Offset>>,
     /// Why this round's copy of the offsets is not the final one.
     pub(super) groups: Option<&'a str>,
+    /// How long the source's high watermarks must stand still.
+    pub(super) quiet_period: Duration,
 }
 
 impl Readiness<'_> {
@@ -56,10 +56,10 @@ impl Readiness<'_> {
         if let Some(why) = self.groups {
             return Err(why.to_owned());
         }
-        if now.saturating_duration_since(since) < QUIET {
+        if now.saturating_duration_since(since) < self.quiet_period {
             return Err(format!(
                 "the source must not be written to for {} seconds; stop its writers",
-                QUIET.as_secs()
+                self.quiet_period.as_secs_f64()
             ));
         }
         if source.len() != self.local.len() {
@@ -218,7 +218,8 @@ mod tests {
         let mut blocker = |seconds, source: &[i64], local: &[i64], groups| {
             let source = Ok(source.iter().copied().map(Offset).collect());
             let local = local.iter().map(|end| Some(Offset(*end))).collect();
-            let readiness = Readiness { source: Some(&source), local, groups };
+            let readiness =
+                Readiness { source: Some(&source), local, groups, quiet_period: Duration::from_secs(10) };
             readiness.check(&mut quiet, start + Duration::from_secs(seconds)).err().unwrap_or_default()
         };
         assert!(blocker(0, &[4, 2], &[4, 2], None).contains("10 seconds"));

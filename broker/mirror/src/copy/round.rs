@@ -165,7 +165,8 @@ fn unchanged<'a>(items: &'a [Item], metadata: &MetadataResponse, now: Instant) -
         match leaders.route(name, item.partition.source_id, index) {
             Ok(route) if route == item.route => same.push(item),
             Ok(_) => {
-                item.partition.state().follower.lose_route("the source's brokers name different leaders", now);
+                let why = "the source's brokers name different leaders";
+                item.partition.state().follower.lose_route(why, now);
             }
             Err(why) => item.partition.state().follower.lose_route(&why, now),
         }
@@ -186,7 +187,8 @@ async fn validate(
         let follower = &mut item.partition.state().follower;
         match ends.get(&item.key()) {
             Some(end) => {
-                follower.on_epoch_end(&item.position, (item.route, latest), end, context.timing.patience, now);
+                let patience = context.timing.patience;
+                follower.on_epoch_end(&item.position, (item.route, latest), end, patience, now);
             }
             None => follower.lose_route(LEFT_OUT, now),
         }

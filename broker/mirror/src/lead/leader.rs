@@ -114,7 +114,8 @@ impl Leader {
             }
         }
         let positions = self.read_positions(record, led).await?;
-        if let Err(error) = self.mirrors.follow_positions(record, positions).await {
+        let (read_at, quiet) = (Instant::now(), self.timing.quiet);
+        if let Err(error) = self.mirrors.follow_positions(record, positions, read_at, quiet).await {
             tracing::info!(mirror = %record.name, %error, "cannot follow the source's groups; retrying");
         }
         Ok(())

@@ -39,6 +39,7 @@ const TIMING: Timing = Timing {
     topics: Duration::from_millis(100),
     positions: Duration::from_millis(50),
     patience: Duration::from_millis(200),
+    quiet: Duration::from_millis(200),
 };
 
 /// A cluster before its start. Its Kafka address is known, so that another can name it.

@@ -91,7 +91,8 @@ impl<'a> Mirror<'a> {
             SourcePositions { cluster: "east".into(), groups: groups.to_vec(), errors: Vec::new(), ends };
         eventually("a round for positions", async || {
             let (node, work) = self.leader()?;
-            node.core.mirrors().follow_positions_at(&work.record, source.clone(), read_at).await.ok()
+            let quiet = Duration::from_secs(10);
+            node.core.mirrors().follow_positions(&work.record, source.clone(), read_at, quiet).await.ok()
         })
         .await;
     }
