@@ -45,6 +45,8 @@ pub enum MirrorProblemKind {
     OffsetsNotCopied,
     /// A promotion is waiting.
     PromotionBlocked,
+    /// The resource that claims a topic gives it another cleanup policy or less retention than the source's.
+    SettingsOverridden,
     /// The source has records after the end at which a topic was promoted.
     SourceWritten,
     /// The source deleted records before they were copied.
@@ -66,6 +68,7 @@ impl MirrorProblemKind {
             Self::CopyFailed => "CopyFailed",
             Self::OffsetsNotCopied => "OffsetsNotCopied",
             Self::PromotionBlocked => "PromotionBlocked",
+            Self::SettingsOverridden => "SettingsOverridden",
             Self::SourceWritten => "SourceWritten",
             Self::RecordsLost => "RecordsLost",
             Self::SettingsSkipped => "SettingsSkipped",
@@ -76,7 +79,14 @@ impl MirrorProblemKind {
     /// Whether the mirror is ready all the same.
     #[must_use]
     pub fn is_warning(self) -> bool {
-        matches!(self, Self::SourceWritten | Self::RecordsLost | Self::SettingsSkipped | Self::NoTopicIds)
+        matches!(
+            self,
+            Self::SettingsOverridden
+                | Self::SourceWritten
+                | Self::RecordsLost
+                | Self::SettingsSkipped
+                | Self::NoTopicIds
+        )
     }
 
     /// Whether it usually lasts until somebody resyncs, promotes, excludes or deletes the topic.

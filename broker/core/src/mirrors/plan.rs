@@ -34,6 +34,7 @@ pub(super) enum Decision {
     Step(Box<MirrorStep>),
     /// Fail back if the local topic has this digest.
     Compare(String),
+    /// Change nothing, and report this problem or warning.
     Refuse(MirrorProblemKind, String),
 }
 
@@ -185,9 +186,25 @@ impl Planner<'_> {
             Err(why) => return cannot_copy(&why),
         };
         if partitions == topic.partitions && config == topic.config {
-            return Decision::Keep;
+            return self.check_claim(source, local);
         }
         step(MirrorStep::Update { topic: topic.id, version: topic.version, partitions, config })
+    }
+
+    /// Warns if a claimed topic's own configuration can delete records that the source keeps.
+    fn check_claim(&self, source: &SourceTopic, local: &LocalTopic) -> Decision {
+        let keys = match &source.settings {
+            Ok(given) if local.is_claimed => settings::overridden(&local.record.config, given, self.broker),
+            _ => Vec::new(),
+        };
+        if keys.is_empty() {
+            return Decision::Keep;
+        }
+        let why = format!(
+            "its Topic can delete records that the source keeps: {}; give the Topic the source's settings",
+            keys.join(", ")
+        );
+        Decision::Refuse(MirrorProblemKind::SettingsOverridden, why)
     }
 
     /// For an ordinary or promoted topic.
@@ -340,7 +357,8 @@ mod tests {
             (source(1, &[]), &own, "keep"),
             (source(3, &[]), &claimed, "update"),
             (compacted.clone(), &own, "update"),
-            (compacted, &claimed, "keep"),
+            (source(2, &[]), &claimed, "keep"),
+            (compacted, &claimed, "SettingsOverridden"),
             (SourceTopic { id: Some(Uuid::from_u128(8)), ..source(2, &[]) }, &own, "stop"),
             (SourceTopic { id: None, ..source(1, &[]) }, &own, "stop"),
         ] {

@@ -100,6 +100,35 @@ pub(super) fn copy(
     Ok(config)
 }
 
+/// The keys with which `own` can delete records that the source keeps, each with both values.
+pub(super) fn overridden(
+    own: &TopicConfig,
+    settings: &[SourceSetting],
+    broker: &BrokerConfig,
+) -> Vec<String> {
+    let Ok(theirs) = copy(own, settings, broker, &mut BTreeSet::new()) else { return Vec::new() };
+    let (here, there) = (topic_config::effective(own, broker), topic_config::effective(&theirs, broker));
+    let shown = |all: &HashMap<String, String>, key: &str| {
+        all.get(key).filter(|value| !value.is_empty()).map_or("unset", String::as_str).to_owned()
+    };
+    // -1 and an unset size mean no limit.
+    let limit = |all: &HashMap<String, String>, key: &str| shown(all, key).parse::<u64>().unwrap_or(u64::MAX);
+    let deletes = own.cleanup.policy.deletes();
+    let differs = |key: &&str| match *key {
+        POLICY => own.cleanup.policy != theirs.cleanup.policy,
+        DELETE_ON_ACK => shown(&here, key) == "true" && shown(&there, key) != "true",
+        RETENTION_OVERFLOW => {
+            own.retention_bytes.is_some() && shown(&there, key) == "reject" && shown(&here, key) != "reject"
+        }
+        _ => deletes && limit(&here, key) < limit(&there, key),
+    };
+    [POLICY, "retention.ms", "retention.bytes", RETENTION_OVERFLOW, DELETE_ON_ACK]
+        .into_iter()
+        .filter(differs)
+        .map(|key| format!("{key} is {} here and {} at the source", shown(&here, key), shown(&there, key)))
+        .collect()
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -153,6 +182,32 @@ pub(super) mod tests {
         );
         assert!(!effective.contains_key(READ_ONLY) && !effective.contains_key(DELETE_ON_ACK));
         assert_eq!(skipped, [TIMESTAMP_TYPE, "offload.enabled", "segment.ms"]);
+    }
+
+    #[test]
+    fn own_settings_are_named_if_they_can_delete_what_the_source_keeps() {
+        let broker = BrokerConfig::default();
+        let named = |own: &[(&str, &str)], source: &[(&str, &str)]| {
+            let own = copy(&TopicConfig::default(), &settings(own), &broker, &mut BTreeSet::new()).unwrap();
+            overridden(&own, &settings(source), &broker).join("; ")
+        };
+        let (compact, size) = ((POLICY, "compact"), ("retention.bytes", "1048576"));
+        assert_eq!(named(&[], &[compact]), "cleanup.policy is delete here and compact at the source");
+        assert_eq!(
+            named(&[], &[("retention.ms", "-1")]),
+            "retention.ms is 3600000 here and -1 at the source"
+        );
+        assert_eq!(named(&[size], &[]), "retention.bytes is 1048576 here and unset at the source");
+        assert_eq!(
+            named(&[size], &[size, (RETENTION_OVERFLOW, "reject")]),
+            "retention.overflow is unset here and reject at the source"
+        );
+        assert_eq!(
+            named(&[(DELETE_ON_ACK, "true")], &[]),
+            "delete.on.ack is true here and unset at the source"
+        );
+        assert_eq!(named(&[("retention.ms", "-1")], &[size]), "");
+        assert_eq!(named(&[compact], &[compact, ("retention.ms", "-1")]), "");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::{confirm_unless, look_up};
 const INTERVAL: Duration = Duration::from_millis(250);
 const PROMOTED: &str = "Promoted";
 const PROMOTION_BLOCKED: &str = "PromotionBlocked";
+const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 /// The topics that a message names.
 const NAMED_TOPICS: usize = 10;
 
@@ -59,6 +60,12 @@ pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliE
     let chosen: Vec<&v1::MirrorTopic> = before.topics.iter().filter(|topic| is_named(&topic.name)).collect();
     let open: Vec<&str> = chosen.iter().filter(|t| t.state != PROMOTED).map(|t| t.name.as_str()).collect();
     if !cancel && !open.is_empty() {
+        // The topic's own retention starts with the promotion, so a warning afterwards would be too late.
+        for problem in
+            before.problems.iter().filter(|p| p.reason == SETTINGS_OVERRIDDEN && is_named(&p.topic))
+        {
+            warn(problem);
+        }
         let loss = if force { "; records that were not copied stay at the source" } else { "" };
         confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
     }
@@ -78,10 +85,14 @@ pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliE
     // A topic that the mirror could not create or adopt matches the pattern too, but is not promoted.
     let concerns = |problem: &&v1::MirrorProblem| problem.topic.is_empty() || is_named(&problem.topic);
     for problem in after.problems.iter().filter(concerns) {
-        output::note(&format!("warning: {}: {}", problem.reason, problem_text(problem)));
+        warn(problem);
     }
     let promoted = after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str()));
     output::print(&promoted.map(outcome).collect::<String>())
+}
+
+fn warn(problem: &v1::MirrorProblem) {
+    output::note(&format!("warning: {}: {}", problem.reason, problem_text(problem)));
 }
 
 fn outcome(topic: &v1::MirrorTopic) -> String {

@@ -11,6 +11,7 @@ use crate::{ConditionChange, Mirror, Outcome, Verdict, mirror, topic::Adoption};
 
 const SOURCE_REACHABLE: &str = "SourceReachable";
 const LAG_WITHIN_LIMIT: &str = "LagWithinLimit";
+const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 const SOURCE_UNREACHABLE: &str = "SourceUnreachable";
 
 /// The requests to send, in the order of the fields. There are none if the mirror matches its spec.
@@ -177,9 +178,9 @@ pub fn problem_text(problem: &v1::MirrorProblem) -> String {
     }
 }
 
-/// The conditions `SourceReachable` and `LagWithinLimit`. Each is absent while it has no meaning.
+/// The conditions `SourceReachable`, `LagWithinLimit` and `SettingsOverridden`. Each is absent while it has no meaning.
 #[must_use]
-pub fn mirror_conditions(seen: &v1::MirrorStatus) -> [ConditionChange; 2] {
+pub fn mirror_conditions(seen: &v1::MirrorStatus) -> [ConditionChange; 3] {
     let reachable = match seen.source_reachable {
         None => ConditionChange::absent(SOURCE_REACHABLE),
         Some(true) => ConditionChange::new(SOURCE_REACHABLE, true, "Reachable", "the source responds"),
@@ -202,5 +203,9 @@ pub fn mirror_conditions(seen: &v1::MirrorStatus) -> [ConditionChange; 2] {
             ConditionChange::new(LAG_WITHIN_LIMIT, false, "Lagging", format!("the lag is above {limit}"))
         }
     };
-    [reachable, lag]
+    let overridden = match seen.problems.iter().find(|problem| problem.reason == SETTINGS_OVERRIDDEN) {
+        None => ConditionChange::absent(SETTINGS_OVERRIDDEN),
+        Some(problem) => ConditionChange::new(SETTINGS_OVERRIDDEN, true, "KeepsLess", problem_text(problem)),
+    };
+    [reachable, lag, overridden]
 }

@@ -136,12 +136,23 @@ fn a_mirror_that_copies_nothing_has_no_lag_condition() {
         lag_within_limit: true,
         ..Default::default()
     };
-    let [reachable, lag] = mirror_conditions(&seen);
+    let [reachable, lag, _] = mirror_conditions(&seen);
     assert_eq!((reachable.status, reachable.message.as_str(), lag.status), (Some(false), "why", None));
     seen.counts = Some(v1::MirrorTopicCounts { mirroring: 1, ..Default::default() });
     seen.lag_within_limit = false;
-    let [_, lag] = mirror_conditions(&seen);
+    let [_, lag, _] = mirror_conditions(&seen);
     assert_eq!((lag.status, lag.message.as_str()), (Some(false), "the lag is above 30s"));
+}
+
+#[test]
+fn a_topic_that_keeps_less_than_its_source_is_a_condition_until_it_is_corrected() {
+    let condition = |reason: &str| {
+        let seen = v1::MirrorStatus { problems: vec![problem(reason)], ..Default::default() };
+        let [_, _, overridden] = mirror_conditions(&seen);
+        overridden.status.map(|status| (status, overridden.message))
+    };
+    assert_eq!(condition("SettingsOverridden"), Some((true, "topic a: why".to_owned())));
+    assert_eq!(condition("RecordsLost"), None);
 }
 
 /// The plan of a Topic whose topic has two partitions and these keys.
