@@ -4,13 +4,17 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use tidemill_e2e::{Cluster, Finished, Options, free, kube::until, tidemill};
+use tidemill_e2e::{Cluster, Finished, Options, free, kube::until, security::SecureCluster, tidemill};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const READ_ONLY: &str = "{apiVersion: tidemill.dev/v1alpha1, kind: Topic, metadata: {name: orders}, \
                          spec: {clusterRef: {name: c}, adoption: Take, readOnly: true}}";
 const MIRROR: &str = "{apiVersion: tidemill.dev/v1alpha1, kind: Mirror, metadata: {name: default}, \
                       spec: {clusterRef: {name: c}, source: default, adoption: Take, topics: {include: [orders]}, maxLag: 1m}}";
+
+fn small() -> Options {
+    Options { bookies: 1, processes: false, ..Options::default() }
+}
 
 /// The arguments of `line` contain no spaces.
 fn cli(cluster: &Cluster, line: &str, input: &str) -> Result<Finished> {
@@ -45,7 +49,6 @@ fn copied(cluster: &Cluster, end: u64) -> Result<Value> {
 
 #[test]
 fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
-    let small = || Options { bookies: 1, processes: false, ..Options::default() };
     let kafka = free()?;
     let mut source = Cluster::with_args(small(), &[&format!("--kafka={kafka}")], &[])?;
     for topic in ["orders", "other"] {
@@ -95,4 +98,40 @@ fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
     cli(&copy, "delete -f -", MIRROR)?.ok()?;
     assert_eq!(stdout(&copy, "mirror list -o name")?, "");
     copy.stop()
+}
+
+#[test]
+fn the_flags_log_in_with_scram_over_tls_and_a_corrected_password_needs_no_restart() -> Result<()> {
+    let mut source = SecureCluster::small(1, &[])?;
+    let admin = |line: &str, input: &str| -> Result<Finished> {
+        source.cli(&source.admin, &line.split(' ').collect::<Vec<_>>(), input.as_bytes())?.ok()
+    };
+    admin("topic create orders --partitions 1", "")?;
+    admin("produce orders", "a\nb\n")?;
+    let token =
+        admin("user create mirror --allow read:topic:* --allow describe:group:* -o token", "")?.stdout;
+    let dir = tempfile::tempdir()?;
+    let password = dir.path().join("password");
+    std::fs::write(&password, "wrong\n")?;
+    let flags = [
+        "--kafka=off",
+        &format!("--mirror-from={}", source.kafka),
+        &format!("--mirror-ca-file={}", source.ca_file().display()),
+        "--mirror-username=mirror",
+        &format!("--mirror-password-file={}", password.display()),
+    ];
+    let mut copy = Cluster::with_args(small(), &flags, &[])?;
+    until("a refused login", LIMIT, || {
+        let status: Value = serde_json::from_str(&stdout(&copy, "mirror describe default -o json")?)?;
+        let problem = &status["problems"][0];
+        let is_refused = problem["message"].as_str().is_some_and(|text| text.contains("cannot log in"));
+        ensure!(problem["reason"] == "SourceUnreachable" && is_refused, "{status}");
+        Ok(Some(()))
+    })?;
+
+    std::fs::write(&password, token)?;
+    copied(&copy, 2)?;
+    assert_eq!(stdout(&copy, "consume orders --until-end")?, "a\nb\n");
+    copy.stop()?;
+    source.cluster.stop()
 }
