@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tidemill_types::{
     Offset,
-    mirror::{MAX_STOP_DETAIL_BYTES, MirrorStep, StopReason},
+    mirror::{Backlog, MAX_STOP_DETAIL_BYTES, MirrorStep, StopReason},
 };
 
 use super::{Mirrors, round_context, shortened};
@@ -78,6 +78,20 @@ impl Mirrors {
         let id = partition.log.id();
         let step = MirrorStep::CountLost { topic: id.topic, partition: id.index, from, to };
         Box::pin(self.take_own_step(partition, "count the lost offsets of", step))
+    }
+
+    /// Stores, for its next owner, how long a compacted partition has been behind its source. `None` removes the note.
+    ///
+    /// # Errors
+    /// The partition has moved, the topic no longer follows its source, or the quorum is unavailable.
+    pub fn note_backlog<'a>(
+        &'a self,
+        partition: &'a MirroredPartition,
+        backlog: Option<Backlog>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        let (id, epoch) = (partition.log.id(), partition.log.epoch());
+        let step = MirrorStep::NoteBacklog { topic: id.topic, partition: id.index, epoch, backlog };
+        Box::pin(self.take_own_step(partition, "note the backlog of", step))
     }
 
     async fn take_own_step(

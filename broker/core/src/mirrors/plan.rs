@@ -241,6 +241,8 @@ impl Planner<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use tidemill_types::{
         TopicName, Version,
         mirror::{MirrorPromotion, MirrorSpec, Promoted, READ_ONLY},
@@ -288,6 +290,8 @@ mod tests {
             flags_offsets: false,
             resync: None,
             lost: Vec::new(),
+            backlogs: BTreeMap::new(),
+            earlier_ends: Vec::new(),
         }
     }
 

@@ -12,10 +12,14 @@ use tidemill_kafka_wire::{
 };
 use tidemill_partition_log::{MirrorPosition, MirroredAppend};
 use tidemill_runtime::MirrorRules;
-use tidemill_types::{Offset, mirror::StopReason};
+use tidemill_types::{
+    Offset,
+    mirror::{Backlog, StopReason},
+};
 use tokio::time::Instant;
 
 use super::{
+    backlog::{Note, Waiting, elapsed},
     batches::{self, Selected, Unsupported},
     lag::{Lag, SILENCE},
     routes::{Cleanup, Route},
@@ -54,6 +58,13 @@ pub(super) struct Moment {
     pub(super) wall_ms: i64,
 }
 
+impl Moment {
+    /// An earlier instant, in ms since the Unix epoch.
+    pub(super) fn wall_ms_of(self, earlier: Instant) -> i64 {
+        self.wall_ms.saturating_sub(i64::try_from((self.now - earlier).as_millis()).unwrap_or(i64::MAX))
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Follower {
     index: u32,
@@ -72,19 +83,18 @@ pub(super) struct Follower {
     retry_at: Instant,
     lag: Lag,
     source_start: Offset,
-    /// The log was empty when this broker opened it, and has not caught up yet.
-    is_first_copy: bool,
-    /// When an earlier owner last appended, ms since the Unix epoch, until this one knows the lag itself.
-    inherited_ms: Option<i64>,
-}
-
-fn elapsed(from_ms: i64, to_ms: i64) -> Option<Duration> {
-    u64::try_from(to_ms.saturating_sub(from_ms)).ok().map(Duration::from_millis)
+    waiting: Waiting,
 }
 
 impl Follower {
-    /// For a log that ends at `end`, and was last written at `last_append_ms`.
-    pub(super) fn new(index: u32, end: Offset, last_append_ms: Option<i64>, now: Instant) -> Self {
+    /// For a log that ends at `end`, was last written at `last_append_ms`, and has `backlog` in the quorum.
+    pub(super) fn new(
+        index: u32,
+        end: Offset,
+        last_append_ms: Option<i64>,
+        backlog: Option<&Backlog>,
+        now: Instant,
+    ) -> Self {
         Self {
             index,
             route: None,
@@ -98,8 +108,7 @@ impl Follower {
             retry_at: now,
             lag: Lag::new(end, now),
             source_start: Offset(0),
-            is_first_copy: end == Offset(0),
-            inherited_ms: last_append_ms.filter(|ms| *ms > 0),
+            waiting: Waiting::new(end, last_append_ms.filter(|ms| *ms > 0), backlog),
         }
     }
 
@@ -276,6 +285,7 @@ impl Follower {
             return None;
         }
         self.lag.sample(Offset(fetched.high_watermark), at.now);
+        self.waiting.hear(Offset(fetched.high_watermark));
         self.source_start = Offset(fetched.log_start);
         let selected = match batches::select(end, fetched) {
             Ok(selected) => selected,
@@ -287,20 +297,24 @@ impl Follower {
                 return None;
             }
         };
+        if let Some(ms) = selected.as_ref().and_then(|found| found.first_timestamp_ms)
+            && ms <= at.wall_ms
+        {
+            self.waiting.starts_at(ms);
+        }
         if let Some(retention) =
             selected.as_ref().and_then(|found| self.missed_tombstones(position, found, at))
         {
             let why = format!(
-                "the copy has been at offset {end} for longer than the source's delete.retention.ms ({}), so deleted keys could survive",
+                "the records from offset {end} on have waited for longer than the source's delete.retention.ms ({}), so deleted keys could survive",
                 retention.as_millis()
             );
             self.stop(StopReason::TombstonesMissed, &why);
             return None;
         }
         let is_current = selected.as_ref().map_or(end, |found| found.next).0 >= readable_end(fetched);
-        self.is_first_copy &= !is_current;
-        if is_current || selected.is_some() {
-            self.inherited_ms = None;
+        if is_current {
+            self.waiting.catch_up();
         }
         let Some(Selected { batches, next, epoch, .. }) = selected else {
             if is_current || fetched.records.0.is_empty() {
@@ -321,14 +335,24 @@ impl Follower {
     /// The source's `delete.retention.ms`, if it may have removed a tombstone for a key that the local log has.
     fn missed_tombstones(&self, position: &MirrorPosition, found: &Selected, at: Moment) -> Option<Duration> {
         let retention = self.cleanup?.tombstone_retention?;
-        if self.is_first_copy || position.next_offset <= position.log_start {
+        if self.waiting.is_first_copy() || position.next_offset <= position.log_start {
             return None;
         }
-        let sampled = self.lag.oldest_after(position.next_offset).map(|since| at.now - since);
-        let behind = sampled.max(self.inherited_ms.and_then(|ms| elapsed(ms, at.wall_ms)))?;
+        let behind = self.waiting.waited(&self.lag, position.next_offset, at)?;
         // After a quiet time, nothing that is missing can be older than the record that follows the local end.
         let oldest = found.first_timestamp_ms.and_then(|ms| elapsed(ms, at.wall_ms));
         (behind.min(oldest.unwrap_or(Duration::MAX)) > retention).then_some(retention)
+    }
+
+    /// What the quorum should know for the next owner, once the log is durable up to `durable`. The topic has `partitions`.
+    pub(super) fn next_note(&mut self, durable: Offset, partitions: u32, at: Moment) -> Option<Note> {
+        let retention = self.cleanup?.tombstone_retention;
+        self.waiting.next_note(&self.lag, (durable, partitions), retention, at)
+    }
+
+    /// The quorum has stored `note`.
+    pub(super) fn noted(&mut self, note: &Note) {
+        self.waiting.noted(note);
     }
 
     /// What users see, once the log is durable up to `durable`.

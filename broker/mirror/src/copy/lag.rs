@@ -52,7 +52,16 @@ impl Lag {
 
     /// Since when the source has had records after `end`.
     pub(super) fn oldest_after(&self, end: Offset) -> Option<Instant> {
-        self.samples.iter().find(|(sampled, _)| *sampled > end).map(|(_, at)| *at)
+        self.samples_after(end).next().map(|(_, at)| at)
+    }
+
+    pub(super) fn samples_after(&self, end: Offset) -> impl Iterator<Item = (Offset, Instant)> {
+        self.samples.iter().copied().filter(move |(sampled, _)| *sampled > end)
+    }
+
+    /// When the source last reported its high watermark, if it has.
+    pub(super) fn last_contact(&self) -> Option<Instant> {
+        self.source_end.map(|_| self.last_contact)
     }
 
     /// The source's last known high watermark.

@@ -6,6 +6,7 @@
 //!    └──> routes ──> source
 //! ```
 
+mod backlog;
 mod batches;
 mod copier;
 mod follower;

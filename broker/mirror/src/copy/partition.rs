@@ -5,14 +5,15 @@ use std::{sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use tidemill_broker_core::api::{MirroredPartition, PartitionProgress};
-use tidemill_partition_log::{Durable, MirrorError, PartitionLog};
+use tidemill_partition_log::{Durable, MirrorError, MirrorPosition, PartitionLog};
 use tidemill_types::{Offset, TopicName, mirror::StopReason};
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use super::{
     Context,
-    follower::{Follower, Write},
+    backlog::Note,
+    follower::{Follower, Moment, Write},
     lanes::MAX_PARTITIONS,
 };
 
@@ -22,8 +23,8 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_PENDING_BYTES: usize = 16 << 20;
 /// What a write counts for in addition to its batches, which also limits their number.
 const WRITE_OVERHEAD_BYTES: usize = 16 << 10;
-/// The delay before a topic's stop is requested again.
-const STOP_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two chores of a partition.
+const CHORE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Partition {
     pub(super) log: Arc<PartitionLog>,
@@ -50,6 +51,13 @@ pub(super) struct State {
     reported: Option<PartitionProgress>,
 }
 
+/// A partition's request to the quorum.
+enum Chore {
+    Stop(StopReason, String),
+    Note(Note),
+    FollowStart(Offset),
+}
+
 /// A write that the log has accepted.
 pub(super) struct Submitted {
     pub(super) partition: Arc<Partition>,
@@ -67,13 +75,15 @@ impl Partition {
     pub(super) fn new(local: MirroredPartition, now: Instant) -> Self {
         let (log, index) = (local.log.clone(), local.log.id().index);
         let last_append_ms = log.current_end().map(|end| end.last_append_ms);
+        let backlog = local.copy.backlogs.get(&index);
+        let follower = Follower::new(index, log.high_watermark(), last_append_ms, backlog, now);
         Self {
             topic: local.topic.name.clone(),
             index: index.cast_signed(),
             source_id: local.copy.source_topic,
             state: Mutex::new(State {
                 local,
-                follower: Follower::new(index, log.high_watermark(), last_append_ms, now),
+                follower,
                 is_removed: false,
                 last_data: now,
                 fetch_limit: MAX_PARTITIONS,
@@ -88,6 +98,14 @@ impl Partition {
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
+    }
+
+    /// Where the log ends. If nothing was appended since a promotion, its epoch is that of an earlier source, and is left out.
+    pub(super) fn position(&self) -> Result<MirrorPosition, MirrorError> {
+        let position = self.log.mirror_position()?;
+        let earlier_end = self.state().local.copy.earlier_ends.get(self.log.id().index as usize).copied();
+        let source_epoch = position.source_epoch.filter(|_| earlier_end != Some(position.next_offset));
+        Ok(MirrorPosition { source_epoch, ..position })
     }
 
     /// Tells the core how far the partition is, if that has changed.
@@ -139,7 +157,7 @@ impl Partition {
         None
     }
 
-    /// The request to the quorum that is due, if any: stopping the topic, or following the source's log start.
+    /// The request to the quorum that is due, if any.
     pub(super) fn chore(
         self: &Arc<Self>,
         context: &Arc<Context>,
@@ -148,24 +166,44 @@ impl Partition {
         let movable = self.log.log_start();
         let durable = self.log.high_watermark();
         let mut state = self.state();
-        let (verdict, start) = (state.follower.verdict().cloned(), state.follower.source_start());
-        let is_due = verdict.is_some() || (start.min(durable) > movable && now >= state.next_log_start);
-        if !is_due || state.is_removed || state.next_chore.is_none_or(|at| now < at) {
+        if state.is_removed || state.next_chore.is_none_or(|at| now < at) {
             return None;
         }
-        (state.next_chore, state.next_log_start) = (None, now + context.timing.topics);
+        let (start, partitions) = (state.follower.source_start(), state.local.topic.partitions);
+        let at = Moment { now, wall_ms: context.node.now_ms() };
+        let chore = if let Some((reason, detail)) = state.follower.verdict().cloned() {
+            Chore::Stop(reason, detail)
+        } else if let Some(note) = state.follower.next_note(durable, partitions, at) {
+            Chore::Note(note)
+        } else if start.min(durable) > movable && now >= state.next_log_start {
+            state.next_log_start = now + context.timing.topics;
+            Chore::FollowStart(start)
+        } else {
+            return None;
+        };
+        state.next_chore = None;
         let (partition, context, local) = (self.clone(), context.clone(), state.local.clone());
         Some(Box::pin(async move {
-            let result = match verdict {
-                Some((reason, detail)) => {
+            let result = match chore {
+                Chore::Stop(reason, detail) => {
                     context.mirrors.stop_topic(&local, reason, &detail).await.map_err(|e| e.to_string())
                 }
-                None => local.log.follow_log_start(start).await.map(drop).map_err(|e| e.to_string()),
+                Chore::Note(note) => {
+                    let backlog = match &note {
+                        Note::Store(backlog) => Some(backlog.clone()),
+                        Note::Clear => None,
+                    };
+                    let stored = context.mirrors.note_backlog(&local, backlog).await;
+                    stored.map(|()| partition.state().follower.noted(&note)).map_err(|e| e.to_string())
+                }
+                Chore::FollowStart(start) => {
+                    local.log.follow_log_start(start).await.map(drop).map_err(|e| e.to_string())
+                }
             };
             if let Err(error) = result {
-                tracing::info!(partition = ?local, %error, "cannot stop a mirror topic or move its log start; retrying");
+                tracing::info!(partition = ?local, %error, "cannot store the state of a mirror's partition; retrying");
             }
-            partition.state().next_chore = Some(Instant::now() + STOP_INTERVAL);
+            partition.state().next_chore = Some(Instant::now() + CHORE_INTERVAL);
         }))
     }
 }

@@ -122,7 +122,7 @@ async fn ask(
 fn next_request(lane: Lane, partitions: &[Arc<Partition>], connection: u64) -> Option<(Step, Vec<Item>)> {
     let mut all = Vec::with_capacity(partitions.len());
     for partition in partitions {
-        let position = partition.log.mirror_position();
+        let position = partition.position();
         let follower = &mut partition.state().follower;
         match (position, follower.route()) {
             (Ok(position), Some(route)) if route.leader == lane.leader => {

@@ -106,7 +106,8 @@ impl Mirrors {
             }
             let ends =
                 if let MirrorState::Promoted(promoted) = &copy.state { promoted.ends.len() } else { 0 };
-            bytes += 256 + 16 * (ends + copy.lost.len());
+            let samples: usize = copy.backlogs.values().map(|backlog| 1 + backlog.samples.len()).sum();
+            bytes += 256 + 16 * (ends + copy.lost.len() + samples + copy.earlier_ends.len());
             page.topics.push(MirrorTopic::clone(copy));
         }
         page

@@ -49,7 +49,7 @@ impl State {
     pub(super) fn begin_promotion(
         &mut self,
         record: &MirrorRecord,
-        (topic, copy): (&TopicRecord, MirrorTopic),
+        (topic, mut copy): (&TopicRecord, MirrorTopic),
         mode: PromotionMode,
         out: &mut Vec<Change>,
     ) -> Result<(), Rejection> {
@@ -68,6 +68,7 @@ impl State {
             return Err(conflict(format_args!("topic {} is not ready for this promotion", topic.name)));
         }
         self.mirrors.cancel_resync(topic.id);
+        copy.backlogs.clear();
         let state = MirrorState::Promoting(mode);
         self.put_mirror_topic(MirrorTopic { state, requested: None, flags_offsets: false, ..copy }, out);
         Ok(())

@@ -1,11 +1,13 @@
 //! The steps that brokers take for the topics of a mirror. Each one checks everything before it writes.
 
+use std::collections::BTreeMap;
+
 use tidemill_types::{
     Offset, PartitionId, PartitionRecord, TopicConfig, TopicId, TopicName, TopicRecord, Version,
     meta::{Change, ControlReply, MAX_BATCH, Rejection},
     mirror::{
-        self, LostOffsets, MAX_STOP_DETAIL_BYTES, MirrorRecord, MirrorState, MirrorStep, MirrorTopic,
-        PromotionMode, StopReason, TopicCopy,
+        self, Backlog, LostOffsets, MAX_BACKLOG_SAMPLES, MAX_STOP_DETAIL_BYTES, MirrorRecord, MirrorState,
+        MirrorStep, MirrorTopic, PromotionMode, StopReason, TopicCopy,
     },
 };
 use uuid::Uuid;
@@ -43,6 +45,8 @@ fn new_copy(
         flags_offsets: false,
         resync: None,
         lost: Vec::new(),
+        backlogs: BTreeMap::new(),
+        earlier_ends: Vec::new(),
     })
 }
 
@@ -181,6 +185,15 @@ impl State {
                 let (topic, copy) = self.own_topic(record, *topic, Some(*version))?;
                 self.finish_promotion((&topic, copy), ends, digest.as_deref(), out)?;
             }
+            MirrorStep::NoteBacklog { topic, partition, epoch, backlog } => {
+                let (topic, copy) = self.own_topic(record, *topic, None)?;
+                check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
+                let current = self.find_partition(PartitionId { topic: topic.id, index: *partition })?.epoch;
+                if current != *epoch {
+                    return Err(Rejection::EpochMismatch { current });
+                }
+                self.note_backlog(copy, *partition, backlog.as_ref())?;
+            }
         }
         Ok(())
     }
@@ -239,11 +252,35 @@ impl State {
             return Err(Rejection::Exists { what: format!("topic {}", topic.name) });
         }
         let resync = earlier.and_then(|earlier| earlier.resync.clone());
+        let earlier_ends = match earlier.map(|earlier| &earlier.state) {
+            Some(MirrorState::Promoted(promoted)) => promoted.ends.iter().map(|p| p.end).collect(),
+            _ => Vec::new(),
+        };
         // An owner that has not seen this command could still link a ledger with a client's records.
         for p in partitions.into_iter().filter(|p| !failback && p.owner.is_some()) {
             self.put_partition(PartitionRecord { version: Version(p.version.0 + 1), owner: None, ..p }, out);
         }
-        self.put_mirror_topic(MirrorTopic { topic: topic.id, flags_offsets: true, resync, ..copy }, out);
+        let copy = MirrorTopic { topic: topic.id, flags_offsets: true, resync, earlier_ends, ..copy };
+        self.put_mirror_topic(copy, out);
+        Ok(())
+    }
+
+    fn note_backlog(
+        &mut self,
+        mut copy: MirrorTopic,
+        partition: u32,
+        backlog: Option<&Backlog>,
+    ) -> Result<(), Rejection> {
+        if backlog.is_some_and(|backlog| backlog.samples.len() > MAX_BACKLOG_SAMPLES) {
+            return Err(invalid("samples", format_args!("at most {MAX_BACKLOG_SAMPLES}")));
+        }
+        let before = match backlog {
+            Some(backlog) => copy.backlogs.insert(partition, backlog.clone()),
+            None => copy.backlogs.remove(&partition),
+        };
+        if before.as_ref() != backlog {
+            self.mirrors.annotate_topic(copy);
+        }
         Ok(())
     }
 

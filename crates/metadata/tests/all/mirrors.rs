@@ -8,7 +8,7 @@ use tidemill_types::meta::{
 use tidemill_types::mirror::*;
 use tidemill_types::tenant::{Tenant, TenantChange, TenantLimits};
 use tidemill_types::user::NamePattern;
-use tidemill_types::{Claim, Offset, SessionId, TopicConfig, TopicId, TopicRecord, Version};
+use tidemill_types::{Claim, Epoch, Offset, SessionId, TopicConfig, TopicId, TopicRecord, Version};
 use uuid::Uuid;
 
 use crate::harness::*;
@@ -142,6 +142,10 @@ fn recreate(c: &mut Cluster, name: &str, partitions: u32) -> Result<(), Rejectio
     step(c, MirrorStep::Recreate { topic: id, version, copy: wanted(name, partitions) })
 }
 
+fn backlog(samples: usize) -> Backlog {
+    Backlog { is_first_copy: false, contact_ms: 9_000, samples: vec![(Offset(40), 7_000); samples] }
+}
+
 /// One change of each kind, and one step of each kind.
 pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
     let (topic, version, source_topic) = (TopicId(2), Version(3), SOURCE_TOPIC);
@@ -163,6 +167,7 @@ pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
         MirrorStep::CountLost { topic, partition: 1, from: Offset(5), to: Offset(9) },
         MirrorStep::BeginPromotion { topic, version, mode: PromotionMode::Forced },
         MirrorStep::FinishPromotion { topic, version, ends, digest: Some("d1".to_owned()) },
+        MirrorStep::NoteBacklog { topic, partition: 1, epoch: Epoch(4), backlog: Some(backlog(1)) },
     ];
     [
         ("", MirrorChange::Put { spec: Box::new(full), claim: Some(claim(1)), adoption: Adoption::Take }),
@@ -371,6 +376,32 @@ fn a_gap_is_counted_once() {
         step(&mut c, MirrorStep::CountLost { topic: TopicId(2), partition: 1, from, to }).unwrap();
     }
     assert_eq!(copy(&c, "a").lost, [LostOffsets { partition: 1, end: Offset(21), count: 8 }]);
+}
+
+#[test]
+fn only_the_current_owner_notes_a_backlog_and_a_promotion_drops_it() {
+    let mut c = mirrored();
+    let note = |c: &mut Cluster, epoch: Epoch, backlog: Option<Backlog>| {
+        step(c, MirrorStep::NoteBacklog { topic: TopicId(2), partition: 1, epoch, backlog })
+    };
+    assert_eq!(note(&mut c, Epoch(1), Some(backlog(1))), Err(Rejection::EpochMismatch { current: Epoch(0) }));
+    assert_invalid(&note(&mut c, Epoch(0), Some(backlog(33))).unwrap_err(), "samples");
+    for wanted in [Some(backlog(1)), None, Some(backlog(32))] {
+        note(&mut c, Epoch(0), wanted.clone()).unwrap();
+        assert_eq!(copy(&c, "a").backlogs.get(&1), wanted.as_ref());
+    }
+    request(&mut c, put(promoting(PromotionMode::Forced))).unwrap();
+    begin(&mut c, PromotionMode::Forced).unwrap();
+    assert!(copy(&c, "a").backlogs.is_empty() && note(&mut c, Epoch(0), Some(backlog(1))).is_err());
+}
+
+#[test]
+fn a_failback_remembers_where_the_records_of_the_earlier_source_end() {
+    let (mut c, _) = sample_cluster();
+    request(&mut c, put(spec())).unwrap();
+    alter(&mut c, "a", None, &[(READ_ONLY, "true")]).unwrap();
+    adopt(&mut c, "a", true).unwrap();
+    assert_eq!(copy(&c, "a").earlier_ends, [Offset(0), Offset(9)]);
 }
 
 #[test]

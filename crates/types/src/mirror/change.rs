@@ -3,9 +3,11 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{MirrorRecord, MirrorResync, MirrorSpec, MirrorTopic, PromotedEnd, PromotionMode, StopReason};
+use super::{
+    Backlog, MirrorRecord, MirrorResync, MirrorSpec, MirrorTopic, PromotedEnd, PromotionMode, StopReason,
+};
 use crate::{
-    Claim, Offset, TopicConfig, TopicId, TopicName, Version,
+    Claim, Epoch, Offset, TopicConfig, TopicId, TopicName, Version,
     meta::{Adoption, TopicDone},
     user::NamePattern,
 };
@@ -160,6 +162,17 @@ pub enum MirrorStep {
         ends: Vec<PromotedEnd>,
         /// The value of `mirror.promoted.digest`.
         digest: Option<String>,
+    },
+    /// Replaces a partition's backlog.
+    NoteBacklog {
+        /// The topic.
+        topic: TopicId,
+        /// The partition's index.
+        partition: u32,
+        /// The epoch of its owner.
+        epoch: Epoch,
+        /// `None` once it has caught up.
+        backlog: Option<Backlog>,
     },
 }
 

@@ -12,7 +12,7 @@ pub use self::{
         DEFAULT_MAX_LAG_MS, MirrorPromotion, MirrorResync, MirrorSpec, NameFilter, PromotionMode,
         check_mirror_name, check_patterns,
     },
-    topic::{LostOffsets, MirrorState, MirrorTopic, Promoted, PromotedEnd, StopReason},
+    topic::{Backlog, LostOffsets, MirrorState, MirrorTopic, Promoted, PromotedEnd, StopReason},
 };
 use crate::{Claim, TopicConfig, TopicId, TopicName, Version};
 
@@ -26,6 +26,8 @@ pub const MAX_RESYNC_IDS: usize = 32;
 pub const MAX_SOURCE_CLUSTER_BYTES: usize = 256;
 /// Maximum length of the text that explains why a topic has stopped, in bytes.
 pub const MAX_STOP_DETAIL_BYTES: usize = 512;
+/// Maximum number of samples in a [`Backlog`].
+pub const MAX_BACKLOG_SAMPLES: usize = 32;
 
 /// The topic key with which a user refuses writes: `true` or `false`.
 pub const READ_ONLY: &str = "read.only";

@@ -1,5 +1,7 @@
 //! What the quorum knows about one mirror topic.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -110,6 +112,17 @@ pub struct LostOffsets {
     pub count: u64,
 }
 
+/// What the owner of a compacted partition that stays behind its source leaves for the next owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Backlog {
+    /// Whether the partition has never caught up.
+    pub is_first_copy: bool,
+    /// When the source was last known to end at the last sample, ms since the Unix epoch.
+    pub contact_ms: i64,
+    /// Ends of the source in order, each with the earliest time at which it may have had offsets after the end before.
+    pub samples: Vec<(Offset, i64)>,
+}
+
 /// The record of a topic that is, or was, copied from a source. It is removed with the topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MirrorTopic {
@@ -135,6 +148,10 @@ pub struct MirrorTopic {
     pub resync: Option<String>,
     /// The partitions that have gaps, in order.
     pub lost: Vec<LostOffsets>,
+    /// The compacted partitions that stay behind the source, by index.
+    pub backlogs: BTreeMap<u32, Backlog>,
+    /// After a failback: where each partition ended when it was promoted from an earlier source.
+    pub earlier_ends: Vec<Offset>,
 }
 
 impl MirrorTopic {

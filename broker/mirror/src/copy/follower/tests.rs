@@ -21,9 +21,9 @@ impl Case {
         Self::opened(10, None, cleanup)
     }
 
-    fn opened(end: i64, last_append_ms: Option<i64>, cleanup: Cleanup) -> Self {
+    fn opened(end: i64, backlog: Option<&Backlog>, cleanup: Cleanup) -> Self {
         let (start, end) = (Instant::now(), Offset(end));
-        let mut follower = Follower::new(2, end, last_append_ms, start);
+        let mut follower = Follower::new(2, end, None, backlog, start);
         follower.set_route(ROUTE, cleanup);
         let source_epoch = (end.0 > 0).then_some(3);
         let position =
@@ -35,6 +35,27 @@ impl Case {
         self.start + Duration::from_secs(secs)
     }
 
+    fn moment(&self, secs: u64) -> Moment {
+        Moment { now: self.at(secs), wall_ms: 1_000 + 1_000 * secs.cast_signed() }
+    }
+
+    /// Stores the note that is due, if any.
+    fn note(&mut self, secs: u64) -> Option<Note> {
+        let (durable, at) = (self.position.next_offset, self.moment(secs));
+        let note = self.follower.next_note(durable, 1, at)?;
+        self.follower.noted(&note);
+        Some(note)
+    }
+
+    /// The next owner, which starts at `secs` with the note that was due at `noted`.
+    fn taken_over(mut self, noted: u64, secs: u64) -> Self {
+        let Some(Note::Store(backlog)) = self.note(noted) else { panic!("no note is due") };
+        let (end, at) = (self.position.next_offset, self.moment(secs));
+        self.follower = Follower::new(2, end, Some(at.wall_ms), Some(&backlog), at.now);
+        self.follower.set_route(ROUTE, COMPACTED);
+        self
+    }
+
     fn validate(&mut self, route: Route, leader_epoch: i32, end_offset: i64, secs: u64) {
         let (found, now) = (EpochEnd { leader_epoch, end_offset, ..Default::default() }, self.at(secs));
         self.follower.on_epoch_end(&self.position, (route, 7), &found, PATIENCE, now);
@@ -42,7 +63,7 @@ impl Case {
 
     /// Applies the append that results, if any.
     fn fetch(&mut self, fetched: &FetchedPartition, secs: u64) {
-        let at = Moment { now: self.at(secs), wall_ms: 1_000 + 1_000 * secs.cast_signed() };
+        let at = self.moment(secs);
         if let Some(Write::Append(append)) = self.follower.on_fetch(&self.position, fetched, at) {
             assert_eq!(append.expected_offset, self.position.next_offset);
             self.position.next_offset = append.next_offset;
@@ -197,10 +218,65 @@ fn a_new_owner_counts_the_lag_from_the_last_append_or_the_next_record() {
     ] {
         let mut case = Case::new(COMPACTED);
         let at = Moment { now: case.start, wall_ms: 1_000 + record_age_ms };
-        case.follower.inherited_ms = Some(at.wall_ms - day_ms);
+        case.follower.waiting = Waiting::new(Offset(10), Some(at.wall_ms - day_ms), None);
         let write = case.follower.on_fetch(&case.position, &response(22, vec![data(base, None)]), at);
         assert_eq!((write.is_some(), case.reason()), (reason.is_none(), reason));
     }
+}
+
+#[test]
+fn a_takeover_does_not_restart_the_wait_of_a_partition_that_is_copied_slowly() {
+    for (secs, reason) in [(HOUR - 1, None), (HOUR + 1, Some(StopReason::TombstonesMissed))] {
+        let mut case = Case::new(COMPACTED);
+        case.fetch(&response(90, vec![data(20, None)]), 0);
+        case.fetch(&response(90, vec![data(30, None)]), HOUR - 10);
+        let mut case = case.taken_over(HOUR - 10, HOUR - 10);
+        case.fetch(&response(90, vec![data(40, None)]), HOUR - 9);
+        case.fetch(&response(90, vec![data(50, None)]), secs);
+        assert_eq!(case.reason(), reason);
+    }
+}
+
+#[test]
+fn records_that_the_source_got_after_the_note_count_from_the_note() {
+    for (secs, reason) in [(HOUR + 599, None), (HOUR + 601, Some(StopReason::TombstonesMissed))] {
+        let mut case = Case::new(COMPACTED);
+        case.fetch(&response(32, vec![data(20, None)]), 0);
+        case.fetch(&response(32, Vec::new()), 600);
+        let mut case = case.taken_over(600, 1_800);
+        case.fetch(&response(90, vec![data(30, None)]), 1_800);
+        case.fetch(&response(90, vec![data(50, None)]), secs);
+        assert_eq!(case.reason(), reason);
+    }
+}
+
+#[test]
+fn a_first_copy_stays_exempt_after_a_takeover() {
+    let mut case = Case::opened(0, None, COMPACTED);
+    case.fetch(&response(90, vec![data(20, None)]), 0);
+    let mut case = case.taken_over(1, 2);
+    case.fetch(&response(90, vec![data(88, None)]), 5 * HOUR);
+    assert_eq!((case.reason(), case.note(5 * HOUR)), (None, Some(Note::Clear)));
+}
+
+#[test]
+fn only_a_compacted_partition_that_stays_behind_writes_notes() {
+    let behind = |cleanup| {
+        let mut case = Case::new(cleanup);
+        case.fetch(&response(32, vec![data(20, None)]), 0);
+        case
+    };
+    assert_eq!(behind(Cleanup::default()).note(HOUR), None);
+    let mut case = behind(COMPACTED);
+    let stored = |contact_ms| {
+        Some(Note::Store(Backlog { is_first_copy: false, contact_ms, samples: vec![(Offset(32), 1_000)] }))
+    };
+    // Without news from the source, the note has nothing to add.
+    assert_eq!([29, 30, 300].map(|secs| case.note(secs)), [None, stored(1_000), None]);
+    case.fetch(&response(32, Vec::new()), 300);
+    assert_eq!([300, 301].map(|secs| case.note(secs)), [stored(301_000), None]);
+    case.fetch(&response(32, vec![data(30, None)]), 302);
+    assert_eq!([302, 303].map(|secs| case.note(secs)), [Some(Note::Clear), None]);
 }
 
 #[test]
