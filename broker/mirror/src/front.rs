@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_broker_core::{Broker, BrokerConfig, BrokerSlot, Front, SourceConfig, api::MirrorWork};
+use tidemill_kafka_wire::MIRROR_CLIENT_PREFIX;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -91,7 +92,7 @@ impl Loops {
         let config = self.sources.iter().find(|source| source.name == *name).cloned();
         let source = Source {
             config: config.unwrap_or_else(|| SourceConfig { name: name.clone(), ..SourceConfig::default() }),
-            client_id: format!("tidemill-mirror-{}", work.record.name),
+            client_id: format!("{MIRROR_CLIENT_PREFIX}{}", work.record.name),
             memory: self.broker.memory().clone(),
         };
         Running {

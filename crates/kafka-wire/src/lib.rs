@@ -26,3 +26,6 @@ pub use group_ids::{escape_group_id, unescape_group_id};
 pub use reader::{DecodeError, MAX_ELEMENTS, Reader};
 pub use values::{Float, Nullable, RecordBatch, Records, Uuid, Wire};
 pub use writer::Writer;
+
+/// How the client id of a mirror begins. A broker tells such a client why a fetch passes over records.
+pub const MIRROR_CLIENT_PREFIX: &str = "tidemill-mirror-";

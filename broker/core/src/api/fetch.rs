@@ -1,5 +1,7 @@
 //! Reading records and looking up offsets.
 
+use std::ops::Range;
+
 use tidemill_partition_log::{Gap, OffsetSpec, StoredBatch};
 use tidemill_types::{Epoch, Offset, TopicId};
 
@@ -74,6 +76,8 @@ pub struct FetchedPartition {
     pub next_offset: Offset,
     /// Offsets without records before the first returned one.
     pub gap: Option<Gap>,
+    /// The offsets of the redriven messages that the owner has hidden, in order.
+    pub redriven: Vec<Range<Offset>>,
 }
 
 /// A request on a fetch stream.

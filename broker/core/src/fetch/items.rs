@@ -1,6 +1,6 @@
 //! The partitions of one fetch: what was requested, and what has been found so far.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
 use tidemill_types::{Offset, PartitionId};
@@ -20,6 +20,8 @@ pub(super) struct Item {
     pub(super) isolation: Isolation,
     /// Whether batches of redriven messages are skipped.
     pub(super) hides_redriven: bool,
+    /// The offsets that its latest read has skipped for that reason.
+    pub(super) redriven: Vec<Range<Offset>>,
     pub(super) state: Result<Reading, RequestError>,
     /// Its read, while that waits for the bucket in the background.
     pub(super) slow: Option<SlowRead>,
@@ -43,7 +45,7 @@ impl Item {
     ) -> Self {
         let state = open(reads, ctx, &request);
         let hides_redriven = for_client && state.as_ref().is_ok_and(|reading| !reading.topic.compacted);
-        Self { request, isolation, hides_redriven, state, slow: None }
+        Self { request, isolation, hides_redriven, redriven: Vec::new(), state, slow: None }
     }
 
     /// The most bytes that this partition may return.
@@ -108,6 +110,9 @@ impl Item {
                 // A batch that was cut off may begin before the requested offset.
                 out.next_offset = found.next_offset.max(out.next_offset);
                 (out.gap, out.batches) = (found.gap, found.batches);
+                // Only a part of the read may have fitted.
+                out.redriven = self.redriven;
+                out.redriven.retain(|offsets| offsets.start < found.next_offset);
             }
         }
         out.last_stable_offset = stable.min(out.high_watermark);

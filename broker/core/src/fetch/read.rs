@@ -8,7 +8,7 @@ use tidemill_partition_log::FetchError;
 use super::{
     Reads,
     items::Item,
-    redriven::is_redriven,
+    redriven::remove_redriven,
     room::Room,
     share,
     slow_reads::{self, Outcome, Position},
@@ -128,7 +128,7 @@ fn keep(reads: &Reads, item: &mut Item, mut outcome: Outcome, room: &mut Room) -
     let mut bytes = 0;
     if let Ok(read) = &mut outcome {
         if item.hides_redriven {
-            read.batches.retain(|batch| !is_redriven(batch));
+            item.redriven = remove_redriven(&mut read.batches);
         }
         bytes = read.batches.iter().map(|b| b.bytes.len()).sum();
         room.admit(&reads.memory.responses().budget, read);

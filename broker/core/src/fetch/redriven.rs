@@ -3,9 +3,12 @@
 //! The owner hides them from its own clients. Another broker gets them, because it may be reading for the queue, and hides them
 //! itself if it is reading for a client. A compacted topic shows them, because they have replaced the earlier record of their key.
 
+use std::ops::Range;
+
 use tidemill_partition_log::StoredBatch;
 use tidemill_queue::REDRIVE_TO_HEADER;
 use tidemill_record::{BatchHeader, Compression, Limits, Record, records};
+use tidemill_types::Offset;
 
 use super::Reads;
 use crate::api::FetchedPartition;
@@ -14,7 +17,7 @@ use crate::api::FetchedPartition;
 const MAX_DIGITS: usize = 20;
 
 /// Whether a redrive wrote the batch. Such a batch is not compressed and ends with the header, so no other is opened.
-pub(super) fn is_redriven(batch: &StoredBatch) -> bool {
+fn is_redriven(batch: &StoredBatch) -> bool {
     let digits = batch.bytes.iter().rev().take(MAX_DIGITS).take_while(|byte| byte.is_ascii_digit()).count();
     // One byte, which is no digit, has the length of the header's value.
     let before_value = &batch.bytes[..batch.bytes.len().saturating_sub(digits + 1)];
@@ -28,6 +31,20 @@ pub(super) fn is_redriven(batch: &StoredBatch) -> bool {
     let limits = Limits { batch: usize::MAX, ..Limits::DEFAULT };
     is_plain
         && records(&batch.bytes, &limits).is_ok_and(|mut all| all.all(|record| record.is_ok_and(has_header)))
+}
+
+/// Removes the batches that a redrive wrote, and returns their offsets.
+pub(super) fn remove_redriven(batches: &mut Vec<StoredBatch>) -> Vec<Range<Offset>> {
+    let mut removed: Vec<Range<Offset>> = Vec::new();
+    for batch in batches.extract_if(.., |batch| is_redriven(batch)) {
+        let last = BatchHeader::parse(&batch.bytes).map_or(0, |header| header.last_offset_delta);
+        let end = Offset(batch.base_offset.0 + i64::from(last) + 1);
+        match removed.last_mut() {
+            Some(before) if before.end == batch.base_offset => before.end = end,
+            _ => removed.push(batch.base_offset..end),
+        }
+    }
+    removed
 }
 
 impl Reads {
@@ -44,7 +61,6 @@ impl Reads {
 #[cfg(test)]
 mod tests {
     use tidemill_record::{BatchBuilder, HeaderRef};
-    use tidemill_types::Offset;
 
     use super::*;
 
@@ -67,5 +83,14 @@ mod tests {
         for visible in [[("a", "7"), long], [long, ("a", "7")], [long, ("my-tidemill-redrive-to", "7")]] {
             assert!(!is_redriven(&batch(&visible)), "{visible:?}");
         }
+    }
+
+    #[test]
+    fn the_offsets_of_hidden_batches_are_joined_where_they_meet() {
+        let (hidden, visible) = (batch(&[(REDRIVE_TO_HEADER, "7"); 2]), batch(&[("a", "7")]));
+        let at = |offset, batch: &StoredBatch| StoredBatch { base_offset: Offset(offset), ..batch.clone() };
+        let mut batches = vec![at(0, &hidden), at(2, &hidden), at(4, &visible), at(5, &hidden)];
+        assert_eq!(remove_redriven(&mut batches), [Offset(0)..Offset(4), Offset(5)..Offset(7)]);
+        assert_eq!(batches, [at(4, &visible)]);
     }
 }

@@ -64,7 +64,7 @@ impl Mirrors {
         })
     }
 
-    /// Counts the offsets from `from` to `to` as deleted by the source before they were copied. Call it before the gap is
+    /// Counts the offsets from `from` to `to` as lost, because their records cannot be copied. Call it before the gap is
     /// appended. Repeating it counts nothing twice.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ use super::{
     lead::{Term, problem},
     promotion::{Readiness, source_has_grown},
     round_context,
-    table::OwnTopic,
+    table::{OwnTopic, Table},
 };
 use crate::{
     access::RequestContext,
@@ -130,6 +130,11 @@ impl Mirrors {
             let ends = Box::pin(self.local_ends(ctx, &planned, [&groups, &queues])).await;
             clamp(&mut groups, &ends, &mut found);
             clamp(&mut queues, &ends, &mut found);
+            if !planned.is_empty() && !queues.is_empty() {
+                // A gap is counted before it is written, so this table has every gap before those ends.
+                let latest = self.read_table(ctx).await?;
+                self.check_queues(&latest, &queues, &mut found);
+            }
             Box::pin(self.copy_groups(ctx, term, groups, &mut found)).await;
             Box::pin(self.copy_queues(ctx, &queues, &mut found)).await;
 
@@ -201,6 +206,26 @@ impl Mirrors {
         let found = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
         ends.extend(queries.iter().zip(found).filter_map(|((id, _), end)| Some((*id, end.ok()?))));
         ends
+    }
+
+    /// A queue that has not passed a gap at the source may wait for a redriven message in it, which it would never get here.
+    fn check_queues(&self, table: &Table, queues: &Positions, found: &mut Findings) {
+        let metadata = self.metadata.mirror().table();
+        for (queue, starts) in queues {
+            for (id, start) in starts {
+                let gaps = table.topics.get(&id.topic).map_or(&[][..], |copy| copy.lost.as_slice());
+                let log_start = metadata.partition(*id).map_or(Offset(0), |partition| partition.log_start);
+                let first = Offset(start.offset).max(log_start);
+                if let Some(gap) = gaps.iter().find(|gap| gap.partition == id.index && gap.end > first) {
+                    let why = format!(
+                        "queue {queue} has not reached offset {} of partition {} at the source, and records before \
+                         that were not copied; let its consumers get there, or promote by force",
+                        gap.end, id.index
+                    );
+                    found.block(id.topic, &why);
+                }
+            }
+        }
     }
 
     async fn copy_groups(&self, ctx: &RequestContext, term: Term, groups: Positions, found: &mut Findings) {

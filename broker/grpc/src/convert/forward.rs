@@ -52,6 +52,7 @@ pub(crate) fn fetched(p: v1::FetchedPartition) -> FetchedPartition {
         records: p.records.into_iter().map(|r| (Offset(r.offset), record::from_proto(r))).collect(),
         next_offset: Offset(p.next_offset),
         gap: p.gap.map(gap),
+        redriven: Vec::new(),
     }
 }
 

@@ -8,8 +8,8 @@ use tidemill_broker_core::{
     limits,
 };
 use tidemill_kafka_wire::{
-    Code, RecordBatch, Records,
-    messages::{FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic},
+    Code, MIRROR_CLIENT_PREFIX, RecordBatch, Records,
+    messages::{FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic, WithheldOffsets},
 };
 use tidemill_partition_log::GapKind;
 use tidemill_record::{
@@ -24,6 +24,8 @@ use crate::{call::Call, codes, names};
 const TOPIC_IDS: i16 = 13;
 /// Time for the reads themselves, after the wait for data.
 const READ_TIMEOUT: Duration = Duration::from_secs(25);
+/// The most ranges of redriven messages in one partition of a response to a mirror.
+const MAX_WITHHELD: usize = 256;
 
 pub(super) fn isolation(level: i8) -> Isolation {
     if level == 0 { Isolation::ReadUncommitted } else { Isolation::ReadCommitted }
@@ -69,12 +71,14 @@ pub(crate) async fn fetch(mut call: Call, request: FetchRequest) -> (FetchRespon
         Ok(found) => (found, Code::UNKNOWN_SERVER_ERROR),
         Err(e) => (api::FetchResponse::default(), codes::read(&e)),
     };
+    let convert =
+        if call.header.client_id.starts_with(MIRROR_CLIENT_PREFIX) { for_mirror } else { translate };
     let mut results = found.partitions.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
     for (topic, resolved) in request.topics.into_iter().zip(resolved) {
         let partitions = topic.partitions.iter().map(|p| {
             let result = resolved.as_ref().map_err(|code| *code).and_then(|_| results.next().ok_or(failure));
-            let result = result.and_then(|found| translate(p.offset, found));
+            let result = result.and_then(|found| convert(p.offset, found));
             FetchedPartition {
                 index: p.index,
                 ..result.unwrap_or_else(|error| FetchedPartition { error, ..Default::default() })
@@ -131,6 +135,18 @@ fn translate(offset: i64, found: api::FetchedPartition) -> Result<FetchedPartiti
     })
 }
 
+/// As [`translate`], with the offsets that had records and are passed over, so that the mirror can count them.
+fn for_mirror(offset: i64, mut found: api::FetchedPartition) -> Result<FetchedPartition, Code> {
+    if let Some(limit) = found.redriven.get(MAX_WITHHELD).map(|offsets| offsets.start) {
+        found.batches.retain(|batch| batch.base_offset < limit);
+        found.next_offset = limit;
+    }
+    let listed = found.redriven.iter().take(MAX_WITHHELD);
+    let withheld = listed.map(|range| WithheldOffsets { from: range.start.0, to: range.end.0 }).collect();
+    let lost_until = found.gap.filter(|gap| gap.kind == GapKind::DataLoss).map_or(-1, |gap| gap.to.0);
+    Ok(FetchedPartition { lost_until, withheld, ..translate(offset, found)? })
+}
+
 /// A batch without records for the application that moves a consumer to `next`, past markers, aborted records or a gap.
 ///
 /// It is a commit marker of producer 0, which is never allocated. Not every client advances on an empty batch.
@@ -158,6 +174,22 @@ mod tests {
             assert_eq!(batches.iter().map(|batch| batch.base_offset).collect::<Vec<_>>(), [8]);
         }
         assert_eq!(fetch(GapKind::Trimmed), Err(Code::OFFSET_OUT_OF_RANGE));
+    }
+
+    #[test]
+    fn only_a_mirror_is_told_which_offsets_had_records() {
+        let found = |kind, ranges: i64| api::FetchedPartition {
+            next_offset: Offset(2_000),
+            gap: Some(Gap { kind, from: Offset(3), to: Offset(9) }),
+            redriven: (0..ranges).map(|n| Offset(10 + 2 * n)..Offset(11 + 2 * n)).collect(),
+            ..Default::default()
+        };
+        let told =
+            |sent: FetchedPartition| (sent.lost_until, sent.withheld.len(), sent.records.0[0].base_offset);
+        assert_eq!(told(translate(3, found(GapKind::DataLoss, 2)).unwrap()), (-1, 0, 1_999));
+        assert_eq!(told(for_mirror(3, found(GapKind::DataLoss, 2)).unwrap()), (9, 2, 1_999));
+        // The response ends before the first range that it cannot list.
+        assert_eq!(told(for_mirror(3, found(GapKind::Compacted, 300)).unwrap()), (-1, 256, 521));
     }
 
     #[test]

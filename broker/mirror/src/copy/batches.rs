@@ -1,6 +1,6 @@
 //! Picks the committed batches out of one partition's part of a fetch response.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use bytes::Bytes;
 use tidemill_broker_core::limits::MAX_PRODUCE_BYTES;
@@ -70,6 +70,19 @@ pub(super) fn select(end: Offset, fetched: &FetchedPartition) -> Result<Option<S
         selected.batches.extend(is_kept.then_some(batch));
     }
     Ok(selected)
+}
+
+/// The parts of `offsets` that a Tidemill source withholds because they hold redriven messages, in order and without overlap.
+pub(super) fn withheld(offsets: Range<Offset>, fetched: &FetchedPartition) -> Vec<Range<Offset>> {
+    let (mut rest, mut parts) = (offsets, Vec::new());
+    for listed in &fetched.withheld {
+        let part = Offset(listed.from).max(rest.start)..Offset(listed.to).min(rest.end);
+        if !part.is_empty() {
+            rest.start = part.end;
+            parts.push(part);
+        }
+    }
+    parts
 }
 
 /// Checks a batch that follows `position`, and returns whether it has committed records. The batch is a copy, because the

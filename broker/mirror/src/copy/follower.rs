@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use tidemill_broker_core::api::PartitionProgress;
 use tidemill_kafka_wire::{
@@ -46,8 +46,10 @@ pub(super) enum Write {
     Append(MirroredAppend),
     /// The partition is new, and starts here.
     Start(Offset),
-    /// The source has deleted the offsets up to this one before they were copied.
+    /// The source has deleted or lost the offsets up to this one before they were copied.
     Lost(Offset),
+    /// An append that passes over these offsets, whose records the source withholds.
+    Incomplete(MirroredAppend, Vec<Range<Offset>>),
 }
 
 /// When a response arrived.
@@ -287,6 +289,9 @@ impl Follower {
         self.lag.sample(Offset(fetched.high_watermark), at.now);
         self.waiting.hear(Offset(fetched.high_watermark));
         self.source_start = Offset(fetched.log_start);
+        if end.0 < fetched.lost_until && fetched.lost_until <= fetched.high_watermark {
+            return Some(Write::Lost(Offset(fetched.lost_until)));
+        }
         let selected = match batches::select(end, fetched) {
             Ok(selected) => selected,
             Err(Unsupported { offset, why }) => {
@@ -324,12 +329,9 @@ impl Follower {
             }
             return None;
         };
-        Some(Write::Append(MirroredAppend {
-            expected_offset: end,
-            batches,
-            next_offset: next,
-            source_epoch: epoch,
-        }))
+        let append = MirroredAppend { expected_offset: end, batches, next_offset: next, source_epoch: epoch };
+        let withheld = batches::withheld(end..next, fetched);
+        Some(if withheld.is_empty() { Write::Append(append) } else { Write::Incomplete(append, withheld) })
     }
 
     /// The source's `delete.retention.ms`, if it may have removed a tombstone for a key that the local log has.

@@ -1,10 +1,13 @@
 //! A partition that this broker copies: its log, its [`Follower`], and the work between the two.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::Range, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
-use tidemill_broker_core::api::{MirroredPartition, PartitionProgress};
+use tidemill_broker_core::{
+    RequestError,
+    api::{MirroredPartition, PartitionProgress},
+};
 use tidemill_partition_log::{Durable, MirrorError, MirrorPosition, PartitionLog};
 use tidemill_types::{Offset, TopicName, mirror::StopReason};
 use tokio::time::{Instant, timeout};
@@ -45,6 +48,8 @@ pub(super) struct State {
     /// The most partitions that its next fetch may have. It is lowered to find the partition with an oversized batch.
     pub(super) fetch_limit: usize,
     pending_bytes: usize,
+    /// The quorum has counted the withheld offsets before this one.
+    counted_to: Offset,
     /// When the next chore may start. `None` while one is running.
     next_chore: Option<Instant>,
     next_log_start: Instant,
@@ -77,6 +82,8 @@ impl Partition {
         let last_append_ms = log.current_end().map(|end| end.last_append_ms);
         let backlog = local.copy.backlogs.get(&index);
         let follower = Follower::new(index, log.high_watermark(), last_append_ms, backlog, now);
+        let lost = local.copy.lost.iter().find(|lost| lost.partition == index);
+        let counted_to = lost.map_or(Offset(0), |lost| lost.end);
         Self {
             topic: local.topic.name.clone(),
             index: index.cast_signed(),
@@ -88,6 +95,7 @@ impl Partition {
                 last_data: now,
                 fetch_limit: MAX_PARTITIONS,
                 pending_bytes: 0,
+                counted_to,
                 next_chore: Some(now),
                 next_log_start: now,
                 reported: None,
@@ -134,11 +142,11 @@ impl Partition {
     ) -> Option<Submitted> {
         let local = self.state().local.clone();
         let (mut records, mut bytes) = (0, 0);
-        if let Write::Append(append) = &write {
+        if let Write::Append(append) | Write::Incomplete(append, _) = &write {
             records = append.batches.iter().map(|b| u64::from(b.header.count.unsigned_abs())).sum::<u64>();
             bytes = append.batches.iter().map(|b| b.bytes.len()).sum::<usize>();
         }
-        let submitted = timeout(SUBMIT_TIMEOUT, submit(context, &local, end, write)).await;
+        let submitted = timeout(SUBMIT_TIMEOUT, self.submit(context, &local, end, write)).await;
         let late = || MirrorError::Unavailable("the log does not accept writes in time".to_owned());
         let (now, mut state) = (Instant::now(), self.state());
         match submitted.unwrap_or_else(|_| Err(late())) {
@@ -155,6 +163,45 @@ impl Partition {
             Err(error) => state.follower.fail(&error.to_string(), now),
         }
         None
+    }
+
+    /// A gap is counted before it is written, so that none goes unreported if the broker dies in between.
+    async fn submit(
+        &self,
+        context: &Context,
+        local: &MirroredPartition,
+        end: Offset,
+        write: Write,
+    ) -> Result<Durable, MirrorError> {
+        let (append, withheld) = match write {
+            Write::Append(append) => (append, Vec::new()),
+            Write::Incomplete(append, withheld) => (append, withheld),
+            Write::Start(offset) => {
+                local.log.start_mirror_at(offset).await?;
+                let durable: Durable = Box::pin(std::future::ready(Ok(())));
+                return Ok(durable);
+            }
+            Write::Lost(to) => {
+                context.mirrors.count_lost(local, end, to).await.map_err(|e| unavailable(&e))?;
+                return local.log.append_lost(end, to).await;
+            }
+        };
+        if !append.batches.is_empty() {
+            context.mirrors.check_room(local).map_err(|e| unavailable(&e))?;
+        }
+        if let Some(uncounted) = self.uncounted(&withheld) {
+            let counted = context.mirrors.count_lost(local, uncounted.start, uncounted.end).await;
+            counted.map_err(|e| unavailable(&e))?;
+            self.state().counted_to = uncounted.end;
+        }
+        local.log.append_mirrored(append).await
+    }
+
+    /// One range that has as many offsets as the uncounted part of `withheld`, and ends where that ends.
+    fn uncounted(&self, withheld: &[Range<Offset>]) -> Option<Range<Offset>> {
+        let (end, counted_to) = (withheld.last()?.end, self.state().counted_to);
+        let count: i64 = withheld.iter().map(|part| (part.end.0 - part.start.max(counted_to).0).max(0)).sum();
+        (count > 0).then(|| Offset(end.0 - count)..end)
     }
 
     /// The request to the quorum that is due, if any.
@@ -208,31 +255,8 @@ impl Partition {
     }
 }
 
-async fn submit(
-    context: &Context,
-    local: &MirroredPartition,
-    end: Offset,
-    write: Write,
-) -> Result<Durable, MirrorError> {
-    let unavailable = |e: tidemill_broker_core::RequestError| MirrorError::Unavailable(e.to_string());
-    match write {
-        Write::Append(append) => {
-            if !append.batches.is_empty() {
-                context.mirrors.check_room(local).map_err(unavailable)?;
-            }
-            local.log.append_mirrored(append).await
-        }
-        Write::Start(offset) => {
-            local.log.start_mirror_at(offset).await?;
-            let durable: Durable = Box::pin(std::future::ready(Ok(())));
-            Ok(durable)
-        }
-        Write::Lost(to) => {
-            // Counted first, so that no gap goes unreported if the broker dies in between.
-            context.mirrors.count_lost(local, end, to).await.map_err(unavailable)?;
-            local.log.append_lost(end, to).await
-        }
-    }
+fn unavailable(error: &RequestError) -> MirrorError {
+    MirrorError::Unavailable(error.to_string())
 }
 
 impl Submitted {

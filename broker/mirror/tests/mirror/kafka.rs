@@ -129,6 +129,14 @@ impl Kafka {
         self.produce(topic, partition, batch(values, &BatchOptions::default()), None)
     }
 
+    /// Writes a record to partition 0 as a redrive does.
+    pub(crate) fn redrive(&mut self, topic: &str) -> Result<i64, Code> {
+        let mut builder = BatchBuilder::new(Limits::DEFAULT);
+        let header = HeaderRef { key: "tidemill-redrive-to", value: Some(b"7") };
+        builder.append(1_700_000_000_000, None, Some(b"again"), &[header]).unwrap();
+        self.produce(topic, 0, builder.finish(Compression::None, None).unwrap(), None)
+    }
+
     /// Writes to partition 0 of a topic that has just been made writable.
     pub(crate) fn write_when_allowed(&mut self, topic: &str, values: &[&str]) -> i64 {
         eventually(|| self.write(topic, 0, values))

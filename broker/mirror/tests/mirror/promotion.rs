@@ -38,6 +38,27 @@ fn a_planned_promotion_loses_nothing_and_the_failback_copies_only_what_is_new() 
 }
 
 #[test]
+fn a_redriven_message_is_counted_and_holds_up_the_promotion_until_its_queue_has_passed_it() {
+    let (east, west) = pair();
+    let (mut old, mut new) = (east.kafka(), west.kafka());
+    old.create("work", 1, &[]);
+    new.create("work", 1, &[]);
+    assert_eq!(old.write("work", 0, &["a"]), Ok(0));
+    assert_eq!(old.redrive("work"), Ok(1));
+    assert_eq!(old.write("work", 0, &["b"]), Ok(2));
+    old.start_queue("jobs", "work", 0);
+    new.start_queue("jobs", "work", 0);
+
+    west.apply(promoting(PromotionMode::Planned));
+    west.caught_up("work", &[3]);
+    assert_eq!(west.status(|status| status.topics.first()?.record.lost.first().copied()).count, 1);
+    west.problem(MirrorProblemKind::PromotionBlocked, "queue jobs has not reached offset 2");
+    old.start_queue("jobs", "work", 2);
+    assert_eq!(west.promoted("work"), [3]);
+    assert_eq!(new.values("work"), "0:a 2:b");
+}
+
+#[test]
 fn a_forced_promotion_needs_no_source() {
     let (east, west) = pair();
     let (mut old, mut new) = (east.kafka(), west.kafka());

@@ -59,6 +59,12 @@ messages! {
         preferred_replica: i32 [11..] = -1,
         records: Records,
     }
+    // Tidemill's own fields, which only a mirror gets. Kafka numbers its tags from 0.
+    [tagged
+        10_000 lost_until: i64 = -1,
+        10_001 withheld: Vec<WithheldOffsets> = Vec::new()
+    ]
+    WithheldOffsets { from: i64, to: i64 }
     AbortedTransaction { producer_id: i64, first_offset: i64 }
 
     ListOffsetsRequest { replica: i32 = -1, isolation_level: i8 [2..], topics: Vec<ListOffsetsTopic> }

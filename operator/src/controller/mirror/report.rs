@@ -83,8 +83,7 @@ fn news(old: &MirrorStatus, observed: &Observed) -> Vec<(EventType, String, Stri
     }
     let lost = seen.lost_offsets.saturating_sub(old.lost_offsets.unwrap_or(0).unsigned_abs());
     if lost > 0 {
-        let note =
-            format!("the source deleted {lost} offsets before they were copied; the status names the topics");
+        let note = format!("the records of {lost} offsets could not be copied; the status names the topics");
         all.push((EventType::Warning, "RecordsLost".to_owned(), note));
     }
     let promoted = i64::from(seen.counts.unwrap_or_default().promoted);

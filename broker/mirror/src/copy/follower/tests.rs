@@ -1,5 +1,7 @@
 //! What each change of the source leads to.
 
+use tidemill_kafka_wire::messages::WithheldOffsets;
+
 use super::*;
 use crate::copy::batches::tests::{data, response};
 
@@ -151,6 +153,24 @@ fn retention_that_overtakes_the_mirror_is_a_loss_unless_the_records_were_acknowl
     };
     let mut queue = Case::new(Cleanup { deletes_on_ack: true, ..Cleanup::default() });
     assert_eq!(queue.out_of_range(25, 40), Some(Write::Append(gap)));
+}
+
+#[test]
+fn what_a_tidemill_source_has_lost_or_withholds_is_counted_within_the_offsets_that_are_passed() {
+    let write = |lost_until, withheld: &[(i64, i64)]| {
+        let withheld = withheld.iter().map(|&(from, to)| WithheldOffsets { from, to }).collect();
+        let fetched = FetchedPartition { lost_until, withheld, ..response(40, vec![data(20, None)]) };
+        let mut case = Case::new(Cleanup::default());
+        let at = case.moment(0);
+        case.follower.on_fetch(&case.position, &fetched, at).unwrap()
+    };
+    assert_eq!(write(20, &[]), Write::Lost(Offset(20)));
+    assert!([-1, 10, 41].into_iter().all(|lost_until| matches!(write(lost_until, &[]), Write::Append(_))));
+    let Write::Incomplete(append, parts) = write(-1, &[(8, 12), (11, 14), (19, 17), (22, i64::MAX)]) else {
+        panic!("nothing is counted")
+    };
+    assert_eq!(append.next_offset, Offset(22));
+    assert_eq!(parts, [Offset(10)..Offset(12), Offset(12)..Offset(14)]);
 }
 
 #[test]
