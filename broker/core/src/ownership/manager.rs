@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Ownership, open,
-    plan::{Holding, Step, step},
+    plan::{Holding, Step, may_open, step},
     release,
     table::Held,
     upkeep::{self, LogConfigs},
@@ -298,9 +298,9 @@ impl<'a> Manager<'a> {
     fn start_opening(&mut self) {
         while self.opening < self.ownership.node.config().takeover_concurrency {
             let Some(&(id, epoch, since)) = self.to_open.front() else { return };
-            // The log's configuration must be at least as new as the `Acquire`. Otherwise it could accept writes that the
-            // previous owner has already confirmed to refuse. The change of the partition wakes this loop.
-            if self.ownership.metadata.mirror().table().partition(id).is_some_and(|p| p.epoch < epoch) {
+            // The change of the partition wakes this loop.
+            let seen = self.ownership.metadata.mirror().table().partition(id).map(|p| p.epoch);
+            if !may_open(seen, epoch) {
                 return;
             }
             self.to_open.pop_front();

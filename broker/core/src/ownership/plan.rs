@@ -60,6 +60,14 @@ pub(super) fn step(
     }
 }
 
+/// Whether a log may be opened in the epoch `acquired`, while the broker's metadata has the partition in the epoch `seen`.
+///
+/// Its configuration must be at least as new as the `Acquire`. Otherwise it could accept writes that the previous owner has
+/// already confirmed to refuse.
+pub(super) fn may_open(seen: Option<Epoch>, acquired: Epoch) -> bool {
+    seen.is_none_or(|seen| seen >= acquired)
+}
+
 #[cfg(test)]
 mod tests {
     use tidemill_types::{Offset, Owner, PartitionId, TopicId, Version};
@@ -82,6 +90,12 @@ mod tests {
             chain: vec![],
             log_start: Offset(0),
         }
+    }
+
+    #[test]
+    fn a_log_is_not_opened_with_metadata_from_before_its_acquire() {
+        let seen = [Some(Epoch(3)), Some(EPOCH), Some(Epoch(5)), None];
+        assert_eq!(seen.map(|seen| may_open(seen, EPOCH)), [false, true, true, true]);
     }
 
     #[test]

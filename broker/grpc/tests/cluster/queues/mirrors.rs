@@ -14,7 +14,7 @@ use tidemill_types::{
     GroupName, Offset, TopicName,
     meta::Adoption,
     mirror::{
-        MIRROR_DIGEST, MirrorResync, MirrorSpec, MirrorState, Promoted, PromotedEnd, PromotionMode,
+        Backlog, MIRROR_DIGEST, MirrorResync, MirrorSpec, MirrorState, Promoted, PromotedEnd, PromotionMode,
         READ_ONLY, StopReason,
     },
     user::NamePattern,
@@ -239,6 +239,38 @@ async fn every_broker_reports_its_lag_and_a_forced_promotion_needs_no_source() {
     pair.b.core.queues().create_queue(&ctx(), spec("other", &[])).await.unwrap();
     let sent = pair.b.core.queues().send_messages(&ctx(), "other", vec![message("early")]).await;
     assert_eq!(subcode(sent.and_then(|mut each| each.remove(0))), "TOPIC_READ_ONLY");
+    pair.stop().await;
+}
+
+/// A backlog is in no watch event, so only a read of the quorum after the takeover is sure to find it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_owner_reads_the_quorum_before_it_copies() {
+    let pair = Pair::start().await;
+    let mirror = Mirror::apply(&[&pair.a, &pair.b]).await;
+    mirror.follow_topics("east", &[source_topic("q", 1, &[])]).await;
+    eventually("the mirror at both brokers", async || (mirror.work().len() == 2).then_some(())).await;
+    let backlog = Backlog { is_first_copy: true, contact_ms: 9_000, samples: vec![(Offset(40), 7_000)] };
+    let (old, epoch) = eventually("a note", async || {
+        let (node, partition) = mirror.owner("q", 0)?;
+        node.core.mirrors().note_backlog(&partition, Some(backlog.clone())).await.ok()?;
+        Some((node, partition.log.epoch()))
+    })
+    .await;
+
+    let new = if std::ptr::eq(old, &raw const pair.a) { &pair.b } else { &pair.a };
+    let mut work = new.core.mirrors().work();
+    let first_copy = async {
+        loop {
+            let all = work.borrow_and_update().clone();
+            if let Some(taken) = all.iter().flat_map(|work| &work.partitions).find(|p| p.log.epoch() > epoch)
+            {
+                return taken.copy.clone();
+            }
+            work.changed().await.unwrap();
+        }
+    };
+    let (copy, ()) = tokio::join!(within("a takeover", first_copy), old.handle.stop());
+    assert_eq!(copy.backlogs.get(&0), Some(&backlog));
     pair.stop().await;
 }
 
