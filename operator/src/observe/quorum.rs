@@ -114,6 +114,7 @@ impl Peers {
                 .collect(),
             applied: s.applied,
             version: s.version,
+            feature_level: s.feature_level,
         })
     }
 

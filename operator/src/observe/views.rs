@@ -281,6 +281,8 @@ pub struct MetaView {
     pub applied: u64,
     /// Version of its binary.
     pub version: String,
+    /// The highest feature level that its binary supports.
+    pub feature_level: u32,
 }
 
 impl MetaView {

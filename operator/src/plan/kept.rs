@@ -22,7 +22,7 @@ pub(super) fn image(input: &Input<'_>) -> String {
     }
 }
 
-const IMAGE: &str = "/spec/template/spec/containers/0/image";
+pub(super) const IMAGE: &str = "/spec/template/spec/containers/0/image";
 
 /// Leaves the pod templates of sets alone that another version of the operator made from the same inputs. With the next change of
 /// the Cluster that restarts the pods anyway, or for which their set is made anew, they get today's form.

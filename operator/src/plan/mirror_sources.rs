@@ -6,8 +6,10 @@ use tidemill_crd::{
     ClusterSpec,
     cluster::{MirrorSource, SaslMechanism},
 };
+use tidemill_types::mirror::MIRRORS_LEVEL;
 
-use crate::render::source_port;
+use super::{Input, kept};
+use crate::{names::Role, render::source_port};
 
 /// Returns the first problem, which starts with its field.
 pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
@@ -20,6 +22,35 @@ pub(super) fn check(spec: &ClusterSpec) -> Result<(), String> {
         check_source(source).map_err(|why| format!("{field}.{why}"))?;
     }
     Ok(())
+}
+
+/// Refuses sources for an image whose brokers do not know their flag. Only the quorum's pods can tell what an image supports.
+pub(super) fn check_image(input: &Input<'_>) -> Result<(), String> {
+    if input.cluster.spec.mirror_sources.is_empty() {
+        return Ok(());
+    }
+    let image = kept::image(input);
+    let why = format!(
+        "spec.mirrorSources: image {image} does not support mirrors; remove the sources, or upgrade to a version with feature level {MIRRORS_LEVEL}"
+    );
+    let is_too_old = match supported_level(input, &image) {
+        Some(level) => level < MIRRORS_LEVEL,
+        // A quorum that restarts must not let the flag through.
+        None => input.cluster.status.iter().flat_map(|status| &status.conditions).any(|c| c.message == why),
+    };
+    if is_too_old { Err(why) } else { Ok(()) }
+}
+
+/// The highest feature level of `image`, if a member of the quorum that runs it responds.
+fn supported_level(input: &Input<'_>, image: &str) -> Option<u32> {
+    let (observed, name) = (input.observed, input.names.set(Role::Meta, None));
+    let revision = observed.sets.get(&name).filter(|set| set.settled)?.update_revision.as_ref()?;
+    let live = observed.children.get(&("StatefulSet".to_owned(), name))?;
+    if live.pointer(kept::IMAGE)?.as_str()? != image {
+        return None;
+    }
+    let current = observed.pods.values().filter(|pod| pod.revision.as_ref() == Some(revision));
+    current.filter_map(|pod| Some(observed.metas.get(&pod.name)?.as_ref().ok()?.feature_level)).min()
 }
 
 fn check_source(source: &MirrorSource) -> Result<(), String> {

@@ -150,6 +150,7 @@ pub fn plan(input: &Input<'_>) -> Plan {
         .and_then(|()| refuse::name_of_a_part(input))
         .and_then(|()| refuse::smaller_quorum(input))
         .and_then(|()| offload::check_unchanged(input).map_err(|why| ("ImmutableField", why)))
+        .and_then(|()| mirror_sources::check_image(input).map_err(|why| ("Unsupported", why)))
     {
         return Plan::only(Verdict::new(Outcome::Rejected, reason, why));
     }
