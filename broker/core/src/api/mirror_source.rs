@@ -59,7 +59,7 @@ pub struct LedTopic {
 
 /// How far a partition is behind its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PartitionProgress {
+pub struct CopyProgress {
     /// The source's last known high watermark.
     pub source_end: Option<Offset>,
     /// The lag is the time since then. `None` means no lag.

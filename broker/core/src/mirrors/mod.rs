@@ -35,7 +35,7 @@ pub(crate) use self::work::run;
 use self::{lead::Lead, table::Table};
 use crate::{
     access::RequestContext,
-    api::{MirrorWork, PartitionProgress},
+    api::{CopyProgress, MirrorWork},
     deadline::Deadline,
     fetch::Reads,
     groups::Groups,
@@ -68,7 +68,7 @@ pub struct Mirrors {
     /// Makes the work follow a change without waiting for the next round.
     changed: Notify,
     /// Of this broker's partitions, until their topics are promoted.
-    progress: Mutex<BTreeMap<PartitionId, (Epoch, PartitionProgress)>>,
+    progress: Mutex<BTreeMap<PartitionId, (Epoch, CopyProgress)>>,
     /// The mirrors that this broker leads.
     leads: Mutex<BTreeMap<String, Lead>>,
 }

@@ -10,7 +10,7 @@ use tidemill_types::{
 
 use super::{Mirrors, round_context, shortened};
 use crate::{
-    api::{MirrorPartitionStatus, MirroredPartition, PartitionProgress},
+    api::{CopyProgress, MirrorPartitionStatus, MirroredPartition},
     error::RequestError,
     tenants::Origin,
 };
@@ -36,11 +36,11 @@ impl Mirrors {
     }
 
     /// Replaces what is known about a partition's lag. The status and the metrics show it.
-    pub fn report_partition(&self, partition: &MirroredPartition, progress: PartitionProgress) {
+    pub fn report_partition(&self, partition: &MirroredPartition, progress: CopyProgress) {
         if let Some((epoch, known)) = self.progress.lock().get_mut(&partition.log.id())
             && *epoch == partition.log.epoch()
         {
-            *known = PartitionProgress { source_end: progress.source_end.or(known.source_end), ..progress };
+            *known = CopyProgress { source_end: progress.source_end.or(known.source_end), ..progress };
         }
     }
 
@@ -114,7 +114,7 @@ impl Mirrors {
         partition: &MirroredPartition,
     ) -> Option<(MirrorPartitionStatus, Option<String>)> {
         let id = partition.log.id();
-        let PartitionProgress { source_end, behind_since, error } = self.progress.lock().get(&id)?.1.clone();
+        let CopyProgress { source_end, behind_since, error } = self.progress.lock().get(&id)?.1.clone();
         let lag = behind_since.map_or(Duration::ZERO, |since| since.elapsed());
         let end = partition.log.high_watermark();
         Some((MirrorPartitionStatus { partition: id.index, end, source_end, lag }, error))

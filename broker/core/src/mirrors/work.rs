@@ -11,7 +11,7 @@ use tokio::{sync::watch, time::Instant};
 
 use super::{Mirrors, lead::Term, promotion, round_context, table::Table};
 use crate::{
-    api::{LedTopic, MirrorWork, MirroredPartition, PartitionProgress},
+    api::{CopyProgress, LedTopic, MirrorWork, MirroredPartition},
     error::RequestError,
     metrics::mirrors::MirrorFigures,
 };
@@ -139,8 +139,7 @@ impl Mirrors {
                     .is_some_and(|copy| !matches!(copy.state, MirrorState::Promoted(_)))
         });
         for partition in work.iter().flat_map(|work| &work.partitions) {
-            let unknown =
-                || PartitionProgress { behind_since: Some(Instant::now()), ..PartitionProgress::default() };
+            let unknown = || CopyProgress { behind_since: Some(Instant::now()), ..CopyProgress::default() };
             progress.entry(partition.log.id()).or_insert_with(|| (partition.log.epoch(), unknown()));
         }
     }

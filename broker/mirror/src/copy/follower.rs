@@ -5,7 +5,7 @@ mod tests;
 
 use std::{ops::Range, time::Duration};
 
-use tidemill_broker_core::api::PartitionProgress;
+use tidemill_broker_core::api::CopyProgress;
 use tidemill_kafka_wire::{
     Code,
     messages::{EpochEnd, FetchedPartition},
@@ -358,11 +358,11 @@ impl Follower {
     }
 
     /// What users see, once the log is durable up to `durable`.
-    pub(super) fn progress(&mut self, durable: Offset, now: Instant) -> PartitionProgress {
+    pub(super) fn progress(&mut self, durable: Offset, now: Instant) -> CopyProgress {
         self.lag.advance(durable);
         // A change of the leader is not worth a problem in the status.
         let lasting = self.failure.as_ref().filter(|(_, since)| now - *since >= SILENCE);
-        PartitionProgress {
+        CopyProgress {
             source_end: self.lag.source_end(),
             behind_since: self.lag.behind_since(now),
             error: lasting.map(|(why, _)| why.clone()),

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
 use tidemill_broker_core::{
     RequestError,
-    api::{MirroredPartition, PartitionProgress},
+    api::{CopyProgress, MirroredPartition},
 };
 use tidemill_partition_log::{Durable, MirrorError, MirrorPosition, PartitionLog};
 use tidemill_types::{Offset, TopicName, mirror::StopReason};
@@ -53,7 +53,7 @@ pub(super) struct State {
     /// When the next chore may start. `None` while one is running.
     next_chore: Option<Instant>,
     next_log_start: Instant,
-    reported: Option<PartitionProgress>,
+    reported: Option<CopyProgress>,
 }
 
 /// A partition's request to the quorum.

@@ -3,9 +3,8 @@
 use std::collections::HashMap;
 
 use tidemill_broker_core::api::{
-    ApplyMirror, CommitRequest, MirrorProblemKind, MirrorStatus, MirrorWork, MirroredPartition,
-    PartitionProgress, PartitionRef, SourceGroup, SourceOffset, SourcePositions, SourceSetting, SourceTopic,
-    SourceTopics,
+    ApplyMirror, CommitRequest, CopyProgress, MirrorProblemKind, MirrorStatus, MirrorWork, MirroredPartition,
+    PartitionRef, SourceGroup, SourceOffset, SourcePositions, SourceSetting, SourceTopic, SourceTopics,
 };
 use tidemill_group::Committed;
 use tidemill_partition_log::MirroredAppend;
@@ -222,7 +221,7 @@ async fn every_broker_reports_its_lag_and_a_forced_promotion_needs_no_source() {
     eventually("the lag of all partitions", async || {
         for index in 0..4 {
             let (node, partition) = mirror.owner("q", index)?;
-            let progress = PartitionProgress { source_end: Some(Offset(5)), ..PartitionProgress::default() };
+            let progress = CopyProgress { source_end: Some(Offset(5)), ..CopyProgress::default() };
             node.core.mirrors().report_partition(&partition, progress);
         }
         let status = mirror.status().await;
