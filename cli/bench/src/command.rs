@@ -83,7 +83,7 @@ pub(crate) enum BenchCommand {
     Idempotence(IdempotenceArgs),
     /// Open many idle connections and check that each still works afterwards.
     Connections(ConnectionArgs),
-    /// Measure what it costs to publish through a broker that has to forward. Requires at least two brokers.
+    /// Measure what it costs to publish at the owner and through a broker that has to forward. Requires at least two brokers.
     Messages(MessagesArgs),
     /// Measure what transactions cost in write throughput, commit latency and catch-up reads.
     Transactions(TransactionArgs),

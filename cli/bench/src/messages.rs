@@ -1,5 +1,5 @@
-//! `tidemill bench messages`: what `Publish` through a broker that owns none of the partitions costs, compared with the
-//! client library, which routes to the owners itself.
+//! `tidemill bench messages`: what `Publish` costs at the owner and through a broker that owns none of the partitions,
+//! compared with an empty gRPC call and with the client library, which routes to the owners itself.
 
 use std::{
     num::NonZeroU32,
@@ -19,7 +19,9 @@ use tidemill_client::{
 };
 use tidemill_proto::convert::code_of;
 use tidemill_record::partition_for_key;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
 use crate::setup::ensure;
 
@@ -41,13 +43,13 @@ pub(crate) struct MessagesArgs {
     /// Value size, at most 8KiB.
     #[arg(long, value_name = "SIZE", default_value = "1KiB", value_parser = record_bytes)]
     record_bytes: u32,
-    /// Duration of each of the four measurements, in seconds. A warm-up of a fifth of that precedes each.
+    /// Duration of each of the six measurements, in seconds. A warm-up of a fifth of that precedes each.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
     /// Number of concurrent callers that publish 1,000 records per request.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=1_024))]
     bulk_callers: u16,
-    /// Number of concurrent callers that publish one record per request.
+    /// Number of concurrent callers that publish one record per request, or send empty requests.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..=1_024))]
     callers: u16,
 }
@@ -57,14 +59,30 @@ fn record_bytes(text: &str) -> Result<u32, String> {
     bytes.filter(|bytes| *bytes <= 8 << 10).ok_or_else(|| "expected at most 8KiB".to_owned())
 }
 
-/// Records whose keys all belong to partitions that the entry broker does not own.
 struct Load {
     topic: String,
-    keys: Vec<Bytes>,
     value: Bytes,
-    entry: Vec<MessagesClient<Connection>>,
-    /// The owner of the first key's partition.
-    owner: MessagesClient<Connection>,
+    /// A broker that owns none of its keys' partitions.
+    forwarded: Target,
+    /// The owner of the first forwarded key, with keys of its own partitions.
+    direct: Target,
+}
+
+/// Connections to one broker, and the keys that are published through it.
+struct Target {
+    connections: Vec<Connection>,
+    keys: Vec<Bytes>,
+}
+
+impl Target {
+    fn open(client: &Client, address: &str, keys: Vec<Bytes>) -> Result<Self, CliError> {
+        let connections: Result<_, _> = (0..CONNECTIONS).map(|_| client.open_connection(address)).collect();
+        Ok(Self { connections: connections.map_err(|e| failed(&e))?, keys })
+    }
+
+    fn connection(&self, caller: usize) -> Connection {
+        self.connections[caller % CONNECTIONS].clone()
+    }
 }
 
 /// Runs the benchmark and returns its report.
@@ -80,33 +98,44 @@ pub(super) async fn run(
 async fn measure(args: &MessagesArgs, client: &Client) -> Result<String, CliError> {
     let load = Load::prepare(args, client).await?;
     let time = Duration::from_secs(args.seconds);
-    let (mut routed, mut bulk, mut single, mut medians) = Default::default();
+    let (mut routed, mut bulk, mut single, mut at_owner, mut empty) = (0.0, 0.0, 0.0, 0.0, 0.0);
+    let mut medians = [0.0; 2];
     for time in [time / 5, time] {
         routed = load.routed_rate(client, time).await?;
     }
     for time in [time / 5, time] {
-        bulk = load.publish_rate(args.bulk_callers, BULK_RECORDS, time).await?;
+        bulk = load.publish_rate(&load.forwarded, args.bulk_callers, BULK_RECORDS, time).await?;
     }
     for time in [time / 5, time] {
-        single = load.publish_rate(args.callers, 1, time).await?;
+        single = load.publish_rate(&load.forwarded, args.callers, 1, time).await?;
+    }
+    for time in [time / 5, time] {
+        at_owner = load.publish_rate(&load.direct, args.callers, 1, time).await?;
+    }
+    for time in [time / 5, time] {
+        empty = empty_rate(&load.direct, args.callers, time).await?;
     }
     for time in [time / 5, time] {
         medians = load.median_ms(time).await?;
     }
-    let [direct, forwarded]: [f64; 2] = medians;
+    let [direct, forwarded] = medians;
     Ok(format!(
-        "{} bytes per value, {} s per measurement, every Publish forwarded\n\
+        "{} bytes per value, {} s per measurement, Publish forwarded unless at the owner\n\
          routing client                    {routed:>10.0} records/s\n\
          Publish, 1000 records per request {bulk:>10.0} records/s ({:.0} % of the routing client, {} callers)\n\
-         Publish, 1 record per request     {single:>10.0} requests/s ({} callers)\n\
+         Publish, 1 record per request     {single:>10.0} requests/s ({:.0} % of an empty call, {callers} callers)\n\
+         the same at the owner             {at_owner:>10.0} requests/s ({:.0} % of an empty call, {callers} callers)\n\
+         empty gRPC call (health check)    {empty:>10.0} requests/s ({callers} callers)\n\
          median latency at the owner       {direct:>10.3} ms\n\
          median latency when forwarded     {forwarded:>10.3} ms ({:+.3} ms)\n",
         args.record_bytes,
         args.seconds,
         100.0 * bulk / routed,
         args.bulk_callers,
-        args.callers,
+        100.0 * single / empty,
+        100.0 * at_owner / empty,
         forwarded - direct,
+        callers = args.callers,
     ))
 }
 
@@ -125,14 +154,15 @@ impl Load {
                 .help("start a cluster with `tidemill up --brokers 3`"));
         };
         let owner_of = |key: &[u8]| owners[partition_for_key(key, count) as usize];
-        let keys = (0..u64::MAX).map(|n| Bytes::from(format!("key-{n}")));
-        let keys: Vec<Bytes> = keys.filter(|key| owner_of(key) != entry).take(KEYS).collect();
+        let keys = || (0..u64::MAX).map(|n| Bytes::from(format!("key-{n}")));
+        let foreign: Vec<Bytes> = keys().filter(|key| owner_of(key) != entry).take(KEYS).collect();
+        let owner = owner_of(&foreign[0]);
+        let own = keys().filter(|key| owner_of(key) == owner).take(KEYS).collect();
         Ok(Self {
             topic: args.topic.clone(),
             value: vec![b'x'; args.record_bytes as usize].into(),
-            entry: (0..CONNECTIONS).map(|_| connect(client, entry)).collect::<Result<_, _>>()?,
-            owner: connect(client, owner_of(&keys[0]))?,
-            keys,
+            forwarded: Target::open(client, entry, foreign)?,
+            direct: Target::open(client, owner, own)?,
         })
     }
 
@@ -140,7 +170,7 @@ impl Load {
         let producer = client.producer(ProducerConfig::default()).await.map_err(|e| failed(&e))?;
         let topic = producer.topic(&self.topic).await.map_err(|e| failed(&e))?;
         let start = Instant::now();
-        for keys in self.keys.chunks(BULK_RECORDS).cycle().take_while(|_| start.elapsed() < time) {
+        for keys in self.forwarded.keys.chunks(BULK_RECORDS).cycle().take_while(|_| start.elapsed() < time) {
             for key in keys {
                 let sent = producer.send(&topic, SendRecord::new(Some(key), Some(&self.value))).await;
                 // The counters report failed deliveries.
@@ -157,11 +187,17 @@ impl Load {
     }
 
     /// Records per second from `callers` that each wait for a response before the next request.
-    async fn publish_rate(&self, callers: u16, records: usize, time: Duration) -> Result<f64, CliError> {
+    async fn publish_rate(
+        &self,
+        to: &Target,
+        callers: u16,
+        records: usize,
+        time: Duration,
+    ) -> Result<f64, CliError> {
         let start = Instant::now();
         let callers = (0..usize::from(callers)).map(|caller| {
-            let mut stub = self.entry[caller % CONNECTIONS].clone();
-            let chunks = self.keys.chunks(records).cycle().skip(caller * 101).take(10);
+            let mut stub = MessagesClient::new(to.connection(caller));
+            let chunks = to.keys.chunks(records).cycle().skip(caller * 101).take(10);
             let requests: Vec<_> = chunks.map(|keys| self.request(keys)).collect();
             tokio::spawn(async move {
                 let mut written = 0;
@@ -172,19 +208,17 @@ impl Load {
                 Ok(written)
             })
         });
-        let written = try_join_all(callers)
-            .await
-            .map_err(|e| CliError::new(WHAT, e.to_string(), ErrorCode::Internal))?;
-        Ok(written.into_iter().sum::<Result<usize, CliError>>()? as f64 / start.elapsed().as_secs_f64())
+        total_rate(callers.collect(), start).await
     }
 
     /// The median latency of one record through its owner and through the entry broker, measured alternately.
     async fn median_ms(&self, time: Duration) -> Result<[f64; 2], CliError> {
-        let mut paths = [(self.owner.clone(), Vec::new()), (self.entry[0].clone(), Vec::new())];
+        let mut paths =
+            [&self.direct, &self.forwarded].map(|to| (MessagesClient::new(to.connection(0)), Vec::new()));
         let start = Instant::now();
         while start.elapsed() < time {
             for (stub, latencies) in &mut paths {
-                let (request, sent) = (self.request(&self.keys[..1]), Instant::now());
+                let (request, sent) = (self.request(&self.forwarded.keys[..1]), Instant::now());
                 publish(stub, request).await?;
                 latencies.push(sent.elapsed());
             }
@@ -209,8 +243,34 @@ impl Load {
     }
 }
 
-fn connect(client: &Client, address: &str) -> Result<MessagesClient<Connection>, CliError> {
-    client.open_connection(address).map(MessagesClient::new).map_err(|e| failed(&e))
+/// Health checks per second from `callers`. They pass the same client, connections and server layers as `Publish`.
+async fn empty_rate(to: &Target, callers: u16, time: Duration) -> Result<f64, CliError> {
+    let start = Instant::now();
+    let callers = (0..usize::from(callers)).map(|caller| {
+        let mut stub = HealthClient::new(to.connection(caller));
+        tokio::spawn(async move {
+            let mut calls = 0;
+            while start.elapsed() < time {
+                if let Err(status) = stub.check(HealthCheckRequest::default()).await {
+                    let code = code_of(&status).map_or(ErrorCode::NotReady, |(code, _)| code);
+                    return Err(CliError::new(WHAT, status.message(), code));
+                }
+                calls += 1;
+            }
+            Ok(calls)
+        })
+    });
+    total_rate(callers.collect(), start).await
+}
+
+/// Waits for the callers, and returns the sum of their counts per second since `start`.
+async fn total_rate(
+    callers: Vec<JoinHandle<Result<usize, CliError>>>,
+    start: Instant,
+) -> Result<f64, CliError> {
+    let counts =
+        try_join_all(callers).await.map_err(|e| CliError::new(WHAT, e.to_string(), ErrorCode::Internal))?;
+    Ok(counts.into_iter().sum::<Result<usize, CliError>>()? as f64 / start.elapsed().as_secs_f64())
 }
 
 async fn publish(stub: &mut MessagesClient<Connection>, request: v1::PublishRequest) -> Result<(), CliError> {
