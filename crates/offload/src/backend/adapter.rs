@@ -13,6 +13,7 @@ use super::{
     Backend, Chunks, Fetched, Item, MAX_WHOLE_OBJECT, Response, Upload,
     failure::{convert, is_not_implemented},
     fallbacks::Fallbacks,
+    signing,
 };
 use crate::StoreError;
 
@@ -42,14 +43,16 @@ impl Adapter {
     }
 
     async fn write(&self, key: &str, payload: PutPayload, mode: PutMode) -> Result<(), Error> {
-        let path = self.path(key);
-        let Err(error) = self.uploader().put_opts(&path, payload.clone(), mode.clone().into()).await else {
-            return Ok(());
+        let put = |client: &Arc<dyn ObjectStore>| {
+            let (client, path, body, mode) = (client.clone(), self.path(key), payload.clone(), mode.clone());
+            let request = async move { client.put_opts(&path, body, mode.into()).await.map(drop) };
+            signing::send(payload.content_length(), request.boxed())
         };
+        let Err(error) = put(self.uploader()).await else { return Ok(()) };
         let Some(client) = self.fallbacks.as_deref().and_then(|f| f.uploader_after(&error)) else {
             return Err(error);
         };
-        client.put_opts(&path, payload, mode.into()).await.map(drop)
+        put(client).await
     }
 
     /// Stops at the first error. A response with status 404 is one only if `is_bulk`, because then it is not about an object.
@@ -165,8 +168,9 @@ struct Multipart {
 
 impl Upload for Multipart {
     fn put_part(&mut self, parts: Vec<Bytes>) -> Response<'static, ()> {
-        let (sending, fallbacks) =
-            (self.upload.put_part(parts.into_iter().collect()), self.fallbacks.clone());
+        let payload: PutPayload = parts.into_iter().collect();
+        let sending = signing::send(payload.content_length(), self.upload.put_part(payload));
+        let fallbacks = self.fallbacks.clone();
         async move {
             let Err(error) = sending.await else { return Ok(()) };
             // Checksums are chosen when an upload starts, so only the caller's next attempt has them.

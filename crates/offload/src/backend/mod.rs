@@ -6,6 +6,7 @@ mod failure;
 mod fallbacks;
 #[cfg(feature = "test-util")]
 pub(crate) mod memory;
+mod signing;
 
 use std::ops::Range;
 
