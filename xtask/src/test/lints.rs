@@ -44,7 +44,7 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
 pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
     let members = job.workspace.metadata()?.packages;
     for binary in SHIPPED {
-        let selection = [&["--package", binary], shared_libraries(job, binary)].concat();
+        let selection = [&["--package", binary], shared_libraries(job)].concat();
         let shipped = tree::resolve(job.workspace, &["--package", binary], "normal")?;
         let checked = tree::resolve(job.workspace, &selection, "normal")?;
         for node in shipped.difference(&checked) {
@@ -58,10 +58,8 @@ pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Cargo's arguments that give third-party libraries the features with which clippy has checked them, so that only our own
 /// crates are checked again. `--full` checks the libraries with the shipped features too.
-fn shared_libraries(job: &Job<'_>, binary: &str) -> &'static [&'static str] {
-    // `cargo install` builds this one alone, without the library features that the operator adds.
-    let exact = job.args.full || binary == "tidemill";
-    if exact { &[] } else { &["--package", FEATURES, "--no-default-features"] }
+fn shared_libraries(job: &Job<'_>) -> &'static [&'static str] {
+    if job.args.full { &[] } else { &["--package", FEATURES, "--no-default-features"] }
 }
 
 /// Selects the same features as [`release_features`], so that no library is type-checked again.
@@ -72,7 +70,7 @@ pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
         let members =
             undocumented.extract_if(.., |member| used.iter().any(|node| node.name == member.name.as_str()));
         let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
-        command.args(shared_libraries(job, binary));
+        command.args(shared_libraries(job));
         command.args(members.map(|member| format!("--package={}", member.name)));
         job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))?;
     }
