@@ -62,17 +62,23 @@ fn shared_libraries(job: &Job<'_>) -> &'static [&'static str] {
     if job.args.full { &[] } else { &["--package", FEATURES, "--no-default-features"] }
 }
 
-/// Selects the same features as [`release_features`], so that no library is type-checked again.
+/// Documents the client library, and with `--full` every crate of the binaries. Selects the same features as
+/// [`release_features`], so that no library is type-checked again.
 pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
+    let document = |packages: &[String]| {
+        let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
+        command.args(shared_libraries(job)).args(packages);
+        job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))
+    };
+    if !job.args.full {
+        return document(&["--package=tidemill-client".to_owned()]);
+    }
     let mut undocumented = job.workspace.metadata()?.packages;
     for binary in SHIPPED {
         let used = tree::resolve(job.workspace, &["--package", binary], "normal")?;
         let members =
             undocumented.extract_if(.., |member| used.iter().any(|node| node.name == member.name.as_str()));
-        let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
-        command.args(shared_libraries(job));
-        command.args(members.map(|member| format!("--package={}", member.name)));
-        job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))?;
+        document(&members.map(|member| format!("--package={}", member.name)).collect::<Vec<_>>())?;
     }
     Ok(())
 }

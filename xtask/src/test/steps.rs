@@ -159,7 +159,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "rustdoc",
-        about: "the documentation of the binaries' libraries builds without warnings",
+        about: "the client library's documentation builds without warnings; --full adds the binaries' other crates",
         lane: Lane::Code,
         needs: &[],
         after: &[],
