@@ -101,8 +101,12 @@ pub(super) fn mypy(job: &Job<'_>) -> anyhow::Result<()> {
     job.examples(&["mypy"].into_iter().chain(sources).collect::<Vec<_>>())
 }
 
+/// Vets the examples. The other programs serve only `--full`, so only that vets them.
 pub(super) fn go_vet(job: &Job<'_>) -> anyhow::Result<()> {
     job.examples(&["vet"])?;
+    if !job.args.full {
+        return Ok(());
+    }
     let files = files(job, ".go")?;
     let others = files.iter().filter(|file| !file.starts_with("examples/"));
     let packages: BTreeSet<&str> =

@@ -287,7 +287,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "go-vet",
-        about: "Go code passes go vet",
+        about: "the Go examples pass go vet; --full adds the Go test programs",
         lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["venv"],
