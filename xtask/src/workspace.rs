@@ -9,6 +9,8 @@ use cargo_metadata::{Metadata, MetadataCommand};
 
 /// The package that gives every development build the same features. See `xtask/features/Cargo.toml`.
 pub(crate) const FEATURES: &str = "tidemill-features";
+/// Compiles some tests without optimisation. Cargo does not rebuild anything when the wrapper changes.
+const RUSTC_WRAPPER: &str = "xtask/rustc-wrapper.sh";
 
 /// The checkout that the command works on.
 pub(crate) struct Workspace {
@@ -76,6 +78,9 @@ impl Workspace {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut command = Command::new(cargo);
         command.args(args).current_dir(&self.root);
+        if env::var_os("RUSTC_WRAPPER").is_none() {
+            command.env("RUSTC_WRAPPER", self.root.join(RUSTC_WRAPPER));
+        }
         forget_own_build(&mut command);
         command
     }
