@@ -13,8 +13,8 @@ use cargo_metadata::Message;
 use crate::kube::output;
 use crate::workspace::Workspace;
 
-/// Cargo's arguments for everything that the tests need.
-pub(crate) const BUILD: [&str; 6] = ["build", "--locked", "--workspace", "--bins", "--tests", "--examples"];
+/// Cargo's arguments for everything that the tests need. They run only the client's examples, which the `build` step compiles.
+pub(crate) const BUILD: [&str; 5] = ["build", "--locked", "--workspace", "--bins", "--tests"];
 
 const RECORD: &str = "xtask/build-size.txt";
 const HEADER: &str =
@@ -29,7 +29,7 @@ const DEPENDENCIES: &str = "dependency";
 const LIBRARIES: &str = "library";
 const PROGRAMS: &str = "programs";
 
-/// KiB by group and package. [`PROGRAMS`] are a package's binaries, examples and tests.
+/// KiB by group and package. [`PROGRAMS`] are a package's binaries and tests.
 type Sizes = BTreeMap<(String, String), u64>;
 
 /// Flags of `cargo xtask build-size`.

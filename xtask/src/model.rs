@@ -22,13 +22,13 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let millions = args.millions.to_string();
     let mut build = workspace.cargo_dev("build", &["tidemill-sim"]);
     if !build
-        .args(["--profile=dist", "--quiet", "--bin", "model"])
+        .args(["--profile=dist", "--quiet", "--example", "model"])
         .status()
         .context("cannot start cargo")?
         .success()
     {
         return Ok(false);
     }
-    let mut command = Command::new(workspace.target()?.join("dist/model"));
+    let mut command = Command::new(workspace.target()?.join("dist/examples/model"));
     Ok(command.arg(millions).args(&args.only).status().context("cannot start the explorer")?.success())
 }
