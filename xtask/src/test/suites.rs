@@ -49,6 +49,9 @@ pub(super) const CHECKOUT: Special = Special {
 
 const SPECIAL: [Special; 6] = [BUCKET, PRIVILEGED, TERMINAL, INSTRUCTIONS, ARGOCD, CHECKOUT];
 
+/// Tests that only `--full` runs, because other tests show the same.
+const FULL_ONLY: [&str; 1] = ["two_seeds_are_two_runs"];
+
 impl Special {
     pub(super) fn run(&self, job: &Job<'_>) -> anyhow::Result<()> {
         let mut command = if self.package == E2E {
@@ -91,6 +94,9 @@ pub(super) fn build_for_clusters(job: &Job<'_>) -> anyhow::Result<()> {
 pub(super) fn workspace(job: &Job<'_>) -> anyhow::Result<()> {
     // Excluding a crate changes no features, because `FEATURES` stays selected.
     let mut command = tests(job, &["--workspace", "--exclude", E2E, "--tests"].map(String::from));
+    if !job.args.full {
+        command.args(FULL_ONLY.iter().flat_map(|&name| ["--skip", name]));
+    }
     job.exec_tests(
         command.args(SPECIAL.iter().filter(|tests| tests.package != E2E).flat_map(Special::skip_args)),
     )
