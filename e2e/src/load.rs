@@ -67,11 +67,16 @@ impl Load {
     /// # Errors
     /// The topic cannot be described.
     pub async fn start(client: &Client, topic: &str, bytes: usize) -> Result<Self> {
-        let load = Self::with(client, topic, bytes, ProducerConfig::default()).await?;
+        Ok(Self::with(client, topic, bytes, ProducerConfig::default()).await?.paced())
+    }
+
+    /// Makes a load from [`Load::with`] slow down like one from [`Load::start`].
+    #[must_use]
+    pub fn paced(self) -> Self {
         if !crate::full() {
-            load.full_speed_until.store(FULL_SPEED_MARGIN, Ordering::Relaxed);
+            self.full_speed_until.store(FULL_SPEED_MARGIN, Ordering::Relaxed);
         }
-        Ok(load)
+        self
     }
 
     /// The same with another configuration of the producer, and always at full speed.

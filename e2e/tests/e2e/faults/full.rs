@@ -93,7 +93,7 @@ async fn fill_and_empty(disks: [(&'static str, u64); 3], free: Free) -> Result<(
         client.admin().create_topic(topic, 1, config, false).await?;
     }
     // It outlives everything: what it has under way while nobody has room is written when somebody has.
-    let keep = Load::with(&client, KEEP, 100, patience(Duration::from_secs(600))).await?;
+    let keep = Load::with(&client, KEEP, 100, patience(Duration::from_secs(600))).await?.paced();
     keep.progress(500, LIMIT).await?;
     let bulk = Load::with(&client, BULK, 32 << 10, patience(Duration::from_secs(15))).await?;
 
