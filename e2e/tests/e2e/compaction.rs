@@ -262,14 +262,18 @@ async fn what_a_compacted_topic_refuses() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_of_committed_offsets_is_compacted() -> Result<()> {
     const GROUPS: u64 = 20;
+    // Each commit has an offset for every partition, so that fewer requests fill a ledger.
+    const WIDTH: u32 = 8;
     const OFFSETS: &str = "__consumer_offsets";
     let mut cluster = Cluster::start(Options {
         set: vec!["broker.internal-partitions=1".to_owned()],
         ..Options::default()
     })?;
-    at(&cluster, &["topic", "create", "t"], b"")?.ok()?;
+    at(&cluster, &["topic", "create", "t", &format!("--partitions={WIDTH}")], b"")?.ok()?;
     let lines: String = (0..1_000).map(|n| format!("{n}\n")).collect();
-    at(&cluster, &["produce", "t"], lines.as_bytes())?.ok()?;
+    for partition in 0..WIDTH {
+        at(&cluster, &["produce", "t", &format!("--partition={partition}")], lines.as_bytes())?.ok()?;
+    }
     let client = client(&cluster.server()).await?;
     let channel = tonic::transport::Channel::from_shared(cluster.server())?.connect().await?;
     let mut raw = tidemill_client::v1::groups_client::GroupsClient::new(channel);
@@ -294,13 +298,15 @@ async fn the_log_of_committed_offsets_is_compacted() -> Result<()> {
         );
         for _ in 0..50 {
             let (group, offset) = (format!("g-{}", commits % GROUPS), i64::try_from(commits % 1_000)?);
-            let offsets = vec![tidemill_client::v1::OffsetToCommit {
-                topic: "t".into(),
-                partition: 0,
-                offset,
-                metadata: format!("{commits:04000}"),
-                ..Default::default()
-            }];
+            let offsets = (0..WIDTH)
+                .map(|partition| tidemill_client::v1::OffsetToCommit {
+                    topic: "t".into(),
+                    partition,
+                    offset,
+                    metadata: format!("{commits:04000}"),
+                    ..Default::default()
+                })
+                .collect();
             let request = tidemill_client::v1::CommitOffsetsRequest { group, offsets, ..Default::default() };
             let answer = raw.commit_offsets(request).await?.into_inner();
             ensure!(answer.results.iter().all(|r| r.error.is_none()), "{answer:?}");
@@ -310,8 +316,8 @@ async fn the_log_of_committed_offsets_is_compacted() -> Result<()> {
     let d = describe().await?;
     let bytes: u64 = d.chain.iter().filter_map(|l| l.length).sum();
     ensure!(
-        bytes < commits * 4_000,
-        "{bytes} bytes in closed ledgers after {commits} commits of 4 000 bytes"
+        bytes < commits * u64::from(WIDTH) * 4_000,
+        "{bytes} bytes in closed ledgers after {commits} commits of {WIDTH} times 4 000 bytes"
     );
     let old = cluster.pid("broker-0")?;
     cluster.kill("broker-0")?;
