@@ -13,6 +13,7 @@ const LIMIT: Duration = Duration::from_secs(240);
 pub(crate) const STALL: Duration = Duration::from_secs(2);
 
 #[test]
+#[ignore = "a minute: cargo xtask e2e --full"]
 fn every_pod_is_killed_once_under_load() -> Result<()> {
     kill_all(Size::SMALL).map(drop)
 }
