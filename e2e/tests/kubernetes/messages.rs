@@ -24,6 +24,7 @@ const LINES_PER_STEP: usize = 40;
 type Files = BTreeMap<String, Vec<String>>;
 
 #[test]
+#[ignore = "a minute: cargo xtask e2e --full"]
 fn plain_stubs_deliver_every_line_in_order_while_brokers_are_deleted() -> Result<()> {
     let mut files = Files::new();
     read_folder(SOURCE, &mut files)?;
