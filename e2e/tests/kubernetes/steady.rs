@@ -19,7 +19,7 @@ fn restarts_and_forced_syncs_write_nothing_also_under_traffic() -> Result<()> {
     let load = Load::start(ns, 300)?;
 
     // A sync that a person or a tool forces: an annotation that means nothing to the operator.
-    let syncs = 20;
+    let syncs = if tidemill_e2e::full() { 20 } else { 5 };
     for n in 0..syncs {
         let passes = Operator::passes()?;
         let annotation = format!("example.org/sync={n}");
@@ -28,7 +28,7 @@ fn restarts_and_forced_syncs_write_nothing_also_under_traffic() -> Result<()> {
         until("a pass", LIMIT, || Ok((Operator::passes()? != passes).then_some(())))?;
     }
     // A new process lists and reconciles everything.
-    let restarts = 2;
+    let restarts = if tidemill_e2e::full() { 2 } else { 1 };
     for _ in 0..restarts {
         Operator::restart()?;
         namespace.looked_at()?;
