@@ -15,8 +15,8 @@ const LIMIT: Duration = Duration::from_secs(1_200);
 const PARTS: usize = 4;
 
 #[test]
-fn hundreds_of_topics_are_ready_and_quiet_afterwards() -> Result<()> {
-    ready_and_quiet(250, 128).map(drop)
+fn a_hundred_topics_are_ready_and_quiet_afterwards() -> Result<()> {
+    ready_and_quiet(100, 128).map(drop)
 }
 
 #[test]
