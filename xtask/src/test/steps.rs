@@ -203,7 +203,8 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[],
         after: &[],
-        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "10" }]),
+        // Seeds 1 to 4 include each workload that the seed's number selects in `sim/cluster/src/plan.rs`.
+        run: |job| job.xtask(&["sim", "--seeds", if job.args.full { "200" } else { "4" }]),
     },
     Step {
         name: "e2e",
