@@ -30,7 +30,6 @@ use self::{
     production::{Deeds, Production},
 };
 
-const SEEDS: u64 = 500;
 const DEEDS: usize = 8;
 
 /// What a run of production looks like from outside, and what was done in it.
@@ -45,8 +44,9 @@ async fn run(seed: u64, deeds: usize) -> (Vec<Seen>, Deeds) {
 
 #[tokio::test(start_paused = true)]
 async fn the_owner_of_the_models_can_do_what_the_one_of_production_does() {
+    let seeds = if std::env::var_os("TIDEMILL_FULL").is_some() { 500 } else { 150 };
     let mut steps = 0;
-    for seed in 0..SEEDS {
+    for seed in 0..seeds {
         let (seen, deeds) = run(seed, DEEDS).await;
         steps += seen.len();
         if let Err(got) = followed(&seen, &deeds) {
@@ -58,7 +58,7 @@ async fn the_owner_of_the_models_can_do_what_the_one_of_production_does() {
             );
         }
     }
-    println!("{SEEDS} runs with {steps} steps were followed");
+    println!("{seeds} runs with {steps} steps were followed");
 }
 
 /// A model that could follow anything would show nothing.
