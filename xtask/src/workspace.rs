@@ -78,8 +78,10 @@ impl Workspace {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut command = Command::new(cargo);
         command.args(args).current_dir(&self.root);
-        if env::var_os("RUSTC_WRAPPER").is_none() {
-            command.env("RUSTC_WRAPPER", self.root.join(RUSTC_WRAPPER));
+        // The checkout of an older revision may lack the script.
+        let wrapper = self.root.join(RUSTC_WRAPPER);
+        if env::var_os("RUSTC_WRAPPER").is_none() && wrapper.is_file() {
+            command.env("RUSTC_WRAPPER", wrapper);
         }
         forget_own_build(&mut command);
         command
