@@ -229,9 +229,14 @@ impl Accumulator {
         }
     }
 
+    /// When the open batch was begun, if it is held.
+    pub(super) fn held_since(&self) -> Option<Instant> {
+        self.open.as_ref().filter(|o| o.due != Due::No).map(|o| o.born)
+    }
+
     /// Answers whether there was such a batch.
     pub(super) fn close_held(&mut self) -> bool {
-        let held = self.open.as_ref().is_some_and(|o| o.due != Due::No);
+        let held = self.held_since().is_some();
         if held {
             self.close();
         }

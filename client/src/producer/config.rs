@@ -14,7 +14,7 @@ const MAX_DELIVERY_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 /// Configuration of a [`crate::Producer`].
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
-    /// A batch that is not full waits so long for more records, and longer while earlier ones of its partition stand in line.
+    /// A batch that is not full waits so long for more records, and longer while earlier batches wait to be sent to its broker.
     pub linger: Duration,
     /// A batch is closed before it exceeds so many bytes without compression; one larger record goes alone. 1 KiB to
     /// 1 MiB.

@@ -34,7 +34,7 @@ pub(super) struct Link {
     /// Frames in the order of their sending, for the request time-out.
     pub(super) order: VecDeque<(Instant, u64)>,
     pub(super) watched: bool,
-    /// Lanes that have something to send; each at most once.
+    /// Lanes that have something to send, or hold a batch until their turn; each at most once.
     pub(super) ready: VecDeque<usize>,
 }
 

@@ -6,6 +6,8 @@ mod lane;
 #[cfg(test)]
 mod lane_tests;
 mod linger;
+#[cfg(test)]
+mod linger_tests;
 mod link;
 mod route;
 mod send;
@@ -122,7 +124,12 @@ impl Driver {
     pub(super) fn start(client: Client, shared: Arc<Shared>) -> mpsc::Sender<Command> {
         let (commands, from_callers) = mpsc::channel(64);
         let (events, from_links) = mpsc::channel(EVENTS);
-        let driver = Self {
+        tokio::spawn(Self::new(client, shared, events).run(from_callers, from_links));
+        commands
+    }
+
+    fn new(client: Client, shared: Arc<Shared>, events: mpsc::Sender<Event>) -> Self {
+        Self {
             client,
             shared,
             seats: Vec::new(),
@@ -135,9 +142,7 @@ impl Driver {
             asked_topics: HashSet::new(),
             correlation: 0,
             closing: None,
-        };
-        tokio::spawn(driver.run(from_callers, from_links));
-        commands
+        }
     }
 
     async fn run(mut self, mut commands: mpsc::Receiver<Command>, mut events: mpsc::Receiver<Event>) {

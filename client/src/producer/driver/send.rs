@@ -55,6 +55,7 @@ impl Driver {
             if self.seats[lane].queued != Some(link) {
                 continue;
             }
+            self.close_at_front(lane, link);
             if !self.drain_lane(link, lane) {
                 // No credit on the stream: it goes on here after the next answer.
                 self.links[link].ready.push_front(lane);
@@ -64,6 +65,7 @@ impl Driver {
             if self.seats[lane].route.is_none_or(|(to, _)| to != link) {
                 // The owner changed while it stood in line.
                 self.offer(lane);
+                self.release(lane);
             }
         }
     }
