@@ -5,6 +5,21 @@ use std::time::Duration;
 
 use tidemill_types::EntryId;
 
+/// The delay grows by its configured value for each of this many open ledgers.
+const LEDGERS_PER_STEP: usize = 500;
+/// It grows to at most this multiple, because recovery has to read the entries after the LAC that the bookies know.
+const MAX_STEPS: u32 = 10;
+
+/// How long a LAC must stay the same before it is sent, in a process with so many open ledgers.
+///
+/// Writes that are spread over thousands of ledgers leave most of them idle for a moment after each entry. With a fixed delay, about
+/// every second entry would cost another write on each bookie.
+#[must_use]
+pub fn delay_for(configured: Duration, open_ledgers: usize) -> Duration {
+    let steps = u32::try_from(open_ledgers.div_ceil(LEDGERS_PER_STEP)).unwrap_or(MAX_STEPS);
+    configured.saturating_mul(steps.clamp(1, MAX_STEPS))
+}
+
 /// What one ledger's bookies know of its LAC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExplicitLac {
@@ -79,6 +94,30 @@ mod tests {
         assert_eq!(e.due(EntryId(5), at(349), DELAY), None);
         assert_eq!(e.due(EntryId(5), at(350), DELAY), Some(EntryId(5)));
         assert_eq!(e.due(EntryId(5), at(9_000), DELAY), None);
+    }
+
+    #[test]
+    fn the_delay_grows_with_the_open_ledgers_up_to_a_limit() {
+        let delays = [0, 500, 501, 4_000, 20_000, usize::MAX].map(|open| delay_for(DELAY, open));
+        assert_eq!(delays, [200, 200, 400, 1_600, 2_000, 2_000].map(at));
+    }
+
+    #[test]
+    fn among_many_ledgers_only_the_last_entry_of_a_trickle_costs_an_explicit_lac() {
+        // One entry every 400 ms for 40 s, and then silence.
+        let explicit_lacs = |open: usize| {
+            let (mut e, delay, mut lac) = (ExplicitLac::default(), delay_for(DELAY, open), EntryId::NONE);
+            let mut sent = 0;
+            for ms in (0..50_000_u64).step_by(100) {
+                if ms < 40_000 && ms.is_multiple_of(400) {
+                    e.carries(lac);
+                    lac = lac.next();
+                }
+                sent += u32::from(e.due(lac, at(ms), delay).is_some());
+            }
+            sent
+        };
+        assert_eq!((explicit_lacs(8), explicit_lacs(20_000)), (100, 1));
     }
 
     #[test]

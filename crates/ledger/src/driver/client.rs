@@ -49,7 +49,8 @@ pub struct LedgerConfig {
     pub meter: Option<Arc<dyn TrafficMeter>>,
     /// Longest recovery of one ledger.
     pub recovery_timeout: Duration,
-    /// A LAC that no entry carries is told to the bookies when it has not moved for so long (1.7).
+    /// A LAC that no entry carries is told to the bookies when it has not moved for so long (1.7), or up to ten times
+    /// as long with thousands of open ledgers.
     pub explicit_lac_delay: Duration,
 }
 

@@ -10,6 +10,7 @@ use tidemill_types::{EntryId, LedgerId};
 use tokio_util::sync::CancellationToken;
 
 use super::{shared::Shared, writer::WriterShared};
+use crate::core::explicit_lac::delay_for;
 
 /// Ledgers that are told at once: many may go idle together. The transport puts them into few calls.
 const AT_ONCE: usize = 256;
@@ -17,10 +18,11 @@ const AT_ONCE: usize = 256;
 pub(crate) async fn run(shared: Weak<Shared>, stop: CancellationToken) {
     loop {
         let Some(s) = shared.upgrade() else { return };
-        let (delay, tick) = (s.config.explicit_lac_delay, s.config.explicit_lac_delay / 2);
-        let now = s.now();
+        let writers = s.writers();
+        let delay = delay_for(s.config.explicit_lac_delay, writers.len());
+        let (now, tick) = (s.now(), delay / 2);
         let due: Vec<_> =
-            s.writers().into_iter().filter_map(|w| w.lac_due(now, delay).map(|lac| (w, lac))).collect();
+            writers.into_iter().filter_map(|w| w.lac_due(now, delay).map(|lac| (w, lac))).collect();
         let telling = stream::iter(due).for_each_concurrent(AT_ONCE, |(w, lac)| tell(&s, w, lac));
         tokio::select! {
             () = telling.then(|()| tokio::time::sleep(tick.max(Duration::from_millis(1)))) => {}
