@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use crate::{
     CompactionCounters, Failures, PartitionLogConfig,
     cache::TailCache,
+    priority::WritePriority,
     retention::Rule,
     source::{BookieSource, LedgerSource},
     tier::{Bucket, Tier, TieredSource},
@@ -90,6 +91,7 @@ pub struct LogContext {
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
     pub(crate) catch_up: Arc<Semaphore>,
+    pub(crate) write_priority: Arc<WritePriority>,
     pub(crate) tail_cache: Arc<TailCache>,
     pub(crate) trims: Arc<Semaphore>,
     /// One compaction at a time: its table of keys is the only large thing that it holds.
@@ -131,6 +133,7 @@ impl LogContext {
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
             catch_up: permits(config.catch_up_bytes),
+            write_priority: WritePriority::new(),
             tail_cache: TailCache::new(config.tail_cache_bytes),
             trims: permits(TRIMS),
             compactions: permits(1),

@@ -15,6 +15,7 @@ mod failures;
 pub mod index;
 mod mirror;
 mod partition;
+mod priority;
 pub mod producers;
 pub mod retention;
 mod source;

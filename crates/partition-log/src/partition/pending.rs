@@ -14,12 +14,14 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use crate::{
     ProduceError, ProduceOutcome,
     envelope::{Compaction, Envelope, Kind, MAX_RECORDS, Mirrored},
+    priority::WriteTimer,
 };
 
 /// A share of the in-flight budget. It is returned when the batches are acknowledged or rejected.
 #[derive(Debug)]
 pub struct Reservation {
     pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _timer: Option<WriteTimer>,
     pub(super) allows_new: bool,
 }
 

@@ -1,11 +1,15 @@
 //! What readers behind the tail cost the bookies.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tidemill_partition_log::{LogState, PartitionLog};
 use tidemill_types::{EntryId, ErrorCode, Offset};
+use tokio::time::{Instant, sleep};
 
-use crate::cluster::{Broker, Cluster, batch, produce};
+use crate::cluster::{Broker, Cluster, batch, produce, submit};
 
 const ENTRIES: i64 = 200;
 
@@ -99,7 +103,7 @@ async fn what_nobody_comes_back_for_is_dropped() {
     let sent = c.network.sent();
     log.read(Offset(1), 1_000).await.unwrap();
     assert_eq!(c.network.sent(), sent);
-    b.tick(&log, std::time::Duration::from_secs(31));
+    b.tick(&log, Duration::from_secs(31));
     log.read(Offset(2), 1_000).await.unwrap();
     assert!(c.network.sent() > sent);
 }
@@ -135,7 +139,7 @@ async fn the_next_stretch_is_fetched_meanwhile_only_for_who_reads_on() {
         // With what passed the limit.
         at = log.read(at, 64 << 10).await.unwrap().next_offset;
         // The clock is paused: it moves when all tasks wait.
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        sleep(Duration::from_millis(100)).await;
         stretches.push((c.network.sent() - start + (16 << 10)) / (32 << 10));
     }
     assert_eq!(stretches, [1, 3, 4]);
@@ -147,7 +151,7 @@ async fn a_partition_that_is_only_read_is_not_idle() {
     assert_eq!(log.describe().open_ledger, None);
     log.read(Offset(0), 1_000).await.unwrap();
     let sent = c.network.sent();
-    b.tick(&log, std::time::Duration::from_secs(1));
+    b.tick(&log, Duration::from_secs(1));
     log.read(Offset(1), 1_000).await.unwrap();
     assert_eq!(c.network.sent(), sent);
 }
@@ -176,4 +180,40 @@ async fn a_read_whose_ledger_keeps_being_replaced_is_retryable_and_not_trimmed()
     assert_eq!(log.read(Offset(50), 1).await.unwrap_err().code(), ErrorCode::NotReady);
     b.meta.ledgers_vanish.store(false, Ordering::SeqCst);
     assert_eq!(log.read(Offset(50), 1).await.unwrap().batches[0].base_offset, Offset(50));
+}
+
+/// Reads the first ledger so many times. Returns how long that took on the paused clock.
+async fn replay(log: &Arc<PartitionLog>, times: usize) -> Duration {
+    let start = Instant::now();
+    for _ in 0..times {
+        let mut at = Offset(0);
+        while at < Offset(ENTRIES) {
+            at = log.read(at, 32 << 10).await.unwrap().next_offset;
+        }
+    }
+    start.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn reads_wait_only_while_writes_are_slow() {
+    let (c, _b, log) = filled(1 << 20).await;
+    produce(&log, "open").await;
+    sleep(Duration::from_secs(1)).await;
+    c.hold_adds(true);
+    let mut writes = Vec::new();
+    for _ in 0..4 {
+        writes.push(submit(&log, batch(&["slow"], None)).await);
+    }
+    sleep(Duration::from_millis(20)).await;
+    c.hold_adds(false);
+    for write in writes {
+        write.await.unwrap();
+    }
+    // More than 64 MiB/s in the window of the slow writes.
+    assert_eq!(replay(&log, 80).await, Duration::ZERO);
+    sleep(Duration::from_millis(100)).await;
+    let limited = replay(&log, 10).await;
+    assert!((10..=60).contains(&limited.as_millis()), "2 MB at 64 MiB/s took {limited:?}");
+    sleep(Duration::from_millis(250)).await;
+    assert_eq!(replay(&log, 10).await, Duration::ZERO, "nobody writes");
 }

@@ -53,7 +53,10 @@ impl Appender {
         // Records that were in flight when the disks filled up keep their share of the budget, which may be all of it.
         let permits = if self.wait_for_disks(wait, is_marker).await? == Room::Headroom { 0 } else { permits };
         match timeout(wait, self.owner.ctx.in_flight.clone().acquire_many_owned(permits)).await {
-            Ok(Ok(permit)) => Ok(Reservation { _permit: permit, allows_new: true }),
+            Ok(Ok(permit)) => {
+                let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
+                Ok(Reservation { _permit: permit, _timer: timer, allows_new: true })
+            }
             _ => Err(ProduceError::Overloaded { retry_after: wait }),
         }
     }

@@ -16,6 +16,7 @@ use crate::{
     FetchError,
     envelope::Envelope,
     partition::{entries::envelope_of, swap::RewriteError},
+    priority::Background,
     tier::{Bucket, TierError, manifest},
 };
 
@@ -164,6 +165,8 @@ impl Offloader<'_> {
                     return envelope_of(&entry.envelope()).map_err(|error| unreadable(error.to_string()));
                 }
             }
+            let bytes = entries.iter().map(|entry| entry.bytes().len()).sum();
+            self.owner.ctx.write_priority.yield_to_writes(Background::Upload, bytes).await;
             tokio::task::yield_now().await;
         }
     }

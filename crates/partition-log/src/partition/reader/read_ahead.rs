@@ -10,6 +10,7 @@ use super::{Reader, runs::Run};
 use crate::{
     FetchError,
     partition::entries::{corrupt, envelope_of, fetch_error},
+    priority::Background,
     source::ReadHandle,
 };
 
@@ -67,9 +68,20 @@ impl Reader<'_> {
         let mut run = previous.followed_by(entries.collect::<Result<_, _>>()?, last, self.try_reserve(bytes));
         // Prefetch only for a consumer that came back for more, so that fetching one record stays one read.
         if previous.was_read() && run.next <= last {
+            self.yield_to_writes(bytes).await;
             run.prefetch = self.prefetch(handle, run.next, max_bytes, bytes);
         }
         Ok(run)
+    }
+
+    /// Waits if catch-up reads are slowing down this broker's writes. A coordinator that replays its log never waits.
+    async fn yield_to_writes(&self, bytes: usize) {
+        if self.appender.is_internal() {
+            return;
+        }
+        let now = self.ctx.clock.boottime();
+        let readers = 1 + self.cache.lock().as_ref().map_or(0, |cache| cache.runs.active(now));
+        self.ctx.write_priority.yield_to_writes(Background::Read { readers }, bytes).await;
     }
 
     /// Starts a prefetch if there is plenty of memory. `last_bytes` is the size of the previous read, which large

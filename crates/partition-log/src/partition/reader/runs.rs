@@ -13,6 +13,8 @@ use crate::envelope::{Envelope, Kind};
 const MAX_RUNS: usize = 8;
 /// A consumer that has not fetched for this long has reached the tail or is gone.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// A consumer that has fetched within this time is still catching up.
+const ACTIVE: Duration = Duration::from_secs(1);
 /// Stands for a ledger end that is not known yet.
 const UNKNOWN: EntryId = EntryId(i64::MAX);
 
@@ -131,6 +133,11 @@ impl Runs {
 
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// How many consumers are catching up, without those whose run is taken.
+    pub(super) fn active(&self, now: Duration) -> usize {
+        self.0.iter().filter(|r| now.saturating_sub(r.used) < ACTIVE).count()
     }
 
     /// Drops idle runs.
