@@ -109,8 +109,9 @@ impl Bucket {
         &'a self,
         key: &'a str,
         range: Range<u64>,
+        file_bytes: u64,
     ) -> Result<Chunks<'a>, StoreError> {
-        let chunks = self.stats.count(Operation::Get, self.backend.stream(key, range).await)?;
+        let chunks = self.stats.count(Operation::Get, self.backend.stream(key, range, file_bytes).await)?;
         let counted = chunks.inspect(|chunk| {
             match chunk {
                 Ok(bytes) => self.stats.downloaded.fetch_add(bytes.len() as u64, Relaxed),

@@ -11,6 +11,9 @@ use crate::{
     key::folder_of,
 };
 
+/// How much of a file in a folder is read at once.
+const FILE_CHUNK_BYTES: u64 = 4 << 20;
+
 impl Store {
     /// Checks that a ledger's object exists, with the expected size and footer. With `blocks`, it also reads all of it.
     ///
@@ -89,7 +92,7 @@ impl Download<'_> {
             let is_new = self.chunks.is_none();
             let mut chunks = match self.chunks.take() {
                 Some(chunks) => chunks,
-                None => self.bucket.stream(self.name, self.left.clone()).await?,
+                None => self.bucket.stream(self.name, self.left.clone(), FILE_CHUNK_BYTES).await?,
             };
             let mut next = chunks.next().await;
             while matches!(&next, Some(Ok(bytes)) if bytes.is_empty()) {

@@ -17,9 +17,6 @@ use super::{
 };
 use crate::StoreError;
 
-/// The library streams a file in pieces of 8 KiB, each on another thread. One read of this size is much faster.
-const FILE_CHUNK_BYTES: u64 = 4 << 20;
-
 pub(super) struct Adapter {
     store: Arc<dyn ObjectStore>,
     /// Only for S3.
@@ -130,14 +127,15 @@ impl Backend for Adapter {
         .boxed()
     }
 
-    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>) -> Response<'a, Chunks<'a>> {
+    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>, file_bytes: u64) -> Response<'a, Chunks<'a>> {
         async move {
             let options = GetOptions { range: Some(GetRange::Bounded(range)), ..GetOptions::default() };
             let mut result = self.store.get_opts(&self.path(key), options).await.map_err(|e| convert(&e))?;
             let chunks = if matches!(result.payload, GetResultPayload::Stream(_)) {
                 result.into_stream()
             } else {
-                result.range.end = result.range.end.min(result.range.start + FILE_CHUNK_BYTES);
+                // The library streams a file in pieces of 8 KiB, each on another thread. One read is much faster.
+                result.range.end = result.range.end.min(result.range.start + file_bytes);
                 result.bytes().into_stream().boxed()
             };
             Ok(chunks.map(|chunk| chunk.map_err(|e| convert(&e))).boxed())

@@ -45,8 +45,8 @@ pub(crate) trait Backend: Send + Sync {
 
     fn get<'a>(&'a self, key: &'a str, range: Option<Range<u64>>) -> Response<'a, Fetched>;
 
-    /// The bytes of a range as they arrive. They may end before the range does.
-    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>) -> Response<'a, Chunks<'a>> {
+    /// The bytes of a range as they arrive. They may end before the range does. A folder returns one chunk of at most `file_bytes`.
+    fn stream<'a>(&'a self, key: &'a str, range: Range<u64>, _file_bytes: u64) -> Response<'a, Chunks<'a>> {
         self.get(key, Some(range)).map_ok(|got| futures::stream::iter([Ok(got.bytes)]).boxed()).boxed()
     }
 

@@ -9,7 +9,7 @@ mod table;
 use std::{fmt, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use tidemill_types::entry::crc32c;
 use tokio::sync::Notify;
@@ -143,6 +143,7 @@ impl BlockCache {
     }
 }
 
+/// Each block gets its own buffer, so that a reader can share it without keeping the whole segment alive.
 async fn download(
     store: &Store,
     key: ObjectKey,
@@ -150,12 +151,24 @@ async fn download(
     blocks: Range<usize>,
 ) -> Result<Arc<Segment>, StoreError> {
     let range = footer.blocks[blocks.start].start..footer.blocks[blocks.end - 1].end();
-    let mut rest = store.bucket_of(key)?.get(&key.to_string(), Some(range)).await?.bytes;
-    let checked = footer.blocks[blocks.clone()].iter().map(|block| {
-        let bytes = rest.split_to(rest.len().min(block.len as usize));
-        (bytes.len() == block.len as usize && crc32c(&[&bytes]) == block.crc).then_some(bytes)
-    });
-    Ok(Arc::new(Segment { bytes: checked.collect(), blocks }))
+    let (name, total) = (key.to_string(), range.end - range.start);
+    let mut chunks = store.bucket_of(key)?.stream(&name, range, total).await?.fuse();
+    let (mut checked, mut rest) = (Vec::with_capacity(blocks.len()), Bytes::new());
+    for block in &footer.blocks[blocks.clone()] {
+        let len = block.len as usize;
+        let mut bytes: Vec<u8> = Vec::with_capacity(len);
+        while bytes.len() < len {
+            if rest.is_empty() {
+                let Some(chunk) = chunks.next().await else { break };
+                rest = chunk?;
+            }
+            let part = rest.split_to(rest.len().min(len - bytes.len()));
+            bytes.extend_from_slice(&part);
+        }
+        let is_intact = bytes.len() == len && crc32c(&[&bytes]) == block.crc;
+        checked.push(is_intact.then(|| Bytes::from(bytes)));
+    }
+    Ok(Arc::new(Segment { bytes: checked, blocks }))
 }
 
 impl fmt::Debug for BlockCache {

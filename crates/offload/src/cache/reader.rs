@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_types::{Entry, EntryHeader, EntryId, entry::HEADER_LEN};
 
@@ -30,6 +30,15 @@ pub struct ObjectReader {
 struct Found<'a> {
     header: EntryHeader,
     bytes: &'a [u8],
+    block: &'a Bytes,
+    /// Its position in the block.
+    start: usize,
+}
+
+impl Found<'_> {
+    fn end(&self) -> usize {
+        self.start + self.bytes.len()
+    }
 }
 
 impl ObjectReader {
@@ -43,8 +52,9 @@ impl ObjectReader {
         Self { cache, store, key, object, footer }
     }
 
-    /// Reads entries of `from..=to`, about `max_bytes` in all and at least one. It may stop early. The entries are copies, which
-    /// do not keep the cache's memory alive. Unless `from` equals `to`, the blocks after them are downloaded in the background.
+    /// Reads entries of `from..=to`, about `max_bytes` in all and at least one. It may stop early. Whole blocks are shared with
+    /// the cache and parts of blocks are copied, so the entries keep only their own bytes alive.
+    /// Unless `from` equals `to`, the blocks after them are downloaded in the background.
     ///
     /// # Errors
     /// The store's error, [`StoreError::Corrupt`] for the block of `from`, or [`StoreError::Invalid`] if there is no such entry.
@@ -58,11 +68,18 @@ impl ObjectReader {
             let need = if to > from { Need::Stream } else { Need::Lookup };
             let (footer, block, segment) = within_timeout(self.load(from, need)).await?;
             let mut left = max_bytes;
-            let found = self.scan(footer, &segment, block, from, to, |header| {
+            let mut found = self.scan(footer, &segment, block, from, to, |header| {
                 let fits = header.total_len() <= left;
                 left = left.saturating_sub(header.total_len());
                 fits
             })?;
+            // Stop before a block that does not fit, so that the next read gets all of it.
+            if found.last().is_some_and(|last| last.header.entry < to && last.end() < last.block.len())
+                && let Some(first_in_block) = found.iter().rposition(|entry| entry.start == 0)
+                && first_in_block > 0
+            {
+                found.truncate(first_in_block);
+            }
             if need == Need::Stream
                 && let Some(last) = found.last()
             {
@@ -70,13 +87,23 @@ impl ObjectReader {
                 let next = footer.block_of(last.header.entry.next()).unwrap_or(count);
                 self.cache.0.table.lock().advance(self.key, &segment.blocks, block, next, count);
             }
-            let mut copy = BytesMut::with_capacity(found.iter().map(|entry| entry.bytes.len()).sum());
-            let entries = found.iter().map(|entry| {
-                copy.extend_from_slice(entry.bytes);
-                Entry::decode(copy.split().freeze()).map_err(|e| self.corrupt(e.to_string()))
-            });
-            entries.collect()
+            self.decode(&found)
         })
+    }
+
+    fn decode(&self, found: &[Found<'_>]) -> Result<Vec<Entry>, StoreError> {
+        let mut entries = Vec::with_capacity(found.len());
+        for in_block in found.chunk_by(|_, next| next.start > 0) {
+            let (first, last) = (&in_block[0], &in_block[in_block.len() - 1]);
+            let part = &first.block[first.start..last.end()];
+            let is_whole = part.len() == first.block.len();
+            let mut rest = if is_whole { first.block.clone() } else { Bytes::copy_from_slice(part) };
+            for entry in in_block {
+                let bytes = rest.split_to(entry.bytes.len());
+                entries.push(Entry::decode(bytes).map_err(|e| self.corrupt(e.to_string()))?);
+            }
+        }
+        Ok(entries)
     }
 
     /// Reads headers and envelopes of `from..=to`, at least one. It downloads at most one block.
@@ -179,8 +206,8 @@ impl ObjectReader {
     ) -> Result<Vec<Found<'a>>, StoreError> {
         let mut found = Vec::new();
         let mut expected = footer.blocks[block].first_entry;
-        while let Some(bytes) = segment.block(block) {
-            let mut rest: &[u8] = bytes;
+        while let Some(whole) = segment.block(block) {
+            let mut rest: &[u8] = whole;
             while !rest.is_empty() {
                 let header = EntryHeader::parse(rest).map_err(|e| self.corrupt(e.to_string()))?;
                 let split = rest.split_at_checked(header.total_len()).filter(|_| header.entry == expected);
@@ -191,7 +218,7 @@ impl ObjectReader {
                     if !accepted && !found.is_empty() {
                         return Ok(found);
                     }
-                    found.push(Found { header, bytes });
+                    found.push(Found { header, bytes, block: whole, start: whole.len() - rest.len() });
                 }
                 (rest, expected) = (after, expected.next());
             }

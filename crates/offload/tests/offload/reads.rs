@@ -128,3 +128,26 @@ async fn a_damaged_block_does_not_hide_its_neighbours_and_a_silent_store_times_o
     bucket.set_faults(Faults { latency: Duration::from_secs(3_600), ..Faults::default() });
     assert!(matches!(read(1).await, Err(StoreError::Unavailable(_))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn reads_end_with_a_block_and_whole_blocks_are_not_copied() {
+    let bucket = MemoryStore::named("shared-blocks");
+    let store = bucket.store(CLUSTER);
+    // Three entries fill a block.
+    let all = entries(1, 9, 300 << 10);
+    let (key, object) = upload(&store, 1, &all).await.unwrap();
+    let reader = BlockCache::new(64 << 20).open(&store, key, object);
+    let cases = [
+        (1, 8, MIB, 1..3, vec![false; 2]),
+        (3, 8, MIB, 3..6, vec![true; 3]),
+        (3, 8, MIB / 2, 3..4, vec![false]),
+        (2, 6, 2 * MIB, 2..7, vec![false, true, true, true, false]),
+    ];
+    for (from, to, max_bytes, expected, shared) in cases {
+        let first = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap();
+        let second = reader.read_range(EntryId(from), EntryId(to), max_bytes).await.unwrap();
+        assert!(first == all[expected], "entries from {from} differ");
+        let same = first.iter().zip(&second).map(|(a, b)| a.bytes().as_ptr() == b.bytes().as_ptr());
+        assert_eq!(same.collect::<Vec<_>>(), shared, "entries from {from}");
+    }
+}
