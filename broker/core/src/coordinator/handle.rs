@@ -1,7 +1,14 @@
 //! How requests reach the coordinators of this broker.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
+use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use tidemill_group::Now;
 use tidemill_partition_log::{LogState, PartitionLog};
@@ -10,7 +17,7 @@ use tidemill_types::{Epoch, ErrorCode, PartitionId};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
-    inbox::{Operation, Reply, Waiter},
+    inbox::{Deferred, Operation, Reply, Waiter},
     machine::{Effects, StateMachine},
 };
 use crate::{deadline::Deadline, error::RequestError, metadata::Metadata, ownership::Ownership};
@@ -82,6 +89,49 @@ impl<M: StateMachine> Handle<M> {
         })))?;
         let response = deadline.bound(rx).await.map_err(|_| RequestError::deadline_unknown())?;
         response.map_err(|_| RequestError::outcome_unknown("the coordinator stopped"))?
+    }
+
+    /// [`Self::apply`] once `is_ready` holds, in the same entry as the change that makes it hold. That saves the write which
+    /// [`Self::park`] would wait for. The operations of one `key` take turns, so they must wait for the same condition.
+    ///
+    /// Returns `None` if the operation was not applied before `until` resolved or the coordinator stopped.
+    ///
+    /// # Errors
+    /// As [`Self::apply`].
+    pub(crate) async fn apply_when<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        until: BoxFuture<'_, ()>,
+        key: <M::Effects as Effects>::Key,
+        is_ready: impl Fn(&M) -> bool + Send + 'static,
+        operation: impl FnOnce(&mut M, Now) -> (M::Effects, T) + Send + 'static,
+    ) -> Result<Option<T>, RequestError> {
+        let (tx, mut rx) = oneshot::channel::<Result<T, RequestError>>();
+        let claimed = Arc::new(AtomicBool::new(false));
+        self.enqueue(Operation::Defer(
+            key,
+            Deferred {
+                is_ready: Box::new(is_ready),
+                apply: Box::new(move |machine, now| {
+                    let (effects, value) = operation(machine, now);
+                    (effects, reply(tx, value))
+                }),
+                claimed: Arc::downgrade(&claimed),
+            },
+        ))?;
+        let early = tokio::select! {
+            biased;
+            response = &mut rx => Some(response),
+            () = until => None,
+        };
+        if !claimed.swap(true, Ordering::AcqRel) {
+            return Ok(None);
+        }
+        let response = match early {
+            Some(response) => response,
+            None => deadline.bound(rx).await.map_err(|_| RequestError::deadline_unknown())?,
+        };
+        response.map_err(|_| RequestError::outcome_unknown("the coordinator stopped"))?.map(Some)
     }
 
     /// Queues an operation whose outcome nobody waits for.

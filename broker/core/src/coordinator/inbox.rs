@@ -1,6 +1,12 @@
 //! The operations that wait for a coordinator, and the requests that are parked at it.
 
-use std::collections::HashMap;
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{
+        Weak,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
 use tidemill_group::Now;
 use tokio::sync::mpsc;
@@ -17,7 +23,7 @@ const ENTRY_BYTES: usize = 2 << 20;
 
 /// Sends an operation's response once its records are durable, or else the error.
 pub(super) type Reply = Box<dyn FnOnce(Option<RequestError>) + Send>;
-type Apply<M, E> = Box<dyn FnOnce(&mut M, Now) -> (E, Reply) + Send>;
+pub(super) type Apply<M, E> = Box<dyn FnOnce(&mut M, Now) -> (E, Reply) + Send>;
 
 /// A request that waits for a condition on the state `M`.
 pub(super) trait Waiter<M>: Send {
@@ -28,8 +34,30 @@ pub(super) trait Waiter<M>: Send {
     fn is_abandoned(&self) -> bool;
 }
 
+/// An operation that waits for a condition, and is applied in the entry that makes it true.
+pub(super) struct Deferred<M, E> {
+    pub(super) is_ready: Box<dyn Fn(&M) -> bool + Send>,
+    pub(super) apply: Apply<M, E>,
+    /// The coordinator sets it to apply the operation, and the caller to withdraw it. The first one decides. It is gone if the
+    /// caller is.
+    pub(super) claimed: Weak<AtomicBool>,
+}
+
+impl<M, E> Deferred<M, E> {
+    fn is_withdrawn(&self) -> bool {
+        self.claimed.upgrade().is_none_or(|claimed| claimed.load(Ordering::Acquire))
+    }
+
+    /// `None` if the caller has withdrawn it.
+    fn claim(self) -> Option<Apply<M, E>> {
+        let was_claimed = self.claimed.upgrade()?.swap(true, Ordering::AcqRel);
+        (!was_claimed).then_some(self.apply)
+    }
+}
+
 pub(super) enum Operation<M, E: Effects> {
     Apply(Apply<M, E>),
+    Defer(E::Key, Deferred<M, E>),
     Park(E::Key, Box<dyn Waiter<M>>),
 }
 
@@ -50,11 +78,12 @@ impl<E> From<E> for Entry<E> {
 pub(super) struct Inbox<M, E: Effects> {
     pub(super) queue: mpsc::Receiver<Operation<M, E>>,
     parked: HashMap<E::Key, Vec<Box<dyn Waiter<M>>>>,
+    deferred: HashMap<E::Key, VecDeque<Deferred<M, E>>>,
 }
 
 impl<M, E: Effects> Inbox<M, E> {
     pub(super) fn new(queue: mpsc::Receiver<Operation<M, E>>) -> Self {
-        Self { queue, parked: HashMap::new() }
+        Self { queue, parked: HashMap::new(), deferred: HashMap::new() }
     }
 
     /// Applies `first` and the operations queued after it, as many as fit one entry. One operation is never split.
@@ -62,23 +91,43 @@ impl<M, E: Effects> Inbox<M, E> {
         let (mut entry, mut bytes) = (Entry::<E>::default(), 0);
         let mut next = Some(first);
         while let Some(operation) = next {
-            match operation {
-                Operation::Apply(apply) => {
-                    let (effects, reply) = apply(machine, now());
-                    bytes += effects.size();
-                    entry.effects.merge(effects);
-                    entry.replies.push(reply);
-                }
-                Operation::Park(key, mut waiter) => match waiter.check(machine) {
-                    Some(reply) => entry.replies.push(reply),
-                    None => self.parked.entry(key).or_default().push(waiter),
-                },
-            }
-            entry.operations += 1;
+            bytes += self.add(operation, &mut entry, machine, now());
             let room = entry.operations < ENTRY_OPERATIONS && bytes < ENTRY_BYTES;
             next = if room { self.queue.try_recv().ok() } else { None };
         }
         entry
+    }
+
+    /// Adds one operation to `entry`, and returns the size of its records.
+    pub(super) fn add(
+        &mut self,
+        operation: Operation<M, E>,
+        entry: &mut Entry<E>,
+        machine: &mut M,
+        now: Now,
+    ) -> usize {
+        entry.operations += 1;
+        let apply = match operation {
+            Operation::Apply(apply) => Some(apply),
+            Operation::Defer(_, deferred) if (deferred.is_ready)(machine) => deferred.claim(),
+            Operation::Defer(key, deferred) => {
+                self.deferred.entry(key).or_default().push_back(deferred);
+                None
+            }
+            Operation::Park(key, mut waiter) => {
+                match waiter.check(machine) {
+                    Some(reply) => entry.replies.push(reply),
+                    None => self.parked.entry(key).or_default().push(waiter),
+                }
+                None
+            }
+        };
+        let Some(apply) = apply else { return 0 };
+        let (effects, reply) = apply(machine, now);
+        let bytes = effects.size();
+        entry.effects.merge(effects);
+        entry.replies.push(reply);
+        bytes
     }
 
     /// Applies one entry's worth of queued operations unless `left` is 0, and subtracts their number from it.
@@ -94,6 +143,26 @@ impl<M, E: Effects> Inbox<M, E> {
         Some(entry)
     }
 
+    /// Adds to `entry` the deferred operations whose conditions it has made true. Those of a key are applied in the order of
+    /// their arrival, up to the first that is not ready, so the cost does not depend on how many wait.
+    pub(super) fn resume(&mut self, entry: &mut Entry<E>, machine: &mut M, now: impl Fn() -> Now) {
+        if self.deferred.is_empty() {
+            return;
+        }
+        let mut resumed = E::default();
+        for key in entry.effects.touched() {
+            let Some(waiting) = self.deferred.get_mut(key) else { continue };
+            while waiting.front().is_some_and(|first| first.is_withdrawn() || (first.is_ready)(machine)) {
+                if let Some(apply) = waiting.pop_front().and_then(Deferred::claim) {
+                    let (effects, reply) = apply(machine, now());
+                    resumed.merge(effects);
+                    entry.replies.push(reply);
+                }
+            }
+        }
+        entry.effects.merge(resumed);
+    }
+
     /// Adds to `entry` the responses of the parked requests whose conditions it has made true.
     pub(super) fn wake(&mut self, entry: &mut Entry<E>, machine: &M) {
         for key in entry.effects.touched() {
@@ -102,11 +171,15 @@ impl<M, E: Effects> Inbox<M, E> {
         }
     }
 
-    /// Forgets parked requests whose callers are gone.
+    /// Forgets parked requests and deferred operations whose callers are gone.
     pub(super) fn sweep(&mut self) {
         self.parked.retain(|_, waiters| {
             waiters.retain(|w| !w.is_abandoned());
             !waiters.is_empty()
+        });
+        self.deferred.retain(|_, waiting| {
+            waiting.retain(|deferred| !deferred.is_withdrawn());
+            !waiting.is_empty()
         });
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! [`host`] starts a [`runner`] for every such partition. The runner replays the log and then applies operations. It appends
 //! the records of all waiting operations as one entry, and responds once that entry is durable. If an append fails, the state
-//! is discarded and loaded again; no client has seen it. A request can also be parked until the state satisfies a condition.
+//! is discarded and loaded again; no client has seen it. A request can also be parked until the state satisfies a condition,
+//! and an operation can be deferred until then.
 //!
 //! A new kind of coordinator implements [`machine::StateMachine`].
 
@@ -13,4 +14,6 @@ mod load;
 pub(crate) mod machine;
 mod runner;
 mod snapshot;
+#[cfg(test)]
+mod tests;
 pub(crate) mod volatile;

@@ -144,6 +144,7 @@ impl<M: StateMachine> Runner<M> {
 
     /// Makes an entry durable, then sends its responses.
     async fn commit(&mut self, mut entry: Entry<M::Effects>) -> Result<(), Stop> {
+        self.inbox.resume(&mut entry, &mut self.machine, || now(&*self.clock));
         self.inbox.wake(&mut entry, &self.machine);
         let error = self.append(&mut entry).await.err();
         for reply in entry.replies {

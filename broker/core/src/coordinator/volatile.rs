@@ -36,6 +36,7 @@ impl<M: StateMachine> Volatile<M> {
                 _ = ticks.tick() => Entry::from(machine.tick(now(clock), false)),
                 Some(first) = self.inbox.queue.recv() => self.inbox.run(first, &mut machine, || now(clock)),
             };
+            self.inbox.resume(&mut entry, &mut machine, || now(clock));
             self.inbox.wake(&mut entry, &machine);
             machine.durable(&entry.effects);
             for reply in entry.replies {

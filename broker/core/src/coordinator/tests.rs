@@ -1,0 +1,173 @@
+//! Which operations share an entry, and so a write.
+
+use std::time::Duration;
+
+use futures::{FutureExt, future::pending};
+use tidemill_group::Now;
+use tidemill_partition_log::StoredBatch;
+use tidemill_record::Batch;
+use tidemill_types::{ErrorCode, Offset};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::{
+    handle::{Handle, Stage},
+    inbox::{Entry, Inbox},
+    machine::{Effects, Pieces, StateMachine},
+};
+use crate::{deadline::Deadline, error::RequestError};
+
+const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 0 };
+
+/// A number of items.
+struct Stock(u32);
+
+/// The operations that have changed it.
+#[derive(Default)]
+struct Changes(Vec<&'static str>);
+
+impl Effects for Changes {
+    type Key = ();
+
+    fn merge(&mut self, later: Self) {
+        self.0.extend(later.0);
+    }
+
+    fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    fn encode(&self, _: i64) -> Result<Vec<Batch>, String> {
+        Ok(Vec::new())
+    }
+
+    fn touched(&self) -> impl Iterator<Item = &()> {
+        self.0.iter().map(|_| &())
+    }
+}
+
+impl StateMachine for Stock {
+    type Effects = Changes;
+    type Cursor = ();
+
+    fn replay(&mut self, _: &StoredBatch, _: Offset) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn start(&mut self, _: Now) -> Changes {
+        Changes::default()
+    }
+
+    async fn input_changed(&mut self) -> bool {
+        pending().await
+    }
+
+    fn apply_input(&mut self, _: Now) -> Changes {
+        Changes::default()
+    }
+
+    fn tick(&mut self, _: Now, _: bool) -> Changes {
+        Changes::default()
+    }
+
+    fn durable(&mut self, _: &Changes) {}
+
+    fn snapshot_size(&self) -> Option<u64> {
+        None
+    }
+
+    fn snapshot_part(&self, _: Option<&()>, _: usize) -> (Pieces<'_, Changes>, Option<()>) {
+        (Box::new(std::iter::empty()), None)
+    }
+}
+
+fn coordinator() -> (Handle<Stock>, Inbox<Stock, Changes>, Stock) {
+    let (operations, queue) = mpsc::channel(16);
+    let stage = watch::channel(Stage::Serving).1;
+    (Handle { log: None, operations, stage }, Inbox::new(queue), Stock(0))
+}
+
+fn supply(handle: &Handle<Stock>, items: u32) {
+    let supplied = handle.submit(move |stock, _| {
+        stock.0 += items;
+        Changes(vec!["supply"])
+    });
+    supplied.unwrap();
+}
+
+/// Takes an item once there is one, and returns how many are left. It gives up when the sender of `until` is dropped.
+async fn take(
+    handle: &Handle<Stock>,
+    name: &'static str,
+    until: oneshot::Receiver<()>,
+) -> Result<Option<u32>, ErrorCode> {
+    let operation = move |stock: &mut Stock, _: Now| {
+        stock.0 -= 1;
+        (Changes(vec![name]), stock.0)
+    };
+    let has_item = |stock: &Stock| stock.0 > 0;
+    let taken = handle.apply_when(Deadline::NONE, until.map(drop).boxed(), (), has_item, operation);
+    taken.await.map_err(|error| error.code())
+}
+
+/// The entry of the queued operations, before it is written.
+fn next_entry(inbox: &mut Inbox<Stock, Changes>, stock: &mut Stock) -> Entry<Changes> {
+    let mut entry = inbox.run_some(&mut 1, stock, || NOW).unwrap();
+    inbox.resume(&mut entry, stock, || NOW);
+    entry
+}
+
+fn finish(entry: Entry<Changes>, error: Option<&RequestError>) {
+    for reply in entry.replies {
+        reply(error.cloned());
+    }
+}
+
+#[tokio::test]
+async fn deferred_operations_share_the_entry_that_makes_them_ready_and_take_turns() {
+    let (handle, mut inbox, mut stock) = coordinator();
+    let [(_a, a), (_b, b), (_c, c)] = std::array::from_fn(|_| oneshot::channel::<()>());
+    let (mut a, mut b, mut c) =
+        (Box::pin(take(&handle, "a", a)), Box::pin(take(&handle, "b", b)), Box::pin(take(&handle, "c", c)));
+    for waiting in [&mut a, &mut b, &mut c] {
+        assert_eq!(waiting.now_or_never(), None);
+    }
+    assert!(next_entry(&mut inbox, &mut stock).replies.is_empty());
+
+    supply(&handle, 2);
+    let entry = next_entry(&mut inbox, &mut stock);
+    assert_eq!(entry.effects.0, ["supply", "a", "b"]);
+    assert_eq!((&mut a).now_or_never(), None, "the entry is not durable yet");
+    finish(entry, None);
+    assert_eq!((a.await, b.await), (Ok(Some(1)), Ok(Some(0))));
+
+    supply(&handle, 1);
+    finish(next_entry(&mut inbox, &mut stock), Some(&RequestError::outcome_unknown("the write failed")));
+    assert_eq!(c.await, Err(ErrorCode::OutcomeUnknown));
+}
+
+#[tokio::test]
+async fn a_deferred_operation_is_either_withdrawn_or_awaited() {
+    let (handle, mut inbox, mut stock) = coordinator();
+    let [(early_wait, early), (_dropped, dropped), (late_wait, late), (_last, last)] =
+        std::array::from_fn(|_| oneshot::channel::<()>());
+    let (mut early, mut dropped) =
+        (Box::pin(take(&handle, "early", early)), Box::pin(take(&handle, "dropped", dropped)));
+    let (mut late, mut last) = (Box::pin(take(&handle, "late", late)), Box::pin(take(&handle, "last", last)));
+    for waiting in [&mut early, &mut dropped, &mut late, &mut last] {
+        assert_eq!(waiting.now_or_never(), None);
+    }
+    assert!(next_entry(&mut inbox, &mut stock).replies.is_empty());
+    drop((early_wait, dropped));
+    assert_eq!(early.await, Ok(None));
+
+    supply(&handle, 1);
+    let entry = next_entry(&mut inbox, &mut stock);
+    assert_eq!(entry.effects.0, ["supply", "late"]);
+    drop(late_wait);
+    assert_eq!((&mut late).now_or_never(), None, "its wait has ended, but it was applied");
+    finish(entry, None);
+    assert_eq!(late.await, Ok(Some(0)));
+
+    drop(inbox);
+    assert_eq!(last.await, Ok(None), "the coordinator has stopped without applying it");
+}
