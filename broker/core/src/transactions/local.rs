@@ -1,5 +1,6 @@
 //! A request at a transaction coordinator of this broker.
 
+use futures::FutureExt;
 use tidemill_transaction::{Coordinator, Entry, Now, TransactionError};
 use tidemill_types::{PartitionId, user::ResourceKind};
 
@@ -26,6 +27,11 @@ fn rejected(id: &TransactionalId, e: &TransactionError) -> RequestError {
         TransactionError::TooManyIds(max) => error.with_field("transactional_ids", &format!("at most {max}")),
         _ => error,
     }
+}
+
+/// Whether the id has no decided transaction that waits for its markers.
+fn has_no_marker(machine: &TransactionMachine, id: &TransactionalId) -> bool {
+    machine.state.entry(id).ok().and_then(Entry::marker).is_none()
 }
 
 /// A request at a coordinator of this broker.
@@ -71,16 +77,27 @@ impl<'a> Local<'a> {
         + Sync
         + 'static,
     ) -> Result<T, RequestError> {
-        let mut fresh = None;
+        let (mut fresh, mut completing) = (None, None::<TransactionalId>);
         loop {
             let (subject, operation) = (subject.clone(), operation.clone());
-            let applied = self.handle.apply(self.ctx.deadline, move |machine, now| {
+            let attempt = move |machine: &mut TransactionMachine, now: tidemill_group::Now| {
                 let state = &mut machine.state;
                 let id = subject.or_else(|producer_id| state.id_of(producer_id).map_err(|_| producer_id));
                 let result = id.map(|id| (operation(state, &id, fresh, now_of(now)), id));
                 (state.take_effects(), result)
-            });
-            let (result, id) = applied.await?.map_err(|producer_id| {
+            };
+            let applied = match completing.take() {
+                None => self.handle.apply(self.ctx.deadline, attempt).await?,
+                // One write then ends the previous transaction and enrols all the participants that wait for the next.
+                Some(id) => {
+                    let (until, key) = (bounded_wait(self.ctx).wait().boxed(), id.clone());
+                    let is_ready = move |m: &TransactionMachine| has_no_marker(m, &key);
+                    let applied =
+                        self.handle.apply_when(self.ctx.deadline, until, id.clone(), is_ready, attempt);
+                    applied.await?.ok_or_else(|| rejected(&id, &TransactionError::Completing))?
+                }
+            };
+            let (result, id) = applied.map_err(|producer_id| {
                 let why = format!(
                     "producer id {producer_id} belongs to no transactional id; initialise the producer again"
                 );
@@ -91,11 +108,7 @@ impl<'a> Local<'a> {
                     let next = self.transactions.producer_ids.next_of(self.partition.index, self.topic.count);
                     fresh = Some(self.ctx.deadline.bound(next).await.map_err(|_| RequestError::deadline())??);
                 }
-                Err(e @ TransactionError::Completing) => {
-                    if !self.markers_confirmed(&id).await {
-                        return Err(rejected(&id, &e));
-                    }
-                }
+                Err(TransactionError::Completing) => completing = Some(id),
                 Err(e @ TransactionError::ReplacedConnection) => {
                     let error = rejected(&id, &e);
                     tracing::info!(remote = ?self.ctx.remote, %error, "closing a producer's connection");
@@ -113,9 +126,7 @@ impl<'a> Local<'a> {
     /// Waits for a short while until the id has no decided transaction left.
     pub(super) async fn markers_confirmed(&self, id: &TransactionalId) -> bool {
         let key = id.clone();
-        let confirmed = move |m: &TransactionMachine| {
-            m.state.entry(&key).ok().and_then(Entry::marker).is_none().then_some(())
-        };
+        let confirmed = move |m: &TransactionMachine| has_no_marker(m, &key).then_some(());
         matches!(bounded_wait(self.ctx).bound(self.handle.park(id.clone(), confirmed)).await, Ok(Ok(())))
     }
 }
