@@ -43,8 +43,6 @@ pub(super) struct Activity {
     pub(super) hosted: Option<Arc<Hosted>>,
     pub(super) feeds: Mutex<Feeds>,
     pub(super) withheld: Mutex<Withheld>,
-    /// Only the holder parks at the coordinator, so that a message does not wake every waiting request.
-    pub(super) waiting: tokio::sync::Mutex<()>,
     /// Only the holder fetches bodies, because others probably need the same records.
     pub(super) reading: tokio::sync::Mutex<()>,
     /// Held by the task that moves messages.
@@ -60,6 +58,31 @@ pub(super) fn step_context() -> RequestContext {
     RequestContext::system(Deadline::within(STEP_TIMEOUT))
 }
 
+/// Runs an operation, unless the state under this name is that of another queue.
+pub(super) fn on_queue<T>(
+    machine: &mut QueueMachine,
+    (name, queue_id): (GroupName, u64),
+    now: Now,
+    operation: impl FnOnce(&mut QueueMachine, GroupName, Now) -> (Changes, T),
+) -> (Changes, Option<T>) {
+    let mut closed = None;
+    if machine.store.belongs_to_another(&name, queue_id) {
+        let changes = machine.recheck(&name);
+        if machine.store.belongs_to_another(&name, queue_id) {
+            return (changes, None);
+        }
+        closed = Some(changes);
+    }
+    let (changes, value) = operation(machine, name, now);
+    let Some(mut closed) = closed else { return (changes, Some(value)) };
+    closed.merge(changes);
+    (closed, Some(value))
+}
+
+fn recreated() -> RequestError {
+    RequestError::not_ready("the queue was deleted and created again")
+}
+
 impl Activity {
     /// Runs an operation on the state of this queue, and never on that of another with its name. Returns once the changes
     /// and everything before them are durable.
@@ -70,20 +93,9 @@ impl Activity {
     ) -> Result<T, RequestError> {
         let (name, queue_id) = (self.name.clone(), self.queue_id);
         let applied = self.handle.apply(deadline, move |machine, now| {
-            let mut closed = None;
-            if machine.store.belongs_to_another(&name, queue_id) {
-                let changes = machine.recheck(&name);
-                if machine.store.belongs_to_another(&name, queue_id) {
-                    return (changes, None);
-                }
-                closed = Some(changes);
-            }
-            let (changes, value) = operation(machine, name, queue_time(now));
-            let Some(mut closed) = closed else { return (changes, Some(value)) };
-            closed.merge(changes);
-            (closed, Some(value))
+            on_queue(machine, (name, queue_id), queue_time(now), operation)
         });
-        applied.await?.ok_or_else(|| RequestError::not_ready("the queue was deleted and created again"))
+        applied.await?.ok_or_else(recreated)
     }
 
     pub(super) fn opening(&self, queue: &Definition) -> Opening {
@@ -193,7 +205,6 @@ impl Queues {
             hosted,
             feeds: Mutex::default(),
             withheld: Mutex::default(),
-            waiting: tokio::sync::Mutex::default(),
             reading: tokio::sync::Mutex::default(),
             mover: Arc::default(),
             moves_blocked: tokio::sync::watch::Sender::new(false),

@@ -6,19 +6,20 @@ use std::{
     time::Duration,
 };
 
-use tidemill_queue::{Action, Grant, GrantRequest, SettleError};
+use futures::future::BoxFuture;
+use tidemill_queue::{Action, Grant, GrantRequest, Now, Options, SettleError, Store};
 use tidemill_record::Record;
 use tidemill_types::PartitionId;
 
 use super::{
     Queues,
-    activity::Activity,
+    activity::{Activity, on_queue},
     bodies::{self, signed},
     definition::{Definition, unknown_queue},
     feed::FAR_BEHIND,
     full::disk_full,
     headers,
-    machine::{Changes, queue_time},
+    machine::{Changes, QueueMachine, queue_time},
     move_wait::Moves,
     receipt::{Receipt, Receipts},
     receive::DEFAULT_BYTES,
@@ -27,6 +28,7 @@ use super::{
 use crate::{
     access::RequestContext,
     api::{Received, ReceivedMessage},
+    deadline::Deadline,
     error::RequestError,
     metadata::Topic,
 };
@@ -62,6 +64,60 @@ impl Drop for Undelivered {
     }
 }
 
+/// The result of one attempt to lease messages.
+struct Leasing {
+    leases: Undelivered,
+    lease_ms: u64,
+    /// Whether a partition is at its limit of leases.
+    full: bool,
+    /// The queue's moves before and after it.
+    moves: (Moves, Moves),
+}
+
+impl Leasing {
+    fn of(store: &mut Store, activity: Arc<Activity>, options: &Options, receive: Receive, now: Now) -> Self {
+        let fitting = receive.max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1);
+        let request = GrantRequest {
+            max: fitting.clamp(1, receive.max_messages.max(1) as usize),
+            lease_ms: receive.lease_ms.unwrap_or(options.lease_ms),
+            attempt: receive.attempt,
+        };
+        let before = Moves::of(store, &activity.name);
+        let (grants, full) = store.queue_mut(&activity.name).map_or((Vec::new(), false), |state| {
+            (state.receive(request, options, now), state.partitions.values().any(|p| p.is_full(options)))
+        });
+        let moves = (before, Moves::of(store, &activity.name));
+        Self { leases: Undelivered { activity, grants }, lease_ms: request.lease_ms, full, moves }
+    }
+}
+
+/// Leases the messages that are available now.
+async fn lease_now(
+    ctx: &RequestContext,
+    activity: &Arc<Activity>,
+    options: Arc<Options>,
+    receive: Receive,
+) -> Result<Leasing, RequestError> {
+    let (holder, lease_ms) = (activity.clone(), receive.lease_ms.unwrap_or(options.lease_ms));
+    if !activity.handle.disks_are_full() {
+        let leasing = activity
+            .update(ctx.deadline, move |store, _, now| Leasing::of(store, holder, &options, receive, now));
+        return leasing.await;
+    }
+    // No lease can be stored, but a queue without messages to deliver needs none.
+    let is_ready = activity.observe(ctx.deadline, move |store, name, now| {
+        store.queue_mut(name).is_some_and(|state| {
+            state.advance(&options, now);
+            state.is_ready(&options)
+        })
+    });
+    if is_ready.await? {
+        return Err(disk_full(&activity.name));
+    }
+    let leases = Undelivered { activity: holder, grants: Vec::new() };
+    Ok(Leasing { leases, lease_ms, full: false, moves: (Moves::default(), Moves::default()) })
+}
+
 impl Queues {
     pub(super) async fn deliver(
         self: &Arc<Self>,
@@ -76,41 +132,12 @@ impl Queues {
             Ok::<_, RequestError>(queue)
         };
         let wait = self.catch_up_to_deliver(ctx, activity, &current()?, wait).await;
+        let mut awaited: Option<Leasing> = None;
         loop {
-            let queue = current()?;
-            let lease_ms = receive.lease_ms.unwrap_or(queue.options.lease_ms);
-            let fitting = receive.max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1);
-            let max = fitting.clamp(1, receive.max_messages.max(1) as usize);
-            let request = GrantRequest { max, lease_ms, attempt: receive.attempt };
-            let (options, holder) = (queue.options.clone(), activity.clone());
-            let (leases, full, moves) = if activity.handle.disks_are_full() {
-                // No lease can be stored, but a queue without messages to deliver needs none.
-                let is_ready = activity.observe(ctx.deadline, move |store, name, now| {
-                    store.queue_mut(name).is_some_and(|state| {
-                        state.advance(&options, now);
-                        state.is_ready(&options)
-                    })
-                });
-                if is_ready.await? {
-                    return Err(disk_full(&activity.name));
-                }
-                (
-                    Undelivered { activity: holder, grants: Vec::new() },
-                    false,
-                    (Moves::default(), Moves::default()),
-                )
-            } else {
-                let granted = activity.update(ctx.deadline, move |store, name, now| {
-                    let before = Moves::of(store, name);
-                    let (grants, full) = store.queue_mut(name).map_or((Vec::new(), false), |state| {
-                        (
-                            state.receive(request, &options, now),
-                            state.partitions.values().any(|p| p.is_full(&options)),
-                        )
-                    });
-                    (Undelivered { activity: holder, grants }, full, (before, Moves::of(store, name)))
-                });
-                granted.await?
+            let queue = Arc::new(current()?);
+            let Leasing { leases, lease_ms, full, moves } = match awaited.take() {
+                Some(leasing) => leasing,
+                None => lease_now(ctx, activity, queue.options.clone(), receive).await?,
             };
             let found = !leases.grants.is_empty();
             let ((before, after), gives_up) = (moves, !found && wait.passed());
@@ -135,26 +162,47 @@ impl Queues {
                 continue;
             }
             self.follow(activity, &queue);
-            let (name, options) = (activity.name.clone(), queue.options.clone());
-            let ready = async {
-                let _turn = activity.waiting.lock().await;
-                let is_ready = move |machine: &super::machine::QueueMachine| {
-                    let state = machine.store.queue(&name);
-                    // A temporary queue has a state until it ends.
-                    state.map_or(machine.is_temporary(), |state| state.is_ready(&options)).then_some(())
-                };
-                activity.handle.park(activity.name.clone(), is_ready).await
-            };
-            tokio::select! {
-                biased;
-                ready = ready => ready?,
-                // The metadata changes for many reasons, so this compares only what is cheap.
-                _ = self.metadata.wait_until(wait.at_most(RECHECK), || self.is_replaced(&queue)) => {}
-            }
+            awaited = self.lease_later(ctx, activity, &queue, receive, wait.at_most(RECHECK)).await?;
             if self.node.stopping().is_cancelled() {
                 return Err(RequestError::stopping());
             }
         }
+    }
+
+    /// Waits for messages, and leases them in the write that makes them available. `None` if `until` has passed, the queue has
+    /// changed or the disks are full.
+    fn lease_later<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        activity: &'a Arc<Activity>,
+        queue: &'a Arc<Definition>,
+        receive: Receive,
+        until: Deadline,
+    ) -> BoxFuture<'a, Result<Option<Leasing>, RequestError>> {
+        let (name, options) = (activity.name.clone(), queue.options.clone());
+        let is_ready = move |machine: &QueueMachine| {
+            // A temporary queue has a state until it ends.
+            machine.store.queue(&name).map_or(machine.is_temporary(), |state| state.is_ready(&options))
+        };
+        let (queues, holder, read) = (self.clone(), activity.clone(), queue.clone());
+        let operation = move |machine: &mut QueueMachine, now: tidemill_group::Now| {
+            if queues.is_replaced(&read) || holder.handle.disks_are_full() {
+                return (Changes::default(), None);
+            }
+            let id = (holder.name.clone(), holder.queue_id);
+            on_queue(machine, id, queue_time(now), |machine, name, now| {
+                let leasing = Leasing::of(&mut machine.store, holder, &read.options, receive, now);
+                (Changes { records: machine.store.drain(&name), touched: vec![name] }, leasing)
+            })
+        };
+        Box::pin(async move {
+            let ended: BoxFuture<'_, ()> = Box::pin(async {
+                // The metadata changes for many reasons, so this compares only what is cheap.
+                self.metadata.wait_until(until, || self.is_replaced(queue)).await;
+            });
+            let key = activity.name.clone();
+            Ok(activity.handle.apply_when(ctx.deadline, ended, key, is_ready, operation).await?.flatten())
+        })
     }
 
     /// Whether the queue or one of its topics has been changed or deleted since it was read.
