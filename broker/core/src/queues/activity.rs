@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tidemill_partition_log::PartitionLog;
 use tidemill_queue::{Now, PartitionQueue, Store, keys};
 use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId};
+use tokio::sync::oneshot;
 
 use super::{
     Queues,
@@ -96,6 +97,24 @@ impl Activity {
             on_queue(machine, (name, queue_id), queue_time(now), operation)
         });
         applied.await?.ok_or_else(recreated)
+    }
+
+    /// [`Self::apply`], but it returns before the changes are durable. No client may get the result, and the caller must be a
+    /// task that ends with the coordinator, because a failed write discards the changes.
+    pub(super) async fn apply_ahead<T: Send + 'static>(
+        &self,
+        deadline: Deadline,
+        operation: impl FnOnce(&mut QueueMachine, GroupName, Now) -> (Changes, T) + Send + 'static,
+    ) -> Result<T, RequestError> {
+        let (id, (tx, rx)) = ((self.name.clone(), self.queue_id), oneshot::channel::<Option<T>>());
+        self.handle.submit(move |machine, now| {
+            let (changes, value) = on_queue(machine, id, queue_time(now), operation);
+            // A send fails only if the caller has stopped waiting.
+            drop(tx.send(value));
+            changes
+        })?;
+        let applied = deadline.bound(rx).await.map_err(|_| RequestError::deadline_unknown())?;
+        applied.map_err(|_| RequestError::not_ready("the coordinator moved"))?.ok_or_else(recreated)
     }
 
     pub(super) fn opening(&self, queue: &Definition) -> Opening {

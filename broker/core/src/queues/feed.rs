@@ -528,10 +528,11 @@ impl Feed {
         }
     }
 
-    /// Returns the queue's cursor afterwards, unless the partition is not open.
+    /// Returns the queue's cursor afterwards, unless the partition is not open. It does not wait for the write, so that the next
+    /// records can join the following one.
     async fn index(&self, step: Step, options: Arc<Options>) -> Result<Option<(u64, Next)>, RequestError> {
         let (id, can_store) = (self.id, !self.activity.handle.disks_are_full());
-        let indexed = self.activity.apply(step_context().deadline, move |machine, name, now| {
+        let indexed = self.activity.apply_ahead(step_context().deadline, move |machine, name, now| {
             let mut stores = false;
             let outcome = machine.with_memory(&name, id, |partition| {
                 let next = step.add_to(partition, &options, now);
