@@ -5,7 +5,7 @@
 
 use std::{
     future::ready,
-    io::{self, IoSlice},
+    io,
     sync::{Arc, atomic::AtomicUsize},
     time::Duration,
 };
@@ -22,7 +22,7 @@ use tidemill_kafka_wire::{
 };
 use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
-    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader},
     sync::{Semaphore, mpsc},
     time::timeout,
 };
@@ -31,6 +31,7 @@ use crate::{
     call::{Call, Settings},
     dispatch::{self, Pending, Reply},
     login::Login,
+    responses::{self, CHARGE_FROM, Queued, TRANSFER_TIMEOUT},
     turn_away,
 };
 
@@ -53,12 +54,6 @@ const UNCHARGED_BYTES: usize = 64 << 10;
 const ELEMENT_BYTES: usize = 1 << 10;
 /// The array elements of a request are charged to the broker's memory beyond this number.
 const UNCHARGED_ELEMENTS: usize = 2_048;
-/// A response from this size on is charged to the broker's memory while it is sent.
-const CHARGE_FROM: usize = 64 << 10;
-/// A connection without requests is closed after this time, as in Kafka.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time for a client to send the rest of a request, or to accept more of a response.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(60);
 /// A client that is silent for this long is taken not to use SASL. It is below the time that it has to authenticate.
 const CERTIFICATE_DELAY: Duration = Duration::from_secs(5);
 
@@ -160,7 +155,7 @@ impl Connection {
         broker: &Arc<Broker>,
         mut login: Login<'_>,
         mut input: BufReader<impl AsyncRead + Unpin>,
-        queue: mpsc::Sender<Pending>,
+        queue: mpsc::Sender<Queued>,
     ) -> Result<(), Closed> {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
         let (connection, refused_writes, share_sessions) =
@@ -194,11 +189,8 @@ impl Connection {
             let (header, mut body) = RequestHeader::decode(api, frame).inspect_err(|_| request.fail())?;
             body.limit_elements(max_elements);
             if api == ApiKey::ApiVersions {
-                place.send(Box::pin(ready(Ok(dispatch::api_versions(
-                    &meter,
-                    header,
-                    !self.session.is_open(),
-                )))));
+                let reply = dispatch::api_versions(&meter, header, !self.session.is_open());
+                place.send(Queued::Other(Box::pin(ready(Ok(reply)))));
                 continue;
             }
             if dispatch::is_sasl(api) {
@@ -232,8 +224,8 @@ impl Connection {
                 // Once they are submitted, the bytes are charged as unacknowledged writes instead.
                 let pending = dispatch::produce(call, produce).await;
                 place.send(match elements {
-                    Some(elements) => holding(elements, pending),
-                    None => pending,
+                    Some(elements) => Queued::Other(holding(elements, pending)),
+                    None => Queued::Write(pending),
                 });
                 principal.charge_work(Work::Items(body.elements()));
                 continue;
@@ -241,7 +233,7 @@ impl Connection {
             let pending = dispatch::other(call, &mut body).inspect_err(|_| request.fail())?;
             let (elements, memory) = (body.elements(), self.session.memory().clone());
             principal.charge_work(Work::Items(elements));
-            place.send(Box::pin(async move {
+            place.send(Queued::Other(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
                 if let Some(charge) = &mut charge {
                     charge.received();
@@ -253,7 +245,7 @@ impl Connection {
                     Some(elements) => holding(elements, pending).await,
                     None => pending.await,
                 }
-            }));
+            })));
         }
     }
 
@@ -290,15 +282,15 @@ impl Connection {
     async fn write(
         &self,
         mut output: impl AsyncWrite + Unpin,
-        mut responses: mpsc::Receiver<Pending>,
+        mut queue: mpsc::Receiver<Queued>,
     ) -> Result<(), Closed> {
-        while let Some(pending) = timeout(IDLE_TIMEOUT, responses.recv()).await? {
-            let Reply { buffers, mut charge } = pending.await?;
+        while let Some(reply) = responses::send_small(&mut output, &mut queue).await? {
+            let Reply { buffers, mut charge } = reply;
             let bytes: usize = buffers.iter().map(Bytes::len).sum();
             if charge.is_none() && bytes >= CHARGE_FROM {
                 charge = Some(self.session.memory().reserve_response(bytes).await?);
             }
-            write_all(&mut output, &buffers).await?;
+            responses::write_all(&mut output, &buffers).await?;
             drop(charge);
         }
         Ok(())
@@ -328,9 +320,9 @@ fn holding(mut charge: RequestCharge, pending: Pending) -> Pending {
     })
 }
 
-async fn send(queue: &mpsc::Sender<Pending>, reply: Result<Reply, Closed>) -> Result<(), Closed> {
+async fn send(queue: &mpsc::Sender<Queued>, reply: Result<Reply, Closed>) -> Result<(), Closed> {
     let place = queue.reserve().await.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
-    place.send(Box::pin(ready(reply)));
+    place.send(Queued::Other(Box::pin(ready(reply))));
     Ok(())
 }
 
@@ -340,7 +332,7 @@ async fn sasl(
     ctx: &RequestContext,
     (header, mut body): (RequestHeader, Reader),
     input: &mut (impl AsyncRead + Unpin),
-    queue: &mpsc::Sender<Pending>,
+    queue: &mpsc::Sender<Queued>,
 ) -> Result<(), Closed> {
     if header.api == ApiKey::SaslAuthenticate {
         let token = SaslAuthenticateRequest::read(&mut body)?.token;
@@ -408,16 +400,4 @@ async fn fill(input: &mut (impl AsyncRead + Unpin), frame: &mut Vec<u8>, len: us
         }
     }
     Ok(())
-}
-
-async fn write_all(output: &mut (impl AsyncWrite + Unpin), buffers: &[Bytes]) -> Result<(), Closed> {
-    let mut slices: Vec<IoSlice<'_>> = buffers.iter().map(|buffer| IoSlice::new(buffer)).collect();
-    let mut left = slices.as_mut_slice();
-    while !left.is_empty() {
-        match timeout(TRANSFER_TIMEOUT, output.write_vectored(left)).await?? {
-            0 => return Err(io::Error::from(io::ErrorKind::WriteZero).into()),
-            written => IoSlice::advance_slices(&mut left, written),
-        }
-    }
-    Ok(timeout(TRANSFER_TIMEOUT, output.flush()).await??)
 }

@@ -20,6 +20,7 @@ mod metrics;
 mod names;
 mod refused_writes;
 mod replicas;
+mod responses;
 mod sasl;
 mod server;
 mod share_sessions;
