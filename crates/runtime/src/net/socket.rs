@@ -14,7 +14,7 @@ use tokio::{
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-use super::tls::Peer;
+use super::tls::{Peer, SmallRecords};
 use crate::world::BoxIo;
 
 /// An accepted connection.
@@ -24,7 +24,7 @@ pub enum Socket {
     /// Of a simulation.
     Simulated(BoxIo),
     /// After a TLS handshake. Written bytes may stay in a buffer until they are flushed.
-    Tls(Box<TlsStream<BufReader<TcpStream>>>, Peer),
+    Tls(Box<TlsStream<BufReader<TcpStream>>>, Peer, SmallRecords),
 }
 
 impl std::fmt::Debug for Socket {
@@ -46,7 +46,7 @@ impl Socket {
     /// What the handshake proved about the peer.
     #[must_use]
     pub fn peer(&self) -> Peer {
-        if let Self::Tls(_, peer) = self { peer.clone() } else { Peer::Plaintext }
+        if let Self::Tls(_, peer, _) = self { peer.clone() } else { Peer::Plaintext }
     }
 
     /// The TCP connection below it, unless it is simulated.
@@ -55,7 +55,7 @@ impl Socket {
         match self {
             Self::Kernel(stream) => Some(stream),
             Self::Simulated(_) => None,
-            Self::Tls(stream, _) => Some(stream.get_ref().0.get_ref()),
+            Self::Tls(stream, ..) => Some(stream.get_ref().0.get_ref()),
         }
     }
 
@@ -82,7 +82,7 @@ impl AsyncRead for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_read(cx, buf),
             Self::Simulated(s) => Pin::new(s).poll_read(cx, buf),
-            Self::Tls(s, _) => Pin::new(s).poll_read(cx, buf),
+            Self::Tls(s, ..) => Pin::new(s).poll_read(cx, buf),
         }
     }
 }
@@ -92,7 +92,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_write(cx, buf),
             Self::Simulated(s) => Pin::new(s).poll_write(cx, buf),
-            Self::Tls(s, _) => Pin::new(s).poll_write(cx, buf),
+            Self::Tls(s, _, small) => small.poll_write(s, cx, &[io::IoSlice::new(buf)]),
         }
     }
 
@@ -104,7 +104,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_write_vectored(cx, bufs),
             Self::Simulated(s) => Pin::new(s).poll_write_vectored(cx, bufs),
-            Self::Tls(s, _) => Pin::new(s).poll_write_vectored(cx, bufs),
+            Self::Tls(s, _, small) => small.poll_write(s, cx, bufs),
         }
     }
 
@@ -112,7 +112,7 @@ impl AsyncWrite for Socket {
         match self {
             Self::Kernel(s) => s.is_write_vectored(),
             Self::Simulated(s) => s.is_write_vectored(),
-            Self::Tls(s, _) => s.is_write_vectored(),
+            Self::Tls(s, ..) => s.is_write_vectored(),
         }
     }
 
@@ -120,7 +120,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_flush(cx),
             Self::Simulated(s) => Pin::new(s).poll_flush(cx),
-            Self::Tls(s, _) => Pin::new(s).poll_flush(cx),
+            Self::Tls(s, ..) => Pin::new(s).poll_flush(cx),
         }
     }
 
@@ -128,7 +128,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Self::Kernel(s) => Pin::new(s).poll_shutdown(cx),
             Self::Simulated(s) => Pin::new(s).poll_shutdown(cx),
-            Self::Tls(s, _) => Pin::new(s).poll_shutdown(cx),
+            Self::Tls(s, ..) => Pin::new(s).poll_shutdown(cx),
         }
     }
 }

@@ -24,7 +24,7 @@ use tokio::{
 use tokio_rustls::LazyConfigAcceptor;
 
 use super::{
-    ClientCertificate, Mode, Peer, READ_BUFFER, WRITE_BUFFER, peer,
+    ClientCertificate, Mode, Peer, READ_BUFFER, SmallRecords, WRITE_BUFFER, peer,
     pem::{Contents, Pem, Reloading, TlsError},
     provider,
 };
@@ -262,7 +262,9 @@ impl Acceptor {
                 |c| ClientCertificate::read(c).ok_or_else(|| refused("the certificate cannot be read"));
             Peer::Client(certificate.map(read).transpose()?.map(Arc::new))
         };
-        Ok(Socket::Tls(Box::new(stream), peer))
+        let is_kafka = matches!(self.protocol, Protocol::Kafka { .. });
+        let small = if is_kafka { SmallRecords::START } else { SmallRecords::default() };
+        Ok(Socket::Tls(Box::new(stream), peer, small))
     }
 }
 

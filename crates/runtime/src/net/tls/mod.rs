@@ -13,6 +13,8 @@ mod peer;
 mod pem;
 mod rejection;
 mod role;
+#[cfg(feature = "server")]
+mod small_records;
 #[cfg(test)]
 #[cfg(feature = "server")]
 mod tests;
@@ -28,6 +30,7 @@ pub(super) use self::handshakes::Handshakes;
 pub use self::{
     accept::{Acceptor, Protocol, ServerTls},
     peer::{ClientCertificate, Peer},
+    small_records::SmallRecords,
 };
 pub use self::{
     client::ClientTls,

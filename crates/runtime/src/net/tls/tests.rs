@@ -263,3 +263,60 @@ fn unusable_files_are_named() {
     write(dir.path(), &ca.0.certificate, &mixed);
     assert!(error().contains("tls.key\": expected the key of the certificate"), "{}", error());
 }
+
+/// A server that sends `text` and closes. Returns the client's end with TLS, and its socket for reading the records instead.
+async fn download(protocol: Protocol, text: Vec<u8>) -> (crate::world::BoxIo, tokio::net::TcpStream) {
+    let (ca, dir) = (authority(), TempDir::new().unwrap());
+    write(dir.path(), &ca.0.certificate, &issue(&ca, Role::Broker));
+    let tls = Arc::new(ServerTls::load(dir.path(), None, None, DOMAIN, Mode::Off).unwrap());
+    let listener = bind("test", "127.0.0.1:0".parse().unwrap()).await.unwrap();
+    let socket = std::net::TcpStream::connect(listener.local_addr()).unwrap();
+    let mut incoming = listener.with_acceptor(tls.acceptor(protocol)).incoming();
+    tokio::spawn(async move {
+        let mut socket = incoming.next().await.unwrap().unwrap();
+        socket.read_u8().await.unwrap();
+        socket.write_all(&text).await.unwrap();
+        socket.shutdown().await.unwrap();
+    });
+    socket.set_nonblocking(true).unwrap();
+    let raw = tokio::net::TcpStream::from_std(socket.try_clone().unwrap()).unwrap();
+    let socket = Box::new(tokio::net::TcpStream::from_std(socket).unwrap());
+    let connector = Connector::new(&settings(&ca, None)).unwrap();
+    let mut client = connector.handshake_without_alpn("127.0.0.1", socket).await.unwrap();
+    client.write_all(b"?").await.unwrap();
+    client.flush().await.unwrap();
+    (client, raw)
+}
+
+/// The size of the plain text in each TLS 1.3 record that the server sends for `bytes`, without the closing alert.
+async fn record_sizes(protocol: Protocol, bytes: usize) -> Vec<usize> {
+    const HEADER: usize = 5;
+    const TYPE_AND_TAG: usize = 17;
+    let (_client, mut raw) = download(protocol, vec![0; bytes]).await;
+    let (mut wire, mut sizes, mut at) = (Vec::new(), Vec::new(), 0);
+    raw.read_to_end(&mut wire).await.unwrap();
+    while at < wire.len() {
+        let len = usize::from(u16::from_be_bytes([wire[at + 3], wire[at + 4]]));
+        sizes.push(len - TYPE_AND_TAG);
+        at += HEADER + len;
+    }
+    assert_eq!(sizes.pop(), Some(2));
+    sizes
+}
+
+#[tokio::test]
+async fn only_a_kafka_connection_starts_with_small_records() {
+    use super::small_records::{RECORD_BYTES, RECORDS};
+
+    let (kafka, bytes) = (Protocol::Kafka { plaintext: false }, RECORDS * RECORD_BYTES + 16_384);
+    let sizes = record_sizes(kafka, bytes).await;
+    assert!(sizes[..RECORDS].iter().all(|size| *size == 1_024));
+    assert_eq!(sizes[RECORDS..], [16_384]);
+    assert_eq!(record_sizes(Protocol::Amqp, 20_000).await, [16_384, 3_616]);
+
+    let text = (0..251).collect::<Vec<u8>>().repeat(bytes / 250);
+    let (mut client, _raw) = download(kafka, text.clone()).await;
+    let mut received = Vec::new();
+    client.read_to_end(&mut received).await.unwrap();
+    assert!(received == text, "received {} of {} bytes, or other bytes", received.len(), text.len());
+}
