@@ -36,12 +36,19 @@ pub(crate) struct Handle<M: StateMachine> {
     /// `None` for a [volatile](super::volatile) coordinator.
     pub(super) log: Option<Arc<PartitionLog>>,
     pub(super) operations: mpsc::Sender<Operation<M, M::Effects>>,
+    /// Parked requests that the runner checks before it applies the waiting `operations`.
+    pub(super) polls: mpsc::Sender<Operation<M, M::Effects>>,
     pub(super) stage: watch::Receiver<Stage>,
 }
 
 impl<M: StateMachine> Clone for Handle<M> {
     fn clone(&self) -> Self {
-        Self { log: self.log.clone(), operations: self.operations.clone(), stage: self.stage.clone() }
+        Self {
+            log: self.log.clone(),
+            operations: self.operations.clone(),
+            polls: self.polls.clone(),
+            stage: self.stage.clone(),
+        }
     }
 }
 
@@ -170,15 +177,42 @@ impl<M: StateMachine> Handle<M> {
         key: <M::Effects as Effects>::Key,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
     ) -> Result<T, RequestError> {
+        self.park_in(&self.operations, key, condition).await
+    }
+
+    /// [`Self::park`], but it overtakes the operations that are not applied yet. If the condition holds without them, the
+    /// response does not wait for their write.
+    pub(crate) async fn poll<T: Send + 'static>(
+        &self,
+        key: <M::Effects as Effects>::Key,
+        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+    ) -> Result<T, RequestError> {
+        self.park_in(&self.polls, key, condition).await
+    }
+
+    async fn park_in<T: Send + 'static>(
+        &self,
+        queue: &mpsc::Sender<Operation<M, M::Effects>>,
+        key: <M::Effects as Effects>::Key,
+        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+    ) -> Result<T, RequestError> {
         let (tx, rx) = oneshot::channel();
-        self.enqueue(Operation::Park(key, Box::new(Parked { tx: Some(tx), condition })))?;
+        self.enqueue_in(queue, Operation::Park(key, Box::new(Parked { tx: Some(tx), condition })))?;
         // Waiting changes nothing, so a retry is safe however the coordinator stopped.
         let moved = || RequestError::new(ErrorCode::NotReady, "the coordinator moved");
         rx.await.map_err(|_| moved())?.map_err(|_| moved())
     }
 
     fn enqueue(&self, operation: Operation<M, M::Effects>) -> Result<(), RequestError> {
-        self.operations.try_send(operation).map_err(|e| match e {
+        self.enqueue_in(&self.operations, operation)
+    }
+
+    fn enqueue_in(
+        &self,
+        queue: &mpsc::Sender<Operation<M, M::Effects>>,
+        operation: Operation<M, M::Effects>,
+    ) -> Result<(), RequestError> {
+        queue.try_send(operation).map_err(|e| match e {
             mpsc::error::TrySendError::Full(_) => {
                 RequestError::overloaded("too many requests are waiting for this coordinator")
             }

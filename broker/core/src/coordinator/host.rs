@@ -51,9 +51,16 @@ pub(crate) async fn run<M: StateMachine>(
                 }
                 running.insert(id, epoch);
                 let (operations, queue) = mpsc::channel(QUEUE);
+                let (polls, waiting_polls) = mpsc::channel(QUEUE);
                 let (stage_tx, stage) = watch::channel(Stage::Loading);
-                coordinators.insert(id, Handle { log: Some(log.clone()), operations, stage });
-                let runner = Runner::new(empty(&topic, id), log, Inbox::new(queue), node.clock().clone());
+                coordinators.insert(id, Handle { log: Some(log.clone()), operations, polls, stage });
+                let runner = Runner::new(
+                    empty(&topic, id),
+                    log,
+                    Inbox::new(queue),
+                    waiting_polls,
+                    node.clock().clone(),
+                );
                 tasks.spawn(async move {
                     runner.run(stage_tx).await;
                     (id, epoch)

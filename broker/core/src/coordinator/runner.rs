@@ -7,13 +7,13 @@ use tidemill_partition_log::{PartitionLog, ProduceError};
 use tidemill_runtime::Clock;
 use tidemill_types::{ErrorCode, Offset};
 use tokio::{
-    sync::watch,
+    sync::{mpsc, watch},
     time::{Instant, MissedTickBehavior, interval},
 };
 
 use super::{
     handle::Stage,
-    inbox::{Entry, Inbox},
+    inbox::{Entry, Inbox, Operation},
     load::{LoadError, load},
     machine::{Effects, StateMachine},
     snapshot::Snapshots,
@@ -37,6 +37,7 @@ pub(super) struct Runner<M: StateMachine> {
     machine: M,
     log: Arc<PartitionLog>,
     inbox: Inbox<M, M::Effects>,
+    polls: mpsc::Receiver<Operation<M, M::Effects>>,
     clock: Arc<dyn Clock>,
     snapshots: Snapshots<M>,
 }
@@ -50,9 +51,10 @@ impl<M: StateMachine> Runner<M> {
         machine: M,
         log: Arc<PartitionLog>,
         inbox: Inbox<M, M::Effects>,
+        polls: mpsc::Receiver<Operation<M, M::Effects>>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        Self { machine, log, inbox, clock, snapshots: Snapshots::new() }
+        Self { machine, log, inbox, polls, clock, snapshots: Snapshots::new() }
     }
 
     /// Runs until the partition is released, or the coordinator has to be loaded again.
@@ -89,6 +91,15 @@ impl<M: StateMachine> Runner<M> {
         loop {
             tokio::select! {
                 biased;
+                // Between two entries, all that a poll can see is durable. It takes the polls that wait now and no later
+                // ones, and then one entry of operations, so that neither starves the other.
+                first = self.polls.recv(), if drained.elapsed() < PRIORITY => {
+                    self.answer_polls(first.ok_or(Stop)?).await?;
+                    let entry = self.inbox.run_some(&mut 1, &mut self.machine, || now(&*self.clock));
+                    if let Some(entry) = entry {
+                        self.commit(entry).await?;
+                    }
+                }
                 first = self.inbox.queue.recv(), if drained.elapsed() < PRIORITY => {
                     let entry = self.inbox.run(first.ok_or(Stop)?, &mut self.machine, || now(&*self.clock));
                     self.commit(entry).await?;
@@ -114,6 +125,17 @@ impl<M: StateMachine> Runner<M> {
                 }
             }
         }
+    }
+
+    /// Checks `first` and the polls that are queued now, in an entry without records.
+    async fn answer_polls(&mut self, first: Operation<M, M::Effects>) -> Result<(), Stop> {
+        let (mut entry, at) = (Entry::<M::Effects>::default(), now(&*self.clock));
+        self.inbox.add(first, &mut entry, &mut self.machine, at);
+        for _ in 0..self.polls.len() {
+            let Ok(poll) = self.polls.try_recv() else { break };
+            self.inbox.add(poll, &mut entry, &mut self.machine, at);
+        }
+        self.commit(entry).await
     }
 
     /// Applies the operations that are queued now.

@@ -83,7 +83,7 @@ impl StateMachine for Stock {
 fn coordinator() -> (Handle<Stock>, Inbox<Stock, Changes>, Stock) {
     let (operations, queue) = mpsc::channel(16);
     let stage = watch::channel(Stage::Serving).1;
-    (Handle { log: None, operations, stage }, Inbox::new(queue), Stock(0))
+    (Handle { log: None, polls: operations.clone(), operations, stage }, Inbox::new(queue), Stock(0))
 }
 
 fn supply(handle: &Handle<Stock>, items: u32) {

@@ -22,7 +22,11 @@ impl<M: StateMachine> Volatile<M> {
     pub(crate) fn new() -> (Self, Handle<M>) {
         let (operations, queue) = mpsc::channel(QUEUE);
         let stage = watch::channel(Stage::Serving).1;
-        (Self { inbox: Inbox::new(queue) }, Handle { log: None, operations, stage })
+        // Without a log there is no write for a poll to overtake.
+        (
+            Self { inbox: Inbox::new(queue) },
+            Handle { log: None, polls: operations.clone(), operations, stage },
+        )
     }
 
     /// Runs until it is dropped.

@@ -139,7 +139,7 @@ impl Queues {
         let (activity, mut queue) = self.linked_queue(ctx, (name, id)).await?;
         self.follow(&activity, &queue);
         let polled_name = name.clone();
-        let polled = activity.handle.park(name.clone(), move |machine| {
+        let polled = activity.handle.poll(name.clone(), move |machine| {
             let state = machine
                 .store
                 .queue(&polled_name)
