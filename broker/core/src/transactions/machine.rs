@@ -103,6 +103,8 @@ impl StateMachine for TransactionMachine {
             let active = completion.marker.commit.then(|| self.transactions.gate.begin_markers());
             let completing = markers::complete(self.transactions.clone(), self.partition, completion.clone());
             self.completions.spawn(async move {
+                // The response to the decision has just been released. It goes out before the work on the markers begins.
+                tokio::task::yield_now().await;
                 completing.await;
                 drop(active);
             });
