@@ -38,6 +38,11 @@ final class Sender {
     private final Queue<Retry> retries = new ConcurrentLinkedQueue<>();
     private final AtomicLong acked = new AtomicLong(), warmup = new AtomicLong();
     private long lastAck;
+    /**
+     * Without a rate: the acknowledgements that arrived in the measured time, and that time. Counting what was sent in it would charge a
+     * system for draining the client's buffer, and a slow system most.
+     */
+    private long windowRecords, windowNanos;
     private volatile Throwable firstFailure;
 
     Sender(Peer peer, Settings settings) {
@@ -56,7 +61,12 @@ final class Sender {
         int bytes = settings.size("bytes", 100);
         byte[][] values = new byte[POOL.length / bytes][bytes];
         for (int i = 0; i < values.length; i++) System.arraycopy(POOL, i * bytes, values[i], 0, bytes);
+        long ackedBefore = -1, windowBegin = 0;
         for (long now; (now = System.nanoTime()) < end && !stopped.getAsBoolean(); ) {
+            if (ackedBefore < 0 && now >= measured) {
+                ackedBefore = acked.get();
+                windowBegin = now;
+            }
             retry(now);
             long due = rate == 0 ? now : begin + (long) (sent * (1e9 / rate));
             if (due > now) {
@@ -66,6 +76,10 @@ final class Sender {
                 if (rate > 0) value = ByteBuffer.wrap(value.clone()).putLong(due).array();
                 send(value, due);
             }
+        }
+        if (ackedBefore >= 0) {
+            windowRecords = acked.get() - ackedBefore;
+            windowNanos = System.nanoTime() - windowBegin;
         }
         for (long ended = System.nanoTime(); acked.get() < sent; Thread.sleep(1)) {
             if (System.nanoTime() - ended > PATIENCE_NANOS) {
@@ -104,8 +118,10 @@ final class Sender {
     /** With the latencies that are to be shown: those of acknowledgements, or those that a reader saw. */
     String report(Latencies shown) {
         String why = firstFailure == null ? "null" : '"' + firstFailure.toString().replaceAll("[\\\\\"\\p{Cntrl}]", " ") + '"';
+        long records = rate == 0 ? windowRecords : shown.total(), others = rate == 0 ? acked.get() - windowRecords : warmup.get();
+        long nanos = rate == 0 ? windowNanos : lastAck - measured;
         return String.format("{\"records\":%d,\"warmupRecords\":%d,\"seconds\":%.6f,\"latencyUs\":%s,\"ackLatencyUs\":%s,"
-                + "\"slotSeconds\":0.1,\"slots\":%s,\"firstFailure\":%s}", rate == 0 ? acked.get() - warmup.get() : shown.total(), warmup.get(),
-                (lastAck - measured) / 1e9, shown.latencyJson(), acks.latencyJson(), shown.slotsJson(), why);
+                + "\"slotSeconds\":0.1,\"slots\":%s,\"firstFailure\":%s}", records, others,
+                nanos / 1e9, shown.latencyJson(), acks.latencyJson(), shown.slotsJson(), why);
     }
 }
