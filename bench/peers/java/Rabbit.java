@@ -20,11 +20,17 @@ final class Rabbit implements Peer {
     private String topic;
     private int partitions;
     private long turn;
+    /** One work queue, instead of the partitions of a topic. */
+    private boolean queue;
+    /** Deliveries that one acknowledgement covers: at full speed, as many as in a batch of Tidemill's workers. */
+    private int ackEvery;
 
     @Override
     public void connect(String address, String topic, Settings settings) throws Exception {
         this.topic = topic;
         partitions = settings.size("partitions", 8);
+        queue = settings.number("queue", 0) == 1;
+        ackEvery = settings.number("rate", 0) == 0 ? 500 : 1;
         ConnectionFactory f = new ConnectionFactory();
         f.setConnectionTimeout(2_000);
         // At the first node, which is never struck: a failover is that of the queues' leaders.
@@ -34,8 +40,10 @@ final class Rabbit implements Peer {
     @Override
     public void create(int partitions) throws Exception {
         Channel c = connection.createChannel();
+        // A work queue is led by the node that the client uses, which spares it a hop, as one broker does for Tidemill.
+        String leader = queue ? "client-local" : "balanced";
         Map<String, Object> kind =
-                Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3, "x-queue-leader-locator", "balanced");
+                Map.of("x-queue-type", "quorum", "x-quorum-initial-group-size", 3, "x-queue-leader-locator", leader);
         for (int i = 0; i < partitions; i++) c.queueDeclare(topic + "-" + i, true, false, false, kind);
         c.close();
     }
@@ -71,10 +79,11 @@ final class Rabbit implements Peer {
         for (int i = 0; i < partitions; i++) {
             Channel c = connection.createChannel();
             channels.add(c);
-            c.basicQos(1_000);
+            c.basicQos(queue ? 4_000 : 1_000);
             c.basicConsume(topic + "-" + i, false, (tag, m) -> {
                 each.accept(ByteBuffer.wrap(m.getBody()));
-                c.basicAck(m.getEnvelope().getDeliveryTag(), false);
+                long delivery = m.getEnvelope().getDeliveryTag();
+                if (delivery % ackEvery == 0) c.basicAck(delivery, ackEvery > 1);
             }, tag -> {});
         }
     }

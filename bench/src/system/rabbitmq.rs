@@ -106,7 +106,8 @@ impl System for Rabbit {
 
     fn settings(&self) -> String {
         format!(
-            "a quorum queue with three members per partition, synced; no batches, {RECORDS_IN_FLIGHT} records in flight"
+            "a quorum queue with three members per partition, synced; {RECORDS_IN_FLIGHT} single records in flight, \
+             and readers acknowledge 500 at once"
         )
     }
 
