@@ -23,7 +23,7 @@ pub(crate) struct Latency {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Printed {
     pub(crate) records: u64,
-    /// Acknowledged before the measured time.
+    /// Acknowledged outside the measured time.
     #[serde(default)]
     pub(crate) warmup_records: u64,
     pub(crate) seconds: f64,
@@ -97,6 +97,11 @@ impl Outcome {
     /// Server CPU per million records.
     pub(crate) fn cpu_per_million(&self) -> f64 {
         if self.all_records > 0.0 { self.server_cpu_seconds / self.all_records * 1e6 } else { f64::NAN }
+    }
+
+    /// The load client's CPU seconds per million records.
+    pub(crate) fn client_cpu_per_million(&self) -> f64 {
+        if self.all_records > 0.0 { self.client_cpu_seconds / self.all_records * 1e6 } else { f64::NAN }
     }
 }
 

@@ -93,7 +93,7 @@ fn of(results: &Results, piece: &Work) -> Vec<Beside> {
 }
 
 /// What the disk alone did with the bytes of paced work.
-pub(super) fn stream<'a>(results: &'a Results, work: &Work) -> Option<&'a Limit> {
+fn stream<'a>(results: &'a Results, work: &Work) -> Option<&'a Limit> {
     let sum = COPIES * as_f64(work.bytes_per_second());
     results.limits.iter().find(|l| l.is_steady() && (l.bytes_per_second - sum).abs() < 1.0)
 }

@@ -1,7 +1,6 @@
 //! Results: one JSON file with everything, one table with ratios, charts.
 
 mod chart;
-mod goals;
 mod limits;
 mod table;
 

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Results, SystemResults, goals, limits};
+use super::{Results, SystemResults, limits};
 use crate::{
     outcome::{MIB, Outcome, median},
     work::{IN_FLIGHT, Kind, MEMORY as UNDECIDED, Reading, Work},
@@ -27,7 +27,7 @@ const CPU: Column = Column {
 };
 const CLIENT: Column = Column {
     what: "client CPU s per million",
-    of: |o| (o.all_records > 0.0).then(|| o.client_cpu_seconds / o.all_records * 1e6),
+    of: |o| Some(o.client_cpu_per_million()),
     digits: 2,
     more_is_better: false,
 };
@@ -105,7 +105,7 @@ pub(crate) fn table(results: &Results) -> String {
     for (name, why) in &results.missing {
         let _infallible = writeln!(out, "- {name}: missing: {}", why.lines().next().unwrap_or_default());
     }
-    out + &goals::table(results) + &limits::beside(results) + &settings(results)
+    out + &limits::beside(results) + &settings(results)
 }
 
 /// What the clients of all systems were told.
@@ -226,9 +226,6 @@ mod tests {
             }],
         };
         let t = table(&results);
-        assert!(t.contains("| 100 B, times Kafka without flush | ≥ 2 | 4.00 | met |"), "{t}");
-        assert!(t.contains("| 100 B, times Pulsar | ≥ 4 | 2.00 | **missed by 50 %** |"), "{t}");
-        assert!(!t.contains("1 KiB, times"), "{t}");
         // A third of 1.2 GB/s are 4 M records of 100 bytes.
         assert!(t.contains("| 2 000 000 | 4 000 000 |") && t.contains("| 0.50 |\n"), "{t}");
         assert!(t.contains("| records/s | 2 000 000 | 500 000 (4.00) |"), "{t}");
