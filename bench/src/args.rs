@@ -4,6 +4,23 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, ValueEnum};
 
+use crate::page::Section;
+
+/// Flags that choose other work than that of the performance page.
+const NOT_FOR_THE_PAGE: [&str; 11] = [
+    "peers",
+    "only",
+    "skip",
+    "profile",
+    "scaling",
+    "queues",
+    "amqp",
+    "transactions",
+    "kafka_tools",
+    "security",
+    "mirror",
+];
+
 /// A system beside Tidemill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum PeerName {
@@ -26,6 +43,15 @@ pub(crate) enum PeerName {
 #[command(name = "cargo xtask bench")]
 #[expect(clippy::struct_excessive_bools, reason = "flags")]
 pub(crate) struct Args {
+    /// Measure every figure of docs/performance.md, and write its tables to page.md. It takes about an hour.
+    #[arg(long, conflicts_with_all = NOT_FOR_THE_PAGE)]
+    page: bool,
+    /// Like --page, but only these sections, separated by commas.
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "NAME", conflicts_with_all = NOT_FOR_THE_PAGE)]
+    pub(crate) section: Vec<Section>,
+    /// Like --page, but skip the sections that already succeeded with the same build, machine and timing.
+    #[arg(long = "continue", conflicts_with_all = NOT_FOR_THE_PAGE)]
+    pub(crate) continues: bool,
     /// Systems to compare with, separated by commas; none: Tidemill alone.
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) peers: Vec<PeerName>,
@@ -35,11 +61,11 @@ pub(crate) struct Args {
     /// Rounds over all systems. Otherwise three, with --quick two.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=20))]
     rounds: Option<u8>,
-    /// Measured time of each piece of work; a third as much comes first as a warm-up. Otherwise 12 seconds, with --quick 6.
+    /// Measured time of each piece of work; a third as much comes first as a warm-up. Otherwise 12 seconds, with --page 5, and with --quick 6.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: Option<u64>,
     /// Load on servers on a Java virtual machine before anything is measured: they get faster while they run. Otherwise 150 seconds, with
-    /// --quick 30, which on two cores leaves Kafka at a fraction of its speed.
+    /// --page 120, and with --quick 30, which on two cores leaves Kafka at a fraction of its speed.
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=600))]
     run_in: Option<u64>,
     /// Only work whose name contains this, such as `100 B` or `1000/s`; may be given several times.
@@ -111,6 +137,11 @@ pub(crate) struct Args {
 }
 
 impl Args {
+    /// Whether sections of the performance page are measured.
+    pub(crate) fn is_page(&self) -> bool {
+        self.page || self.continues || !self.section.is_empty()
+    }
+
     /// Rounds over all systems.
     pub(crate) fn rounds(&self) -> u8 {
         self.rounds.unwrap_or(if self.quick { 2 } else { 3 })
@@ -118,12 +149,14 @@ impl Args {
 
     /// Measured time of a piece of work.
     pub(crate) fn time(&self) -> Duration {
-        Duration::from_secs(self.seconds.unwrap_or(if self.quick { 6 } else { 12 }))
+        let full = if self.is_page() { 5 } else { 12 };
+        Duration::from_secs(self.seconds.unwrap_or(if self.quick { 6 } else { full }))
     }
 
     /// Length of the load that comes first.
     pub(crate) fn run_in(&self) -> Duration {
-        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { 150 }))
+        let full = if self.is_page() { 120 } else { 150 };
+        Duration::from_secs(self.run_in.unwrap_or(if self.quick { 30 } else { full }))
     }
 
     /// Whether work of this name is done.

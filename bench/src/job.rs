@@ -36,7 +36,7 @@ enum By {
 
 /// What a client printed, and what it used.
 pub(crate) struct Done {
-    json: String,
+    pub(crate) json: String,
     pub(crate) cpu_seconds: f64,
     /// It was told to end early.
     pub(crate) stopped: bool,

@@ -75,7 +75,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 
 /// The load client is a Java program too, so it also needs a warm-up when the server does not.
 pub(crate) fn warm_up(args: &Args, system: &dyn System, running: &mut Running) -> anyhow::Result<()> {
-    let warmup = if system.compiles_as_it_runs() { args.run_in() } else { args.time() };
+    let warmup = if system.compiles_as_it_runs() { args.run_in() } else { args.run_in() / 3 };
     let mut written = 0;
     for work in work::run_in(warmup) {
         written = piece::run(args, system, running, &work, written)?.printed.all_records();

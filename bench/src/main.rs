@@ -16,6 +16,7 @@ mod kafka_tools;
 mod limits;
 mod mirror;
 mod outcome;
+mod page;
 mod piece;
 mod process;
 mod profile;
@@ -37,6 +38,7 @@ use clap::Parser;
 fn main() -> ExitCode {
     let args = args::Args::parse();
     let result = match () {
+        () if args.is_page() => page::run(&args),
         () if args.profile => profile::run(&args),
         () if args.scaling => scaling::run(&args),
         () if args.queues => queues::run(&args),

@@ -9,7 +9,7 @@ use crate::{
     args::Args,
     files, process,
     report::Results,
-    system::{self, Owners, System},
+    system::{self, Owners, Running, System},
 };
 
 /// What each system's client is told to do.
@@ -60,7 +60,16 @@ fn measure(args: &Args, system: &dyn System) -> anyhow::Result<Figures> {
         records: args.records.unwrap_or(if args.quick { 1_000_000 } else { 5_000_000 }),
         warmup: if system.compiles_as_it_runs() { args.run_in() } else { Duration::from_secs(1) },
     };
-    let client = system.transactions_client(&running, load)?.context("it has no client for transactions")?;
+    figures(system, &running, load)
+}
+
+/// The median time of a commit over 8 partitions. Unmeasured rounds come first, until `warmup` has passed.
+pub(crate) fn commit_ms(system: &dyn System, running: &Running, warmup: Duration) -> anyhow::Result<f64> {
+    Ok(figures(system, running, TransactionLoad { rounds: 1, records: 10_000, warmup })?.commit_ms)
+}
+
+fn figures(system: &dyn System, running: &Running, load: TransactionLoad) -> anyhow::Result<Figures> {
+    let client = system.transactions_client(running, load)?.context("it has no client for transactions")?;
     let printed = process::done(client)?;
     serde_json::from_str(&printed).with_context(|| format!("not a result: {printed}"))
 }

@@ -68,6 +68,13 @@ final class Kafka implements Peer {
     }
 
     @Override
+    public void clear() throws Exception {
+        try (Admin admin = Admin.create(properties())) {
+            admin.deleteTopics(admin.listTopics().names().get()).all().get();
+        }
+    }
+
+    @Override
     public void openWriter() {
         Properties p = properties();
         p.put("acks", "all");

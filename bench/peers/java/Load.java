@@ -20,6 +20,7 @@ final class Load {
     String run(String mode) throws Exception {
         return switch (mode) {
             case "create" -> create();
+            case "clear" -> clear();
             case "first" -> first();
             case "produce" -> produce();
             case "e2e" -> endToEnd();
@@ -42,6 +43,13 @@ final class Load {
     private String create() throws Exception {
         try (Peer p = connected()) {
             p.create(settings.size("partitions", 8));
+        }
+        return "{}";
+    }
+
+    private String clear() throws Exception {
+        try (Peer p = connected()) {
+            p.clear();
         }
         return "{}";
     }

@@ -9,6 +9,11 @@ interface Peer extends AutoCloseable {
     /** Makes the topic with three copies. */
     void create(int partitions) throws Exception;
 
+    /** Deletes all topics. */
+    default void clear() throws Exception {
+        throw new UnsupportedOperationException("clear");
+    }
+
     /** Gets ready to write. */
     void openWriter() throws Exception;
 

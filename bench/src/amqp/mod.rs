@@ -1,7 +1,7 @@
 //! `cargo xtask bench --amqp`: RabbitMQ's PerfTest and Java client, against the AMQP listener and against RabbitMQ.
 
 mod declarations;
-mod perf_test;
+pub(crate) mod perf_test;
 
 use std::{
     fs,
@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::ensure;
 
-use self::perf_test::Load;
+use self::perf_test::{Load, NAME};
 use crate::{
     args::{Args, PeerName},
     files,
@@ -48,10 +48,10 @@ const CASES: [(&str, Case); 7] = [
 ];
 
 /// A running system, and what its Java clients need.
-struct Target<'a> {
+pub(crate) struct Target<'a> {
     args: &'a Args,
     jars: &'a Path,
-    running: Running,
+    pub(crate) running: Running,
     uri: String,
     /// Tidemill's broker process.
     broker: Option<u32>,
@@ -93,7 +93,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
                 fs::write(args.out.join("amqp.md"), &table)?;
                 files::removed(&args.data)
             };
-            row("Tidemill", start_tidemill(args, &jars, case))?;
+            row("Tidemill", start_tidemill(args, &jars, matches!(case, Case::Backlog)))?;
             if let Some(rabbit) = &rabbit {
                 row(&rabbit.name(), start_rabbitmq(args, &jars, rabbit.as_ref()))?;
             }
@@ -102,10 +102,14 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn start_tidemill<'a>(args: &'a Args, jars: &'a Path, case: Case) -> anyhow::Result<Target<'a>> {
+pub(crate) fn start_tidemill<'a>(
+    args: &'a Args,
+    jars: &'a Path,
+    for_backlog: bool,
+) -> anyhow::Result<Target<'a>> {
     let port = process::ports(1)?[0];
     let mut flags = vec![format!("--amqp=127.0.0.1:{port}"), "--amqp-management=off".to_owned()];
-    if matches!(case, Case::Backlog) {
+    if for_backlog {
         flags.push(format!("--set=broker.memory-bytes={BACKLOG_MEMORY_MIB}MiB"));
     }
     let ours = Tidemill::new(args)?.with_flags(flags);
@@ -115,7 +119,11 @@ fn start_tidemill<'a>(args: &'a Args, jars: &'a Path, case: Case) -> anyhow::Res
 }
 
 /// The clients use the first node, which then leads their queues. That spares RabbitMQ a hop, as one broker does Tidemill.
-fn start_rabbitmq<'a>(args: &'a Args, jars: &'a Path, rabbit: &dyn System) -> anyhow::Result<Target<'a>> {
+pub(crate) fn start_rabbitmq<'a>(
+    args: &'a Args,
+    jars: &'a Path,
+    rabbit: &dyn System,
+) -> anyhow::Result<Target<'a>> {
     let running = rabbit.start(Owners::Usual)?;
     let uri = format!("amqp://{}", running.address.split(',').next().unwrap_or_default());
     Ok(Target { args, jars, running, uri, broker: None })
@@ -124,7 +132,7 @@ fn start_rabbitmq<'a>(args: &'a Args, jars: &'a Path, rabbit: &dyn System) -> an
 fn measure(target: &Target<'_>, case: Case) -> anyhow::Result<String> {
     files::synced(&target.args.data)?;
     match case {
-        Case::Load(load) => perf_test::measure(target, load),
+        Case::Load(load) => Ok(perf_test::measure(target, NAME, load)?.text()),
         Case::Cycles => declarations::cycle(target),
         Case::Creation => declarations::create(target),
         Case::Backlog => backlog(target),

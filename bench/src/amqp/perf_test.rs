@@ -7,6 +7,8 @@ use anyhow::{Context, ensure};
 use super::Target;
 use crate::{job::Job, report::number};
 
+/// The name of the exchange, and the prefix of its queues.
+pub(super) const NAME: &str = "perf";
 pub(super) const FIRST_QUEUE: &str = "perf-1";
 pub(super) const FILL_IN_FLIGHT: u64 = 1_000;
 /// Only a hang takes this long.
@@ -14,23 +16,42 @@ const FILL_LIMIT: Duration = Duration::from_secs(1_800);
 
 /// One publisher, and one consumer for each queue.
 #[derive(Clone, Copy)]
-pub(super) struct Load {
+pub(crate) struct Load {
     /// Each gets every message.
-    pub(super) queues: u32,
+    pub(crate) queues: u32,
     /// The publisher's unconfirmed messages, and each consumer's prefetch.
-    pub(super) in_flight: u64,
+    pub(crate) in_flight: u64,
     /// Messages per second. With a rate, the result is the latency.
-    pub(super) rate: Option<u64>,
+    pub(crate) rate: Option<u64>,
 }
 
-fn command(target: &Target<'_>, queues: u32, unconfirmed: u64) -> Command {
+/// Rates are messages per second.
+pub(crate) struct Measured {
+    confirmed: f64,
+    /// By each consumer.
+    pub(crate) received: f64,
+    /// p50 and p99, if the load has a rate.
+    pub(crate) latency_ms: Option<(f64, f64)>,
+}
+
+impl Measured {
+    pub(super) fn text(&self) -> String {
+        let (confirmed, received) = (number(self.confirmed, 0), number(self.received, 0));
+        match self.latency_ms {
+            Some((p50, p99)) => format!("p50 {p50:.2} ms, p99 {p99:.2} ms at {received}/s"),
+            None => format!("{confirmed} confirmed/s, {received} received/s by each consumer"),
+        }
+    }
+}
+
+fn command(target: &Target<'_>, name: &str, queues: u32, unconfirmed: u64) -> Command {
     let mut java = target.java();
     java.args(["com.rabbitmq.perf.PerfTest", "--uri", &target.uri, "--producers", "1", "--size", "1024"])
         .args(["--flag", "persistent", "--confirm", &unconfirmed.to_string(), "--quorum-queue"])
-        .args(["--exchange", "perf", "--type", if queues > 1 { "fanout" } else { "direct" }])
+        .args(["--exchange", name, "--type", if queues > 1 { "fanout" } else { "direct" }])
         .args([
             "--queue-pattern",
-            "perf-%d",
+            &format!("{name}-%d"),
             "--queue-pattern-from",
             "1",
             "--queue-pattern-to",
@@ -39,11 +60,11 @@ fn command(target: &Target<'_>, queues: u32, unconfirmed: u64) -> Command {
     java
 }
 
-/// PerfTest reports two intervals, of which the first is the warm-up.
-pub(super) fn measure(target: &Target<'_>, load: Load) -> anyhow::Result<String> {
-    let (interval, file) = (target.args.time().as_secs(), target.args.data.join("perf-test.csv"));
+/// PerfTest reports two intervals, of which the first is the warm-up. `name` is for the exchange and its queues.
+pub(crate) fn measure(target: &Target<'_>, name: &str, load: Load) -> anyhow::Result<Measured> {
+    let (interval, file) = (target.args.time().as_secs(), target.args.data.join(format!("{name}.csv")));
     let seconds = 2 * interval + 2;
-    let mut java = command(target, load.queues, load.in_flight);
+    let mut java = command(target, name, load.queues, load.in_flight);
     java.args(["--consumers", &load.queues.to_string(), "--qos", &load.in_flight.to_string()])
         .args(["--interval", &interval.to_string(), "--time", &seconds.to_string(), "--output-file"])
         .arg(&file);
@@ -57,12 +78,12 @@ pub(super) fn measure(target: &Target<'_>, load: Load) -> anyhow::Result<String>
 
 /// Starts to publish so many messages to [`FIRST_QUEUE`].
 pub(super) fn fill(target: &Target<'_>, messages: u64) -> anyhow::Result<Job> {
-    let mut java = command(target, 1, FILL_IN_FLIGHT);
+    let mut java = command(target, NAME, 1, FILL_IN_FLIGHT);
     java.args(["--consumers", "0", "--pmessages", &messages.to_string()]);
     Job::spawn(java, FILL_LIMIT)
 }
 
-fn result(csv: &str, load: Load) -> anyhow::Result<String> {
+fn result(csv: &str, load: Load) -> anyhow::Result<Measured> {
     let lines: Vec<&str> = csv.lines().collect();
     let value = |column: &str| -> anyhow::Result<f64> {
         let index = lines.first().and_then(|head| head.split(',').position(|name| name.starts_with(column)));
@@ -72,11 +93,11 @@ fn result(csv: &str, load: Load) -> anyhow::Result<String> {
     };
     ensure!(value("nacked")? <= 0.0, "messages were refused: {csv}");
     let (confirmed, received) = (value("confirmed")?, value("received")? / f64::from(load.queues));
-    if load.rate.is_some() {
-        let (p50, p99) = (value("median consumer latency")? / 1e3, value("99th p. consumer latency")? / 1e3);
-        return Ok(format!("p50 {p50:.2} ms, p99 {p99:.2} ms at {}/s", number(received, 0)));
-    }
-    Ok(format!("{} confirmed/s, {} received/s by each consumer", number(confirmed, 0), number(received, 0)))
+    let latency_ms = match load.rate {
+        Some(_) => Some((value("median consumer latency")? / 1e3, value("99th p. consumer latency")? / 1e3)),
+        None => None,
+    };
+    Ok(Measured { confirmed, received, latency_ms })
 }
 
 #[cfg(test)]
@@ -90,9 +111,9 @@ mod tests {
     fn only_the_second_interval_counts_and_only_without_nacks() {
         let csv = format!("{HEAD}t,12,501,,500,0,4800,700,1250,9000\n");
         let load = Load { queues: 10, in_flight: 1, rate: None };
-        assert_eq!(result(&csv, load).unwrap(), "500 confirmed/s, 480 received/s by each consumer");
+        assert_eq!(result(&csv, load).unwrap().text(), "500 confirmed/s, 480 received/s by each consumer");
         assert_eq!(
-            result(&csv, Load { rate: Some(500), ..load }).unwrap(),
+            result(&csv, Load { rate: Some(500), ..load }).unwrap().text(),
             "p50 1.25 ms, p99 9.00 ms at 480/s"
         );
         assert!(result(HEAD, load).is_err());

@@ -51,8 +51,8 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let systems = system::all(args)?;
     systems.iter().try_for_each(|system| system.fetch())?;
     for round in 1..=args.rounds() {
-        for (index, system) in systems.iter().enumerate() {
-            compare(&mut table, round, system.as_ref(), (index == 0).then_some(&runtime))?;
+        for system in &systems {
+            compare(&mut table, round, system.as_ref())?;
         }
         compare_sqs(&mut table, round)?;
     }
@@ -60,23 +60,12 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     files::removed(&args.data)
 }
 
-/// Tidemill's load runs on `runtime`, and that of a peer in its Java client.
-fn compare(
-    table: &mut Table<'_>,
-    round: u8,
-    system: &dyn System,
-    runtime: Option<&Runtime>,
-) -> anyhow::Result<()> {
+fn compare(table: &mut Table<'_>, round: u8, system: &dyn System) -> anyhow::Result<()> {
     let args = table.args;
-    let timing = Timing { warmup: args.time(), measured: args.time() };
     for (case, rate) in
         [("throughput", 0), ("latency", TRICKLE)].into_iter().filter(|(case, _)| args.wants(case))
     {
-        let printed = system.start(Owners::Usual).and_then(|running| match runtime {
-            Some(runtime) if rate == 0 => runtime.block_on(native::throughput(&running.address, timing)),
-            Some(runtime) => runtime.block_on(native::latency(&running.address, rate, timing)),
-            None => peer_load(&running, rate, timing),
-        });
+        let printed = system.start(Owners::Usual).and_then(|running| load(args, &running, "jobs", rate));
         let result = printed.map(|printed| match printed.latency_us {
             Some(us) => format!("p50 {:.2} ms, p99 {:.2} ms at {rate}/s", us.p50 / 1e3, us.p99 / 1e3),
             None => per_second(&printed),
@@ -86,10 +75,22 @@ fn compare(
     Ok(())
 }
 
-fn peer_load(running: &Running, rate: u64, timing: Timing) -> anyhow::Result<Printed> {
-    running.call("jobs create queue=1 partitions=1", Duration::ZERO)?.finish(|| false)?;
+/// Measures latency at `rate`, or throughput if that is 0. Tidemill must be empty; a peer gets a new queue named `peer_queue`.
+pub(crate) fn load(args: &Args, running: &Running, peer_queue: &str, rate: u64) -> anyhow::Result<Printed> {
+    let timing = Timing { warmup: args.time(), measured: args.time() };
+    if running.has_java_client() {
+        peer_load(running, peer_queue, rate, timing)
+    } else if rate == 0 {
+        Runtime::new()?.block_on(native::throughput(&running.address, timing))
+    } else {
+        Runtime::new()?.block_on(native::latency(&running.address, rate, timing))
+    }
+}
+
+fn peer_load(running: &Running, queue: &str, rate: u64, timing: Timing) -> anyhow::Result<Printed> {
+    running.call(&format!("{queue} create queue=1 partitions=1"), Duration::ZERO)?.finish(|| false)?;
     let line = format!(
-        "jobs {} queue=1 partitions=1 rate={rate} bytes={MESSAGE_BYTES} inFlightRecords={IN_FLIGHT} warmupMs={} ms={}",
+        "{queue} {} queue=1 partitions=1 rate={rate} bytes={MESSAGE_BYTES} inFlightRecords={IN_FLIGHT} warmupMs={} ms={}",
         if rate == 0 { "cycle" } else { "e2e" },
         timing.warmup.as_millis(),
         timing.measured.as_millis()

@@ -71,7 +71,7 @@ fn round(args: &Args, row: &mut dyn FnMut(&str, &str, String)) -> anyhow::Result
 }
 
 /// Kafka gets Tidemill's certificate, so that both use the same kind of key.
-fn keep_certificate(from: &Path, to: &Path) -> anyhow::Result<()> {
+pub(crate) fn keep_certificate(from: &Path, to: &Path) -> anyhow::Result<()> {
     files::emptied(to)?;
     fs::copy(from.join("ca.crt"), to.join("ca.crt"))?;
     let own = fs::read_to_string(from.join("tls.key"))? + &fs::read_to_string(from.join("tls.crt"))?;

@@ -107,9 +107,11 @@ pub(super) fn load(
 ) -> anyhow::Result<Job> {
     let Work { partitions, record_bytes, batch_bytes, .. } = work;
     let bound = records_in_flight.map(|n| format!(" inFlightRecords={}", n.min(MEMORY / record_bytes)));
+    // With small batches, a full buffer would take longer to drain than the work takes.
+    let memory = MEMORY.min(batch_bytes * 1_024);
     let line = format!(
         "{} {} partitions={partitions} records={records} rate={} bytes={record_bytes} batchBytes={batch_bytes} \
-         lingerMs={} inFlight={IN_FLIGHT} memoryBytes={MEMORY} warmupMs={} ms={}{}",
+         lingerMs={} inFlight={IN_FLIGHT} memoryBytes={memory} warmupMs={} ms={}{}",
         work.topic(),
         work.mode(),
         work.rate(),

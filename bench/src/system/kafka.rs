@@ -116,6 +116,7 @@ impl System for Kafka {
                  controller.listener.names=CONTROLLER\nlog.dirs={}\ndefault.replication.factor=3\n\
                  min.insync.replicas=2\noffsets.topic.replication.factor=3\n\
                  socket.send.buffer.bytes=-1\nsocket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1\n\
+                 log.segment.delete.delay.ms=1000\n\
                  transaction.state.log.replication.factor=3\ngroup.initial.rebalance.delay.ms=0\n{flush}{security}",
                 voters.join(","),
                 dir.join("log").display()
@@ -139,6 +140,13 @@ impl System for Kafka {
         }
         let address: Vec<String> = clients.iter().map(|p| format!("127.0.0.1:{p}")).collect();
         java::running(&self.place, (POM, PEER), servers, address.join(","))
+    }
+
+    fn clear(&self, running: &mut Running) -> anyhow::Result<()> {
+        running.call("all clear", Duration::ZERO)?.finish(|| false)?;
+        // The brokers delete the files after `log.segment.delete.delay.ms`.
+        std::thread::sleep(Duration::from_secs(3));
+        Ok(())
     }
 
     fn transactions_client(

@@ -38,6 +38,10 @@ impl Running {
     pub(crate) fn call(&self, line: &str, time: Duration) -> anyhow::Result<Job> {
         java::call(self, line, time)
     }
+
+    pub(crate) fn has_java_client(&self) -> bool {
+        self.client.is_some()
+    }
 }
 
 /// A system with three copies on this machine.
@@ -68,6 +72,11 @@ pub(crate) trait System {
 
     /// Starts it on an empty directory and waits until it has acknowledged a record.
     fn start(&self, owners: Owners) -> anyhow::Result<Running>;
+
+    /// Deletes all topics and frees their disk space, if the system can do so at once. Java processes continue, and stay warm.
+    fn clear(&self, _running: &mut Running) -> anyhow::Result<()> {
+        Ok(())
+    }
 
     /// Makes the topic of a piece of work.
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {
@@ -109,6 +118,8 @@ pub(crate) enum Owners {
     Usual,
     /// Two at least, so that one can fail.
     Several,
+    /// As many as Kafka has. Only for Tidemill.
+    Three,
 }
 
 /// Folders of a system.

@@ -127,7 +127,7 @@ impl System for Pulsar {
                      journalDirectories={0}/journal\nledgerDirectories={0}/ledgers\n\
                      ledgerStorageClass=org.apache.bookkeeper.bookie.storage.ldb.DbLedgerStorage\n\
                      journalSyncData=true\njournalAdaptiveGroupWrites=true\njournalMaxGroupWaitMSec=1\n\
-                     journalMaxBackups=0\nhttpServerEnabled=false\nenableStatistics=false\n\
+                     journalMaxBackups=0\njournalMaxSizeMB=512\nhttpServerEnabled=false\nenableStatistics=false\n\
                      diskUsageThreshold=0.98\ndiskUsageWarnThreshold=0.97\n",
                     dir.display()
                 ),

@@ -22,6 +22,7 @@ use crate::{
 
 /// The grants of the user that does the work on a secure cluster.
 const GRANTS: [&str; 2] = ["--allow=read,write,manage:topic:*", "--allow=read:group:*"];
+const LOG: &str = "tidemill.log";
 
 #[derive(Clone)]
 pub(crate) struct Tidemill {
@@ -35,6 +36,8 @@ pub(crate) struct Tidemill {
     user: Option<&'static str>,
     /// Further flags of `up`.
     flags: Vec<String>,
+    /// Environment variables of servers and clients.
+    environment: &'static [(&'static str, &'static str)],
 }
 
 impl Tidemill {
@@ -46,6 +49,7 @@ impl Tidemill {
             kafka: "off".to_owned(),
             user: None,
             flags: Vec::new(),
+            environment: &[],
         })
     }
 
@@ -62,6 +66,11 @@ impl Tidemill {
     /// Also passes these flags to `up`.
     pub(crate) fn with_flags(self, flags: Vec<String>) -> Self {
         Self { flags, ..self }
+    }
+
+    /// Sets these variables for servers and clients.
+    pub(crate) fn with_environment(self, environment: &'static [(&'static str, &'static str)]) -> Self {
+        Self { environment, ..self }
     }
 
     /// Runs with `up --secure`, and its clients as a user that is no administrator.
@@ -103,7 +112,9 @@ impl Tidemill {
     }
 
     pub(crate) fn command(&self) -> Command {
-        Command::new(&self.binary)
+        let mut command = Command::new(&self.binary);
+        command.envs(self.environment.iter().copied());
+        command
     }
 
     /// Starts `tidemill up` and waits until it listens; its ports for gRPC and for HTTP.
@@ -119,20 +130,24 @@ impl Tidemill {
             .arg(format!("--data-dir={}", self.place.data.display()))
             .arg(format!("--listen=127.0.0.1:{}", ports[0]))
             .arg(format!("--http=127.0.0.1:{}", ports[1]));
-        let mut servers = vec![Server::start(up, self.place.logs.join("tidemill.log"))?];
+        let mut servers = vec![Server::start(up, self.place.logs.join(LOG))?];
         process::wait_for(ports[0], &mut servers, Duration::from_secs(60))?;
         Ok((servers, ports))
     }
 
     /// As [`System::start`], with what its directory holds.
     pub(crate) fn resume(&self, owners: Owners) -> anyhow::Result<Running> {
-        let more: &[&str] = if owners == Owners::Several { &["--brokers=2"] } else { &[] };
-        let (mut servers, ports) = self.up(&[&["--processes", "--restart=never"], more].concat())?;
-        if owners == Owners::Several {
+        let brokers = match owners {
+            Owners::Usual => "--brokers=1",
+            Owners::Several => "--brokers=2",
+            Owners::Three => "--brokers=3",
+        };
+        let (mut servers, ports) = self.up(&["--processes", "--restart=never", brokers])?;
+        if owners != Owners::Usual {
             let end = Instant::now() + Duration::from_secs(60);
-            while !matches!(process::get(ports[1], "/readyz"), Ok((200, _))) {
+            while !self.is_ready(ports[1]) {
                 servers.iter_mut().try_for_each(Server::check)?;
-                ensure!(Instant::now() < end, "the second broker is not ready");
+                ensure!(Instant::now() < end, "the brokers are not ready");
                 std::thread::sleep(Duration::from_millis(10));
             }
         }
@@ -145,6 +160,15 @@ impl Tidemill {
         first.args(["--topic=first", "--partitions=1", "--records=1", "--linger=0ms"]);
         process::done(first)?;
         Ok(running)
+    }
+
+    /// A secure cluster serves `/readyz` only with TLS, so its log is read instead.
+    fn is_ready(&self, http_port: u16) -> bool {
+        if self.user.is_some() {
+            return fs::read_to_string(self.place.logs.join(LOG))
+                .is_ok_and(|log| log.contains("tidemill serves on"));
+        }
+        matches!(process::get(http_port, "/readyz"), Ok((200, _)))
     }
 
     /// The process of a member such as `broker-1`.
@@ -206,6 +230,13 @@ impl System for Tidemill {
     fn start(&self, owners: Owners) -> anyhow::Result<Running> {
         files::emptied(&self.place.data)?;
         self.resume(owners)
+    }
+
+    /// Starts again with one broker and an empty directory.
+    fn clear(&self, running: &mut Running) -> anyhow::Result<()> {
+        running.servers.clear();
+        *running = self.start(Owners::Usual)?;
+        Ok(())
     }
 
     fn create(&self, running: &Running, work: &Work) -> anyhow::Result<()> {

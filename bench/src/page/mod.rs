@@ -1,0 +1,136 @@
+//! `cargo xtask bench --page`: every figure of `docs/performance.md`, from one build on one machine.
+
+mod alone;
+mod logs;
+mod queues;
+mod sheet;
+
+use std::{fs, time::Instant};
+
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
+
+use self::sheet::Sheet;
+use crate::{
+    args::Args,
+    files, process,
+    report::Results,
+    system::{System, Tidemill},
+};
+
+/// The column of Tidemill's figures.
+const OURS: &str = "Tidemill";
+
+/// A table of the page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Section {
+    /// Writes, reads, latency and transactions beside Kafka.
+    Kafka,
+    /// Writes and reads with TLS beside Kafka.
+    Tls,
+    /// Start time, idle memory and failover beside Kafka.
+    Failover,
+    /// Queues and AMQP clients beside RabbitMQ.
+    Queues,
+    /// The Messages service beside an empty gRPC call.
+    Messages,
+    /// Keyed writes over 20,000 partitions.
+    Partitions,
+    /// Uploads to MinIO and reads from it. Needs `minio` on the path.
+    Offload,
+    /// Catch-up and lag of a mirror.
+    Mirror,
+    /// Writes, reads and latency beside Pulsar.
+    Pulsar,
+}
+
+type Measure = fn(&Args, &mut Sheet) -> anyhow::Result<()>;
+
+impl Section {
+    /// Its name, what its table needs to be understood, and its work.
+    fn parts(self) -> (&'static str, &'static str, Measure) {
+        match self {
+            Self::Kafka => ("kafka", logs::KAFKA, logs::kafka),
+            Self::Tls => ("tls", logs::TLS, logs::tls),
+            Self::Failover => ("failover", logs::FAILOVER, logs::failover),
+            Self::Queues => ("queues", queues::METHOD, queues::measure),
+            Self::Messages => ("messages", alone::MESSAGES, alone::messages),
+            Self::Partitions => ("partitions", alone::PARTITIONS, alone::partitions),
+            Self::Offload => ("offload", alone::OFFLOAD, alone::offload),
+            Self::Mirror => ("mirror", alone::MIRROR, alone::mirror),
+            Self::Pulsar => ("pulsar", logs::PULSAR, logs::pulsar),
+        }
+    }
+}
+
+/// Saves each section in `page/NAME.json` when it ends, and then writes `page.md` again.
+pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
+    let (setup, dir, page) = (setup(args)?, args.out.join("page"), args.out.join("page.md"));
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    let sections = if args.section.is_empty() { Section::value_variants() } else { args.section.as_slice() };
+    let mut failed = Vec::new();
+    for (name, _, measure) in sections.iter().map(|section| section.parts()) {
+        if args.continues && Sheet::load(&dir, name, &setup)?.is_some_and(|old| old.failures.is_empty()) {
+            println!("{name}: already measured");
+            continue;
+        }
+        println!("{name}:");
+        let (mut sheet, begin) = (Sheet::new(&setup), Instant::now());
+        if let Err(error) = files::emptied(&args.data).and_then(|()| measure(args, &mut sheet)) {
+            sheet.fail(format!("{error:#}"));
+        }
+        sheet.save(&dir, name)?;
+        println!("{name}: took {} s\n\n{}", begin.elapsed().as_secs(), sheet.table());
+        if !sheet.failures.is_empty() {
+            failed.push(name);
+        }
+        let mut text = format!("{setup}\n");
+        for (name, method, _) in Section::value_variants().iter().map(|section| section.parts()) {
+            let table = Sheet::load(&dir, name, &setup)?.map(|sheet| sheet.table());
+            let table = table.as_deref().unwrap_or("**Not measured.**\n");
+            text += &format!("\n## {name}\n\n`cargo xtask bench --section {name}`\n\n{method}\n\n{table}");
+        }
+        fs::write(&page, text)?;
+        files::removed(&args.data)?;
+    }
+    println!("The tables are in {}.", page.display());
+    ensure!(failed.is_empty(), "these sections failed: {}; --continue repeats them", failed.join(", "));
+    Ok(())
+}
+
+/// What all sections of one page have in common. Results with another setup are not used.
+fn setup(args: &Args) -> anyhow::Result<String> {
+    let ours = Tidemill::new(args)?;
+    ours.fetch()?;
+    let mut version = ours.command();
+    version.arg("--version");
+    // The size tells most builds with uncommitted changes apart.
+    let (version, bytes) = (process::done(version)?, fs::metadata(&args.binary)?.len());
+    Ok(format!(
+        "- Build: {}, a binary of {bytes} bytes.\n\
+         - Machine: {}. Clients and servers share it, and communicate over loopback.\n\
+         - Method: each cell is the median of {} rounds, with the lowest and the highest in parentheses. Systems take turns within \
+         a round, and a ratio is taken within each round. A load is measured for {} s after a warm-up, unless its section says \
+         otherwise. Java servers get {} s of load first.{}",
+        version.trim(),
+        Results::new().machine,
+        args.rounds(),
+        args.time().as_secs(),
+        args.run_in().as_secs(),
+        if args.quick { " This is a smoke test with --quick." } else { "" }
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_printed_command_selects_its_section() {
+        for section in Section::value_variants() {
+            let args = Args::of(&["--section", section.parts().0]);
+            assert_eq!(args.section, [*section]);
+            assert_eq!((args.is_page(), args.rounds(), args.time().as_secs()), (true, 3, 5));
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! The figures of one section, round by round, and their table.
+
+use std::{fs, io, path::Path};
+
+use anyhow::{Context, ensure};
+use serde::{Deserialize, Serialize};
+
+use crate::{outcome::median, report::number};
+
+/// A section stops at this many failures, because each can take minutes.
+const MAX_FAILURES: usize = 6;
+
+/// What one load showed: names with their units, and values.
+pub(super) type Figures = Vec<(&'static str, f64)>;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Sheet {
+    /// The build, machine and timing.
+    setup: String,
+    cells: Vec<Cell>,
+    pub(super) failures: Vec<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Cell {
+    row: String,
+    column: String,
+    rounds: Vec<f64>,
+}
+
+impl Sheet {
+    pub(super) fn new(setup: &str) -> Self {
+        Self { setup: setup.to_owned(), cells: Vec::new(), failures: Vec::new() }
+    }
+
+    /// `None` if the section has not been measured with this setup.
+    pub(super) fn load(dir: &Path, name: &str, setup: &str) -> anyhow::Result<Option<Self>> {
+        let file = dir.join(format!("{name}.json"));
+        let text = match fs::read_to_string(&file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            text => text?,
+        };
+        let sheet: Self =
+            serde_json::from_str(&text).with_context(|| format!("cannot read {}", file.display()))?;
+        Ok((sheet.setup == setup).then_some(sheet))
+    }
+
+    pub(super) fn save(&self, dir: &Path, name: &str) -> anyhow::Result<()> {
+        Ok(fs::write(dir.join(format!("{name}.json")), serde_json::to_string_pretty(self)?)?)
+    }
+
+    pub(super) fn fail(&mut self, why: String) {
+        eprintln!("  failed: {why}");
+        self.failures.push(why);
+    }
+
+    /// Adds a round of a case, or its failure. Returns an error only if the section should stop.
+    pub(super) fn add(
+        &mut self,
+        case: &str,
+        column: &str,
+        figures: anyhow::Result<Figures>,
+    ) -> anyhow::Result<()> {
+        match figures {
+            Ok(figures) if figures.iter().all(|(_, value)| value.is_finite()) => {
+                for (name, value) in figures {
+                    self.push(format!("{case}: {name}"), column, value);
+                }
+            }
+            Ok(figures) => self.fail(format!("{case}, {column}: not a number in {figures:?}")),
+            Err(error) => self.fail(format!("{case}, {column}: {error:#}")),
+        }
+        ensure!(self.failures.len() < MAX_FAILURES, "the section stopped after {MAX_FAILURES} failures");
+        Ok(())
+    }
+
+    fn push(&mut self, row: String, column: &str, value: f64) {
+        println!("  {row}, {column}: {}", rounded(value));
+        match self.cells.iter_mut().find(|cell| cell.row == row && cell.column == column) {
+            Some(cell) => cell.rounds.push(value),
+            None => self.cells.push(Cell { row, column: column.to_owned(), rounds: vec![value] }),
+        }
+    }
+
+    fn rounds(&self, row: &str, column: &str) -> &[f64] {
+        let cell = self.cells.iter().find(|cell| cell.row == row && cell.column == column);
+        cell.map(|cell| cell.rounds.as_slice()).unwrap_or_default()
+    }
+
+    /// In the order of their first appearance.
+    fn distinct(&self, part: fn(&Cell) -> &str) -> Vec<&str> {
+        let mut all = Vec::new();
+        for text in self.cells.iter().map(part) {
+            if !all.contains(&text) {
+                all.push(text);
+            }
+        }
+        all
+    }
+
+    /// Markdown. With several systems, a last column has the ratio of the first to the second.
+    pub(super) fn table(&self) -> String {
+        let columns = self.distinct(|cell| cell.column.as_str());
+        let mut head: Vec<String> = columns.iter().map(|column| (*column).to_owned()).collect();
+        if let [ours, peer, ..] = columns[..] {
+            head.push(format!("{ours} / {peer}"));
+        }
+        let mut text =
+            format!("| Workload | {} |\n| --- |{}\n", head.join(" | "), " ---: |".repeat(head.len()));
+        for row in self.distinct(|cell| cell.row.as_str()) {
+            let mut cells: Vec<String> =
+                columns.iter().map(|column| spread(self.rounds(row, column))).collect();
+            if let [ours, peer, ..] = columns[..] {
+                let (ours, peer) = (self.rounds(row, ours), self.rounds(row, peer));
+                let ratios: Vec<f64> = ours.iter().zip(peer).map(|(ours, peer)| ours / peer).collect();
+                // If one system missed a round, the pairs are not from the same rounds.
+                cells.push(if ours.len() == peer.len() { spread(&ratios) } else { String::new() });
+            }
+            text += &format!("| {row} | {} |\n", cells.join(" | "));
+        }
+        for why in &self.failures {
+            text += &format!("\n**Failed:** {}\n", why.lines().next().unwrap_or_default());
+        }
+        text
+    }
+}
+
+/// The median and the range.
+fn spread(rounds: &[f64]) -> String {
+    let Some(middle) = median(rounds.iter().copied()) else { return String::new() };
+    let (low, high) = rounds.iter().fold((middle, middle), |(low, high), v| (low.min(*v), high.max(*v)));
+    format!("{} ({}–{})", rounded(middle), rounded(low), rounded(high))
+}
+
+/// Three significant digits, and at most two decimals.
+fn rounded(value: f64) -> String {
+    if value < 100.0 {
+        return number(value, if value < 10.0 { 2 } else { 1 });
+    }
+    let unit = 10_f64.powf(value.log10().floor() - 2.0);
+    number((value / unit).round() * unit, 0).replace(' ', ",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cell_has_the_median_and_the_range_and_ratios_pair_the_rounds() {
+        let mut sheet = Sheet::new("build");
+        for (ours, peer) in [(1_234_567.0, 1e6), (900_000.0, 3e5), (1e6, 5e5)] {
+            sheet.add("Write", "Tidemill", Ok(vec![("records/s", ours)])).unwrap();
+            sheet.add("Write", "Kafka", Ok(vec![("records/s", peer)])).unwrap();
+        }
+        sheet.add("Read", "Tidemill", Ok(vec![("ms", 12.34)])).unwrap();
+        sheet.add("Read", "Kafka", Err(anyhow::anyhow!("no result\nlog"))).unwrap();
+        assert_eq!(
+            sheet.table(),
+            "| Workload | Tidemill | Kafka | Tidemill / Kafka |\n| --- | ---: | ---: | ---: |\n\
+             | Write: records/s | 1,000,000 (900,000–1,230,000) | 500,000 (300,000–1,000,000) | 2.00 (1.23–3.00) |\n\
+             | Read: ms | 12.3 (12.3–12.3) |  |  |\n\n**Failed:** Read, Kafka: no result\n"
+        );
+    }
+
+    #[test]
+    fn saved_results_count_only_for_their_setup() {
+        let (dir, mut sheet) = (tempfile::tempdir().unwrap(), Sheet::new("build"));
+        sheet.add("Write", "Tidemill", Ok(vec![("ms", 1.5)])).unwrap();
+        sheet.add("Read", "Tidemill", Ok(vec![("ms", f64::NAN)])).unwrap();
+        sheet.save(dir.path(), "kafka").unwrap();
+        let loaded = Sheet::load(dir.path(), "kafka", "build").unwrap().unwrap();
+        assert_eq!((loaded.table(), loaded.failures.len()), (sheet.table(), 1));
+        assert!(Sheet::load(dir.path(), "kafka", "another build").unwrap().is_none());
+        assert!(Sheet::load(dir.path(), "tls", "build").unwrap().is_none());
+    }
+}
