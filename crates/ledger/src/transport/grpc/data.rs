@@ -16,13 +16,16 @@ use crate::{
 
 const READ: &str = "/tidemill.bookie.v1.BookieData/Read";
 const READ_MANY: &str = "/tidemill.bookie.v1.BookieData/ReadMany";
+/// A bookie refuses a request for more entries than this, however few bytes it asks for.
+const MAX_ENTRIES: i64 = 100_000;
 
+/// Shortens a range that is too long. Callers continue after the last entry that they get, as they do at the byte limit.
 pub(super) fn request(target: &Target, spec: ReadSpec) -> ReadRequest {
     ReadRequest {
         identity: Some(identity(target)),
         ledger: spec.ledger.0,
         first: spec.first.0,
-        last: spec.last.0,
+        last: spec.last.0.min(spec.first.0.saturating_add(MAX_ENTRIES - 1)),
         max_bytes: spec.max_bytes,
         header_only: spec.header_only,
         fence: spec.fence,
@@ -92,4 +95,29 @@ async fn read(channel: Channel, request: ReadRequest) -> Vec<ReadItem> {
 #[must_use]
 pub fn read_item(r: ReadResult) -> ReadItem {
     (EntryId(r.entry), codes::read(codes::code(r.code), r.bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::{ClusterId, Endpoint, Incarnation, LedgerId, MemberId};
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn a_request_covers_at_most_as_many_entries_as_a_bookie_accepts() {
+        let target = Target {
+            cluster: ClusterId(Uuid::nil()),
+            bookie: MemberId(Uuid::nil()),
+            incarnation: Incarnation(1),
+            endpoint: Endpoint { host: "bookie".to_owned(), port: 1 },
+        };
+        let last = |first, last| {
+            let (ledger, first, last) = (LedgerId(1), EntryId(first), EntryId(last));
+            let spec = ReadSpec { ledger, first, last, max_bytes: 1, header_only: false, fence: false };
+            request(&target, spec).last
+        };
+        assert_eq!([last(0, 99_999), last(0, 100_000), last(7, 1_000_000)], [99_999, 99_999, 100_006]);
+        assert_eq!([last(7, 7), last(i64::MAX - 1, i64::MAX)], [7, i64::MAX]);
+    }
 }
