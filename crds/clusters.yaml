@@ -611,6 +611,163 @@ spec:
                 x-kubernetes-validations:
                 - message: "the quorum can grow but not shrink: replicas can only increase from 1 to 3 to 5"
                   rule: self.replicas >= oldSelf.replicas
+              mirrorSources:
+                description: |-
+                  Kafka or Tidemill clusters that Mirrors may copy from. A change restarts the brokers. The Secrets are optional volumes, so a
+                  missing one affects only its Mirrors.
+                items:
+                  description: A Kafka or Tidemill cluster that Mirrors may copy from.
+                  properties:
+                    bootstrapServers:
+                      description: Addresses of its Kafka listener, as HOST:PORT.
+                      items:
+                        maxLength: 260
+                        pattern: ^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$
+                        type: string
+                      maxItems: 32
+                      minItems: 1
+                      type: array
+                    egress:
+                      description: |-
+                        Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
+                        Cluster, DNS, their bucket, their identity providers and their mirror sources.
+                      properties:
+                        cidrs:
+                          description: Address ranges, such as 10.0.0.0/8. Defaults to all addresses.
+                          items:
+                            maxLength: 43
+                            minLength: 1
+                            type: string
+                          maxItems: 64
+                          type: array
+                        ports:
+                          description: TCP ports that the source's brokers use besides those in `bootstrapServers`.
+                          items:
+                            format: int32
+                            maximum: 65535
+                            minimum: 1
+                            type: integer
+                          maxItems: 256
+                          type: array
+                      type: object
+                    name:
+                      description: The name that a Mirror gives in `spec.source`.
+                      maxLength: 48
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    sasl:
+                      description: How brokers log in.
+                      properties:
+                        mechanism:
+                          description: The SASL mechanism. PLAIN and OAUTHBEARER need `tls`.
+                          enum:
+                          - SCRAM-SHA-256
+                          - SCRAM-SHA-512
+                          - PLAIN
+                          - OAUTHBEARER
+                          type: string
+                        secretRef:
+                          description: >-
+                            Secret with the keys `username` and `password`, or with `token` for
+                            OAUTHBEARER. The Secret of a Tidemill User has all three.
+                          properties:
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        username:
+                          description: The user's name, for a Secret that has only the password.
+                          maxLength: 256
+                          minLength: 1
+                          type: string
+                      required:
+                      - mechanism
+                      - secretRef
+                      type: object
+                      x-kubernetes-validations:
+                      - message: OAUTHBEARER takes no username
+                        rule: "!has(self.username) || self.mechanism != 'OAUTHBEARER'"
+                    tls:
+                      description: "Turns TLS on. `tls: {}` trusts the public CAs."
+                      properties:
+                        ca:
+                          description: >-
+                            ConfigMap with the CA certificates to trust, such as CLUSTER-ca of another
+                            Tidemill Cluster.
+                          properties:
+                            key:
+                              description: Key in the ConfigMap. Defaults to ca.crt.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[-._a-zA-Z0-9]+$
+                              type: string
+                            name:
+                              description: Name of the ConfigMap.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        caSecretRef:
+                          description: Secret with the CA certificates to trust.
+                          properties:
+                            key:
+                              description: Key in the Secret. Defaults to ca.crt.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[-._a-zA-Z0-9]+$
+                              type: string
+                            name:
+                              description: Name of the Secret.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        certificateSecretRef:
+                          description: Secret with a client certificate, in the keys `tls.crt` and `tls.key`.
+                          properties:
+                            name:
+                              description: Name of the object.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        serverName:
+                          description: >-
+                            The name that the certificate of every source broker must have. Defaults to
+                            that broker's own address.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[A-Za-z0-9.:_-]+$
+                          type: string
+                      type: object
+                      x-kubernetes-validations:
+                      - message: ca and caSecretRef are mutually exclusive
+                        rule: "!(has(self.ca) && has(self.caSecretRef))"
+                  required:
+                  - bootstrapServers
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: PLAIN and OAUTHBEARER send their secret to the source, and need tls
+                    rule: >-
+                      has(self.tls) || !has(self.sasl) || self.sasl.mechanism == 'SCRAM-SHA-256' ||
+                      self.sasl.mechanism == 'SCRAM-SHA-512'
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               offload:
                 description: >-
                   Object storage for closed ledgers. With it, topics are offloaded unless they
@@ -681,7 +838,7 @@ spec:
                   egress:
                     description: |-
                       Adds egress rules to the brokers' NetworkPolicy, for namespaces that deny egress by default. Brokers can then reach only their own
-                      Cluster, DNS, the node's service for their credentials and what is listed here.
+                      Cluster, DNS, the node's service for their credentials, their mirror sources and what is listed here.
                     properties:
                       cidrs:
                         description: Address ranges, such as 10.0.0.0/8. Defaults to all addresses.
@@ -884,9 +1041,9 @@ spec:
                     - namespace
                     x-kubernetes-list-type: map
                   egressCidrs:
-                    description: >-
-                      Address ranges of the Kubernetes API server and the OIDC issuers. Only used
-                      with `offload.egress`. Defaults to all addresses.
+                    description: |-
+                      Address ranges of the Kubernetes API server and the OIDC issuers. Only used with `offload.egress` or `mirrorSources[].egress`.
+                      Defaults to all addresses.
                     items:
                       maxLength: 43
                       minLength: 1

@@ -125,7 +125,7 @@ spec:
                   namespace:
                     description: |-
                       Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
-                      `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`.
+                      `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
                     type: string

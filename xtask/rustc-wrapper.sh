@@ -1,4 +1,5 @@
-#!/bin/sh
+#!/usr/bin/env bash
+# Not `sh`: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_sim-cluster.
 # `cargo xtask` starts the compiler through this script. Cargo gives a package's tests the optimisation level of its library.
 # For the tests named here, optimising takes longer than running them, so this turns it off. Their libraries stay optimised.
 

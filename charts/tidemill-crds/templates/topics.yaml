@@ -119,7 +119,7 @@ spec:
                   namespace:
                     description: |-
                       Namespace of the Cluster. Defaults to this object's namespace. A Cluster in another namespace must allow this one in
-                      `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`.
+                      `spec.access.topicNamespaces`, or for a User in `spec.security.delegations`. A Mirror cannot refer to another namespace.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -249,6 +249,11 @@ spec:
                 maxLength: 32
                 pattern: ^([0-9]{1,12}(ms|s|m|h|d|w))+$
                 type: string
+              readOnly:
+                description: |-
+                  If true, the topic refuses writes. The Topic is Ready once every broker does so and no transaction is open, so set it before a
+                  planned promotion in another Cluster. It stays in effect when a mirror topic is promoted.
+                type: boolean
               replication:
                 description: Replication factor and ack quorum. Defaults to the Cluster's `topicDefaults`.
                 properties:
