@@ -46,6 +46,27 @@ async fn calls_that_wait_become_one_entry_and_keep_their_offsets() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_burst_that_needs_several_rounds_is_written_without_a_later_call() {
+    let c = Cluster::with(|c| (c.coalesce_after, c.coalesce_bytes) = (2, 1));
+    let b = c.broker(1);
+    let log = c.serve(&b).await;
+    produce(&log, "x").await;
+    c.hold_adds(true);
+    let mut handles = Vec::new();
+    for n in 0..20 {
+        handles.push(submit(&log, batch(&[&n.to_string()], None)).await);
+    }
+    c.hold_adds(false);
+    for (n, h) in (1..).zip(handles) {
+        let written = tokio::time::timeout(std::time::Duration::from_secs(1), h).await;
+        assert_eq!(
+            written.unwrap_or_else(|_| panic!("call {n} still waits")).unwrap().base_offset,
+            Offset(n)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_retry_of_a_pushed_batch_waits_for_its_outcome() {
     let c = Cluster::new();
     let b = c.broker(1);

@@ -152,19 +152,21 @@ impl State {
     pub(super) fn enqueue(&mut self, tail: &Tail, limits: Limits, entry: PendingEntry) {
         self.queued.push_back(entry);
         self.flush(tail, limits);
-        if !self.queued.is_empty() && self.can_append() {
-            tail.flush_wanted.store(true, std::sync::atomic::Ordering::Release);
-            // The acknowledgement that triggers the flush may have arrived before the flag was set.
-            if self.has_room(tail, limits) {
-                self.flush(tail, limits);
-            }
+    }
+
+    /// Whether the open ledger takes a queued entry now. If it is only busy, the next acknowledgement wakes the driver.
+    fn has_room_or_waits(&self, tail: &Tail, limits: Limits) -> bool {
+        if self.can_append() && !self.has_room(tail, limits) {
+            // A swap, so that the check below sees an acknowledgement that came before the flag was set.
+            tail.flush_wanted.swap(true, std::sync::atomic::Ordering::AcqRel);
         }
+        self.has_room(tail, limits)
     }
 
     /// Submits queued entries and merges neighbours. Entries queue only while others are in flight or no ledger is
     /// open.
     pub(super) fn flush(&mut self, tail: &Tail, limits: Limits) {
-        while self.has_room(tail, limits) {
+        while !self.queued.is_empty() && self.has_room_or_waits(tail, limits) {
             let Some(mut entry) = self.queued.pop_front() else { return };
             while limits.coalesce_after != usize::MAX
                 && self.queued.front().is_some_and(|next| entry.can_merge(next, limits.coalesce_bytes))
