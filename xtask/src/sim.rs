@@ -52,7 +52,7 @@ pub(crate) struct Args {
     /// With --seed: where the trace is written
     #[arg(long)]
     trace: Option<PathBuf>,
-    /// Use the fully optimised `dist` profile: a long build, worth it for many seeds
+    /// Use the optimised `simulation` profile: a build of its own, worth it for many seeds
     #[arg(long)]
     release: bool,
 }
@@ -165,11 +165,11 @@ fn run_all(program: &Path, seeds: &[Seed], jobs: usize) -> (BTreeSet<Seed>, BTre
 /// Builds the simulation and gives it a name of its own: a build meanwhile does not change what a long run runs.
 fn build(workspace: &Workspace, args: &Args) -> anyhow::Result<Program> {
     let mut command = workspace.cargo_dev("build", &["tidemill-sim-cluster"]);
-    command.args(["--quiet", "--bin", "sim-cluster"]).args(args.release.then_some("--profile=dist"));
+    command.args(["--quiet", "--bin", "sim-cluster"]).args(args.release.then_some("--profile=simulation"));
     let built = command.status().context("cannot start cargo")?;
     ensure!(built.success(), "the simulation does not build");
     let target = workspace.target()?;
-    let program = target.join(if args.release { "dist" } else { "debug" }).join("sim-cluster");
+    let program = target.join(if args.release { "simulation" } else { "debug" }).join("sim-cluster");
     let own = target.join("sim");
     fs::create_dir_all(&own).with_context(|| format!("cannot create {}", own.display()))?;
     let own = Program(own.join(std::process::id().to_string()));
