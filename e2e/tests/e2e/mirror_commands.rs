@@ -91,6 +91,8 @@ fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
 
     fails(&copy, "mirror promote default --wait 0s", "", 5, "--cancel")?;
     assert_eq!(stdout(&copy, "mirror promote default --cancel")?, "topic orders is not being promoted\n");
+    // A topic that has failed back has this key, and the promotion must still make it writable.
+    stdout(&copy, "topic alter orders --config read.only=true")?;
     assert!(stdout(&copy, "mirror promote default --force")?.starts_with("topic orders promoted by force"));
     cli(&copy, "produce orders", "d\n")?.ok()?;
     assert_eq!(stdout(&copy, "consume orders --until-end")?, "a\nb\nc\nd\n");

@@ -208,7 +208,7 @@ async fn execute(client: Client, command: MirrorCommand) -> Result<(), CliError>
         MirrorCommand::Describe { name, output } => {
             show::describe(output, &mirrors.describe(&name).await.map_err(|e| failed(&e))?)
         }
-        MirrorCommand::Promote(args) => promote::run(&mirrors, args).await,
+        MirrorCommand::Promote(args) => promote::run(&client, args).await,
         MirrorCommand::Resync { name, topics, id, yes } => resync(&client, name, topics, id, yes).await,
         MirrorCommand::Delete { name, yes } => delete(&mirrors, name, yes).await,
     }

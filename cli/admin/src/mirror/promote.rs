@@ -3,10 +3,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
+use futures::future::try_join_all;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
-use tidemill_client::{ErrorCode, Mirrors, v1};
+use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, v1};
 use tidemill_crd::plan::problem_text;
-use tidemill_types::{units::parse_duration, user::NamePattern};
+use tidemill_types::{mirror::READ_ONLY, units::parse_duration, user::NamePattern};
 use tokio::time::Instant;
 
 use super::{confirm_unless, look_up};
@@ -17,6 +18,9 @@ const PROMOTION_BLOCKED: &str = "PromotionBlocked";
 const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 /// The topics that a message names.
 const NAMED_TOPICS: usize = 10;
+/// The most names that `ListTopics` accepts.
+const TOPICS_PER_LIST: usize = 1_000;
+const CONCURRENT_CHANGES: usize = 32;
 
 /// The arguments of `tidemill mirror promote`.
 #[derive(Debug, Args)]
@@ -51,7 +55,8 @@ fn named(topics: &[&str]) -> String {
     }
 }
 
-pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliError> {
+pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliError> {
+    let mirrors = &client.mirrors();
     let PromoteArgs { name, topics, force, cancel, wait, no_wait, yes } = args;
     let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
     let patterns: Vec<NamePattern> = topics.iter().map(|text| NamePattern::parse(text)).collect();
@@ -68,6 +73,11 @@ pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliE
         }
         let loss = if force { "; records that were not copied stay at the source" } else { "" };
         confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
+        // A failover must not depend on this step.
+        if let Err(error) = Box::pin(turn_off_read_only(client, &open)).await {
+            let why = failed(&error).why;
+            output::note(&format!("warning: topics that have read.only=true stay read-only: {why}"));
+        }
     }
     let request = v1::PromoteTopicsRequest { name: name.clone(), topics, forced: force, cancel };
     mirrors.promote(request).await.map_err(|e| failed(&e))?;
@@ -89,6 +99,39 @@ pub(super) async fn run(mirrors: &Mirrors, args: PromoteArgs) -> Result<(), CliE
     }
     let promoted = after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str()));
     output::print(&promoted.map(outcome).collect::<String>())
+}
+
+/// A topic that has failed back still has `read.only=true`. After its promotion it would refuse writes, and without new records
+/// it would fail back again. The topics are mirror topics, so they take no writes before they are promoted.
+async fn turn_off_read_only(client: &Client, topics: &[&str]) -> Result<(), ClientError> {
+    let mut found: Vec<v1::TopicState> = Vec::new();
+    for names in topics.chunks(TOPICS_PER_LIST) {
+        let names = names.iter().map(|name| (*name).to_owned()).collect();
+        let request = v1::ListTopicsRequest { names, ..Default::default() };
+        found.extend(client.control().list_topics(request).await?.topics);
+    }
+    found.retain(|topic| topic.config.get(READ_ONLY).is_some_and(|value| value == "true"));
+    let admin = client.admin();
+    for chunk in found.chunks(CONCURRENT_CHANGES) {
+        let mut changes = Vec::new();
+        for topic in chunk {
+            changes.push(admin.alter_topic(&topic.name, 0, [(READ_ONLY.to_owned(), String::new())]));
+        }
+        try_join_all(changes).await?;
+    }
+    let names: Vec<&str> = found.iter().map(|topic| topic.name.as_str()).collect();
+    if !names.is_empty() {
+        output::note(&format!("note: turned off read.only on {}", named(&names)));
+    }
+    for topic in &found {
+        if let Some(claim) = &topic.claim {
+            output::note(&format!(
+                "warning: remove spec.readOnly from {}, or topic {} becomes read-only again",
+                claim.owner, topic.name
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn warn(problem: &v1::MirrorProblem) {
