@@ -29,21 +29,27 @@ impl UnknownTopics {
     }
 }
 
-/// The groups that have had offsets, and when they were last listed. No broker lists a group whose coordinator is moving.
+/// The groups that have had offsets, when they were last listed, and the topics of those offsets. No broker lists a group whose
+/// coordinator is moving.
 #[derive(Debug, Default)]
-pub(super) struct KnownGroups(BTreeMap<GroupName, Instant>);
+pub(super) struct KnownGroups(BTreeMap<GroupName, (Instant, BTreeSet<TopicName>)>);
 
 impl KnownGroups {
-    /// Takes those that have offsets now, and returns the others that had some less than `patience` ago.
+    /// Takes those that have offsets now, and returns the others that had some less than `patience` ago in a topic that is still
+    /// mirrored. The offsets in other topics are no longer read, so their absence means nothing.
     pub(super) fn missing(
         &mut self,
-        listed: &BTreeSet<&GroupName>,
+        listed: BTreeMap<GroupName, BTreeSet<TopicName>>,
+        is_mirroring: impl Fn(&TopicName) -> bool,
         patience: Duration,
         now: Instant,
     ) -> Vec<GroupName> {
-        self.0.retain(|_, seen| now - *seen < patience);
-        self.0.extend(listed.iter().map(|name| ((*name).clone(), now)));
-        self.0.keys().filter(|name| !listed.contains(name)).cloned().collect()
+        self.0.retain(|name, (seen, topics)| {
+            !listed.contains_key(name) && now - *seen < patience && topics.iter().any(&is_mirroring)
+        });
+        let missing = self.0.keys().cloned().collect();
+        self.0.extend(listed.into_iter().map(|(name, topics)| (name, (now, topics))));
+        missing
     }
 }
 
@@ -65,14 +71,29 @@ mod tests {
         assert_eq!(is_deleted, [false, false, false, false, true]);
     }
 
+    /// One group with offsets in these topics.
+    fn group_of(topics: &[&str]) -> BTreeMap<GroupName, BTreeSet<TopicName>> {
+        let topics = topics.iter().copied().map(|name| TopicName::new(name).unwrap()).collect();
+        BTreeMap::from([(GroupName::new("g").unwrap(), topics)])
+    }
+
     #[test]
     fn a_group_that_is_no_longer_listed_is_missed_for_a_while() {
-        let (start, group) = (Instant::now(), GroupName::new("g").unwrap());
-        let mut groups = KnownGroups::default();
+        let (start, mut groups) = (Instant::now(), KnownGroups::default());
         let is_missed = [(0, true), (2, false), (9, false), (10, false)].map(|(secs, is_listed)| {
-            let listed = BTreeSet::from_iter(is_listed.then_some(&group));
-            !groups.missing(&listed, PATIENCE, start + Duration::from_secs(secs)).is_empty()
+            let listed = if is_listed { group_of(&["t"]) } else { BTreeMap::new() };
+            !groups.missing(listed, |_| true, PATIENCE, start + Duration::from_secs(secs)).is_empty()
         });
         assert_eq!(is_missed, [false, true, true, false]);
+    }
+
+    #[test]
+    fn a_group_is_not_missed_once_all_its_topics_are_promoted() {
+        let (now, mut groups) = (Instant::now(), KnownGroups::default());
+        assert!(groups.missing(group_of(&["a", "b"]), |_| true, PATIENCE, now).is_empty());
+        let is_missed = ["b", "other"].map(|mirroring| {
+            !groups.missing(BTreeMap::new(), |topic| topic.as_str() == mirroring, PATIENCE, now).is_empty()
+        });
+        assert_eq!(is_missed, [true, false]);
     }
 }

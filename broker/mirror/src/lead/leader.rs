@@ -1,6 +1,9 @@
 //! The loop of the broker that leads a mirror.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::BoxFuture;
 use tidemill_broker_core::{
@@ -138,7 +141,7 @@ impl Leader {
         if !wanted.topics.is_empty() && !record.spec.groups.include.is_empty() {
             found = groups::read(&self.pool, &record.spec.groups, &wanted).await;
         }
-        self.note_missing_groups(record, &mut found, wanted.is_final);
+        self.note_missing_groups(record, &mut found, &wanted);
         Ok(SourcePositions {
             cluster: cluster_id(&metadata),
             ends: ends::read(&self.pool, &metadata, with_ends).await,
@@ -148,15 +151,18 @@ impl Leader {
     }
 
     /// A promotion must not pass a group by because its coordinator is moving.
-    fn note_missing_groups(&mut self, record: &MirrorRecord, found: &mut Found, is_final: bool) {
-        let listed: BTreeSet<&GroupName> = found
-            .groups
-            .values()
-            .filter(|group| !group.offsets.is_empty())
-            .map(|group| &group.name)
-            .collect();
-        let missing = self.known_groups.missing(&listed, self.timing.patience, Instant::now());
-        for name in missing.iter().filter(|name| is_final && record.spec.groups.matches(name.as_str())) {
+    fn note_missing_groups(&mut self, record: &MirrorRecord, found: &mut Found, wanted: &Wanted<'_>) {
+        let mut listed: BTreeMap<GroupName, BTreeSet<TopicName>> = BTreeMap::new();
+        for group in found.groups.values().filter(|group| !group.offsets.is_empty()) {
+            listed.insert(
+                group.name.clone(),
+                group.offsets.iter().map(|offset| offset.topic.clone()).collect(),
+            );
+        }
+        let is_mirroring = |topic: &TopicName| wanted.topics.contains_key(topic.as_str());
+        let missing = self.known_groups.missing(listed, is_mirroring, self.timing.patience, Instant::now());
+        for name in missing.iter().filter(|name| wanted.is_final && record.spec.groups.matches(name.as_str()))
+        {
             found.errors.push(format!("the source no longer returns the offsets of group {name}"));
         }
     }
