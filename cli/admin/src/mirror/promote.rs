@@ -14,6 +14,7 @@ use super::{confirm_unless, look_up};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 const PROMOTED: &str = "Promoted";
+const FORCED: &str = "Forced";
 const PROMOTION_BLOCKED: &str = "PromotionBlocked";
 const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 /// The topics that a message names.
@@ -140,8 +141,8 @@ fn warn(problem: &v1::MirrorProblem) {
 
 fn outcome(topic: &v1::MirrorTopic) -> String {
     let left = match (topic.promotion.as_str(), topic.uncopied_offsets) {
-        ("Forced", Some(offsets)) => format!(" by force; the source was last seen {offsets} offsets ahead"),
-        ("Forced", None) => " by force; how far the source is ahead is unknown".to_owned(),
+        (FORCED, Some(offsets)) => format!(" by force; the source was last seen {offsets} offsets ahead"),
+        (FORCED, None) => " by force; how far the source is ahead is unknown".to_owned(),
         _ => String::new(),
     };
     format!("topic {} promoted{left}\n", topic.name)
@@ -167,10 +168,13 @@ fn report_cancellation(after: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Res
 
 /// What the promotion of the `chosen` topics still waits for, or `None` once every broker accepts writes to them.
 fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option<Vec<String>>, CliError> {
-    let (mut absent, mut pending) = (chosen.clone(), BTreeSet::new());
+    let (mut absent, mut pending, mut planned) = (chosen.clone(), BTreeSet::new(), BTreeSet::new());
     for topic in status.topics.iter().filter(|topic| !topic.promotion.is_empty()) {
         if absent.remove(topic.name.as_str()) && topic.state != PROMOTED {
             pending.insert(topic.name.as_str());
+            if topic.promotion != FORCED {
+                planned.insert(topic.name.as_str());
+            }
         }
     }
     if !absent.is_empty() {
@@ -183,7 +187,9 @@ fn blockers(status: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<Option
         return Ok(None);
     }
     let blocks = |p: &&v1::MirrorProblem| {
-        !p.warning && (pending.contains(p.topic.as_str()) || (p.topic.is_empty() && !pending.is_empty()))
+        // A forced promotion waits neither for the source nor for a stopped topic.
+        let affected = if p.reason == PROMOTION_BLOCKED { &pending } else { &planned };
+        !p.warning && (affected.contains(p.topic.as_str()) || (p.topic.is_empty() && !affected.is_empty()))
     };
     let text = |p: &v1::MirrorProblem| match p.reason.as_str() {
         PROMOTION_BLOCKED => problem_text(p),
@@ -253,6 +259,30 @@ mod tests {
         assert_eq!(blockers(&status, &chosen).unwrap(), None);
         status.topics[0] = topic("a", "Mirroring", "");
         assert!(blockers(&status, &chosen).unwrap_err().why.contains("was cancelled"));
+    }
+
+    #[test]
+    fn only_a_planned_promotion_waits_for_the_source() {
+        let problem = |reason: &str, topic: &str| v1::MirrorProblem {
+            reason: reason.into(),
+            topic: topic.into(),
+            message: "why".into(),
+            ..Default::default()
+        };
+        let waiting = |promotion: &str| {
+            let status = v1::MirrorStatus {
+                topics: vec![topic("a", "Mirroring", promotion)],
+                problems: vec![
+                    problem("SourceUnreachable", ""),
+                    problem("CopyFailed", "a"),
+                    problem(PROMOTION_BLOCKED, "a"),
+                ],
+                ..Default::default()
+            };
+            blockers(&status, &BTreeSet::from(["a"])).unwrap().unwrap()
+        };
+        assert_eq!(waiting("Planned").len(), 3);
+        assert_eq!(waiting(FORCED), ["topic a: why"]);
     }
 
     #[test]
