@@ -235,9 +235,9 @@ fn subcode_help(subcode: Subcode<'_>) -> Option<&'static str> {
     HELP.iter().find(|(known, _)| known.wire() == subcode.wire()).map(|(_, help)| *help)
 }
 
-/// What to do if a write that failed with this message has reached the limit of its tenant or topic.
+/// What to do if a write that failed with this message has reached the limit of its tenant or topic, or found the topic read-only.
 pub fn limit_help(message: &str) -> Option<&'static str> {
-    [Subcode::TENANT_LIMIT, Subcode::TOPIC_FULL]
+    [Subcode::TENANT_LIMIT, Subcode::TOPIC_FULL, Subcode::TOPIC_READ_ONLY]
         .into_iter()
         .find(|subcode| message.ends_with(&format!(" [subcode {subcode}]")))
         .and_then(subcode_help)

@@ -180,7 +180,11 @@ mod tests {
 
     #[test]
     fn a_reached_limit_has_its_own_help() {
-        for (subcode, command) in [("TENANT_LIMIT", "tenant list"), ("TOPIC_FULL", "topic truncate")] {
+        for (subcode, command) in [
+            ("TENANT_LIMIT", "tenant list"),
+            ("TOPIC_FULL", "topic truncate"),
+            ("TOPIC_READ_ONLY", "mirror promote"),
+        ] {
             let refused = DeliveryError {
                 kind: NotDelivered::NotWritten,
                 code: Some(ErrorCode::WrongState),
