@@ -62,6 +62,8 @@ fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
         json!({"mirroring": 1, "stopped": 0, "promoting": 0, "promoted": 0})
     );
     refuses_writes(&copy)?;
+    let altered = cli(&copy, "topic alter orders --retention 30d", "")?.ok()?;
+    ensure!(altered.stderr.contains("the mirror reverts"), "{altered:?}");
 
     stdout(&copy, "mirror create default --source default --topics ord*")?;
     fails(&copy, "mirror create default --source default", "", 4, "another configuration")?;

@@ -1,7 +1,8 @@
-//! `topic alter` on a topic that a Kubernetes Topic or a manifest manages.
+//! `topic alter` on a topic that a Kubernetes Topic, a manifest or a mirror manages.
 
 use tidemill_cli_common::{connect::failed, error::CliError};
 use tidemill_client::{Client, ErrorCode, v1};
+use tidemill_types::mirror::MIRROR_STATE;
 
 /// Returns the warnings to print after the change.
 ///
@@ -17,10 +18,17 @@ pub(super) async fn check(
 ) -> Result<Vec<String>, CliError> {
     let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
     let found = client.control().list_topics(request).await.map_err(|e| failed(&e))?;
-    let Some(v1::TopicState { claim: Some(claim), partitions: current, .. }) =
-        found.topics.into_iter().next()
+    let Some(v1::TopicState { claim, partitions: current, config, .. }) = found.topics.into_iter().next()
     else {
         return Ok(Vec::new());
+    };
+    let Some(claim) = claim else {
+        let is_mirroring = config.get(MIRROR_STATE).is_some_and(|state| state == "mirroring");
+        let warning = format!(
+            "warning: topic {name} is a mirror topic; until it is promoted, the mirror reverts changes to its cleanup, \
+             retention, size and timestamp settings"
+        );
+        return Ok(if changes_config && is_mirroring { vec![warning] } else { Vec::new() });
     };
     let in_kubernetes = !tidemill_crd::plan::is_manifest_uid(&claim.uid);
     let (source, reverts) = if in_kubernetes {
