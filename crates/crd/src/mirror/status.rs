@@ -27,7 +27,7 @@ pub struct MirrorStatus {
     /// The number of topics in each state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topics: Option<MirrorTopicCounts>,
-    /// Offsets that the source deleted before they were copied.
+    /// Offsets whose records the source deleted, lost or redrove.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_offsets: Option<i64>,
     /// The first 20 problems, the most serious first.

@@ -108,6 +108,7 @@ impl Mirrors {
                 if let MirrorState::Promoted(promoted) = &copy.state { promoted.ends.len() } else { 0 };
             let samples: usize = copy.backlogs.values().map(|backlog| 1 + backlog.samples.len()).sum();
             bytes += 256 + 16 * (ends + copy.lost.len() + samples + copy.earlier_ends.len());
+            bytes += 4 * copy.started.len() + copy.source_digest.as_ref().map_or(0, String::len);
             page.topics.push(MirrorTopic::clone(copy));
         }
         page

@@ -3,7 +3,10 @@
 use tidemill_types::{
     TopicRecord,
     meta::{Change, ControlReply, Rejection},
-    mirror::{self, MirrorRecord, MirrorState, MirrorTopic, Promoted, PromotedEnd, PromotionMode},
+    mirror::{
+        self, MAX_DIGEST_BYTES, MirrorRecord, MirrorState, MirrorTopic, Promoted, PromotedEnd, PromotionMode,
+        READ_ONLY,
+    },
     user::NamePattern,
 };
 
@@ -13,7 +16,12 @@ use crate::{
     reject::{conflict, invalid},
 };
 
-const MAX_DIGEST_BYTES: usize = 128;
+pub(super) fn checked_digest(digest: Option<&str>) -> Result<Option<String>, Rejection> {
+    if digest.is_some_and(|digest| digest.len() > MAX_DIGEST_BYTES) {
+        return Err(invalid("digest", format_args!("at most {MAX_DIGEST_BYTES} bytes")));
+    }
+    Ok(digest.map(str::to_owned))
+}
 
 impl State {
     /// Every pattern must match a topic, so that a mistyped name is not taken for a promotion.
@@ -87,10 +95,14 @@ impl State {
         if ends.len() != topic.partitions as usize {
             return Err(invalid("ends", format_args!("one for each of {} partitions", topic.partitions)));
         }
-        if digest.is_some_and(|digest| digest.len() > MAX_DIGEST_BYTES) {
-            return Err(invalid("digest", format_args!("at most {MAX_DIGEST_BYTES} bytes")));
+        let (at_ms, digest) = (self.counters.wall_ms, checked_digest(digest)?);
+        // A failback leaves the key behind. A claimed topic's configuration belongs to its resource.
+        if mirror::is_set_read_only(&topic.config) && !self.is_claimed(topic.id) {
+            let mut writable = topic.clone();
+            writable.config.settings.set(READ_ONLY, None);
+            writable.version.0 += 1;
+            self.put_topic(writable, out);
         }
-        let (at_ms, digest) = (self.counters.wall_ms, digest.map(str::to_owned));
         let state = MirrorState::Promoted(Promoted { mode, at_ms, ends: ends.to_vec(), digest });
         self.put_mirror_topic(MirrorTopic { state, ..copy }, out);
         Ok(())

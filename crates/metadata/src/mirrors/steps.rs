@@ -1,6 +1,6 @@
 //! The steps that brokers take for the topics of a mirror. Each one checks everything before it writes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidemill_types::{
     Offset, PartitionId, PartitionRecord, TopicConfig, TopicId, TopicName, TopicRecord, Version,
@@ -12,7 +12,7 @@ use tidemill_types::{
 };
 use uuid::Uuid;
 
-use super::requests::attached;
+use super::{promotion::checked_digest, requests::attached};
 use crate::{
     State,
     limits::MAX_PARTITIONS,
@@ -24,6 +24,7 @@ fn new_copy(
     record: &MirrorRecord,
     name: &TopicName,
     source_topic: Option<Uuid>,
+    source_digest: Option<&str>,
 ) -> Result<MirrorTopic, Rejection> {
     if !record.spec.selects(name) {
         return Err(conflict(format_args!("the mirror does not select topic {name}")));
@@ -47,6 +48,8 @@ fn new_copy(
         lost: Vec::new(),
         backlogs: BTreeMap::new(),
         earlier_ends: Vec::new(),
+        source_digest: checked_digest(source_digest)?,
+        started: BTreeSet::new(),
     })
 }
 
@@ -106,7 +109,7 @@ impl State {
         Ok((topic, copy.clone()))
     }
 
-    fn is_claimed(&self, topic: TopicId) -> bool {
+    pub(super) fn is_claimed(&self, topic: TopicId) -> bool {
         self.topic_control(topic).is_some_and(|control| control.claim.is_some())
     }
 
@@ -118,18 +121,19 @@ impl State {
     ) -> Result<(), Rejection> {
         match step {
             MirrorStep::Create(wanted) => {
-                let copy = new_copy(record, &wanted.name, wanted.source_topic)?;
+                let copy =
+                    new_copy(record, &wanted.name, wanted.source_topic, wanted.source_digest.as_deref())?;
                 let topic = self.new_topic(&wanted.name, wanted.partitions, &wanted.config, out)?;
                 self.put_mirror_topic(MirrorTopic { topic: topic.id, ..copy }, out);
             }
             MirrorStep::Recreate { topic, version, copy } => {
                 self.recreate(record, &self.live_topic(*topic, Some(*version))?, copy, out)?;
             }
-            MirrorStep::Adopt { topic, version, source_topic, failback } => {
+            MirrorStep::Adopt { topic, version, source_topic, failback, source_digest } => {
                 self.adopt(
                     record,
                     &self.live_topic(*topic, Some(*version))?,
-                    (*source_topic, *failback),
+                    (*source_topic, source_digest.as_deref(), *failback),
                     out,
                 )?;
             }
@@ -144,12 +148,16 @@ impl State {
                 let refused = || conflict(format_args!("the mirror cannot continue topic {}", topic.name));
                 self.mirrors.put_topic(copy.ok_or_else(refused)?);
             }
-            MirrorStep::Update { topic, version, partitions, config } => {
+            MirrorStep::Update { topic, version, partitions, config, source_digest } => {
                 self.live_topic(*topic, Some(*version))?;
                 let (topic, copy) = self.own_topic(record, *topic, None)?;
                 check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
                 let config: Option<&TopicConfig> = (!self.is_claimed(topic.id)).then_some(config);
+                let source_digest = checked_digest(source_digest.as_deref())?;
                 self.changed_topic(&topic, Some(*partitions), config, out)?;
+                if source_digest.is_some() && source_digest != copy.source_digest {
+                    self.mirrors.annotate_topic(MirrorTopic { source_digest, ..copy });
+                }
             }
             MirrorStep::Stop { topic, version, reason, detail } => {
                 let (topic, copy) = self.own_topic(record, *topic, Some(*version))?;
@@ -194,6 +202,7 @@ impl State {
                 }
                 self.note_backlog(copy, *partition, backlog.as_ref())?;
             }
+            MirrorStep::NoteStarted { topic, partitions } => self.note_started(record, *topic, partitions)?,
         }
         Ok(())
     }
@@ -211,7 +220,7 @@ impl State {
             return Err(conflict(format_args!("topic {} does not wait for a resync", old.name)));
         }
         self.check_may_resync(record, old)?;
-        let copy = new_copy(record, &old.name, wanted.source_topic)?;
+        let copy = new_copy(record, &old.name, wanted.source_topic, wanted.source_digest.as_deref())?;
         let claim = self.topic_control(old.id).and_then(|control| control.claim.clone());
         let config = if claim.is_some() { &old.config } else { &wanted.config };
         // The creation can fail on a limit, and then the old topic must stay.
@@ -234,10 +243,10 @@ impl State {
         &mut self,
         record: &MirrorRecord,
         topic: &TopicRecord,
-        (source_topic, failback): (Option<Uuid>, bool),
+        (source_topic, source_digest, failback): (Option<Uuid>, Option<&str>, bool),
         out: &mut Vec<Change>,
     ) -> Result<(), Rejection> {
-        let copy = new_copy(record, &topic.name, source_topic)?;
+        let copy = new_copy(record, &topic.name, source_topic, source_digest)?;
         let earlier = self.mirror_topic(topic.id);
         let ids = (0..topic.partitions).map(|index| PartitionId { topic: topic.id, index });
         let partitions: Vec<PartitionRecord> = ids.filter_map(|id| self.partition(id).cloned()).collect();
@@ -256,12 +265,34 @@ impl State {
             Some(MirrorState::Promoted(promoted)) => promoted.ends.iter().map(|p| p.end).collect(),
             _ => Vec::new(),
         };
+        // After a failback, every record of the source beyond the local ends is new, also in an empty partition.
+        let started = (0..topic.partitions).filter(|_| failback).collect();
         // An owner that has not seen this command could still link a ledger with a client's records.
         for p in partitions.into_iter().filter(|p| !failback && p.owner.is_some()) {
             self.put_partition(PartitionRecord { version: Version(p.version.0 + 1), owner: None, ..p }, out);
         }
-        let copy = MirrorTopic { topic: topic.id, flags_offsets: true, resync, earlier_ends, ..copy };
+        let copy =
+            MirrorTopic { topic: topic.id, flags_offsets: true, resync, earlier_ends, started, ..copy };
         self.put_mirror_topic(copy, out);
+        Ok(())
+    }
+
+    fn note_started(
+        &mut self,
+        record: &MirrorRecord,
+        topic: TopicId,
+        partitions: &[u32],
+    ) -> Result<(), Rejection> {
+        let (topic, mut copy) = self.own_topic(record, topic, None)?;
+        check_state(&topic, &copy, copy.state == MirrorState::Mirroring)?;
+        if partitions.iter().any(|index| *index >= topic.partitions) {
+            return Err(invalid("partitions", format_args!("indexes below {}", topic.partitions)));
+        }
+        let before = copy.started.len();
+        copy.started.extend(partitions);
+        if copy.started.len() > before {
+            self.mirrors.annotate_topic(copy);
+        }
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use crate::harness::*;
 
 const SOURCE_TOPIC: Option<Uuid> = Some(Uuid::from_u128(7));
+const SOURCE_DIGEST: &str = "d0";
 /// The topic `t` of the harness.
 const T: TopicId = TopicId(1);
 
@@ -76,7 +77,13 @@ fn setting(c: &Cluster, wanted: &str, key: &str) -> Option<String> {
 }
 
 fn wanted(topic: &str, partitions: u32) -> TopicCopy {
-    TopicCopy { name: name(topic), partitions, config: TopicConfig::default(), source_topic: SOURCE_TOPIC }
+    TopicCopy {
+        name: name(topic),
+        partitions,
+        config: TopicConfig::default(),
+        source_topic: SOURCE_TOPIC,
+        source_digest: Some(SOURCE_DIGEST.to_owned()),
+    }
 }
 
 fn set_cluster(c: &mut Cluster, cluster: &str) -> Result<ControlReply, Rejection> {
@@ -134,7 +141,16 @@ fn claim_topic(c: &mut Cluster, partitions: u32) -> Result<(), Rejection> {
 
 fn adopt(c: &mut Cluster, wanted: &str, failback: bool) -> Result<(), Rejection> {
     let TopicRecord { id, version, .. } = topic(c, wanted);
-    step(c, MirrorStep::Adopt { topic: id, version, source_topic: SOURCE_TOPIC, failback })
+    step(
+        c,
+        MirrorStep::Adopt {
+            topic: id,
+            version,
+            source_topic: SOURCE_TOPIC,
+            failback,
+            source_digest: Some(SOURCE_DIGEST.to_owned()),
+        },
+    )
 }
 
 fn recreate(c: &mut Cluster, name: &str, partitions: u32) -> Result<(), Rejection> {
@@ -158,9 +174,21 @@ pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
     let steps = vec![
         MirrorStep::Create(wanted("a", 2)),
         MirrorStep::Recreate { topic, version, copy: wanted("a", 1) },
-        MirrorStep::Adopt { topic, version, source_topic, failback: true },
+        MirrorStep::Adopt {
+            topic,
+            version,
+            source_topic,
+            failback: true,
+            source_digest: Some(SOURCE_DIGEST.to_owned()),
+        },
         MirrorStep::Attach(topic),
-        MirrorStep::Update { topic, version, partitions: 3, config: TopicConfig::default() },
+        MirrorStep::Update {
+            topic,
+            version,
+            partitions: 3,
+            config: TopicConfig::default(),
+            source_digest: Some(SOURCE_DIGEST.to_owned()),
+        },
         MirrorStep::Stop { topic, version, reason: StopReason::UnsupportedBatch, detail: "why".to_owned() },
         MirrorStep::Resume { topic, version },
         MirrorStep::OffsetsFlagged { topic, version },
@@ -168,6 +196,7 @@ pub(crate) fn samples() -> [(&'static str, ControlAction); 7] {
         MirrorStep::BeginPromotion { topic, version, mode: PromotionMode::Forced },
         MirrorStep::FinishPromotion { topic, version, ends, digest: Some("d1".to_owned()) },
         MirrorStep::NoteBacklog { topic, partition: 1, epoch: Epoch(4), backlog: Some(backlog(1)) },
+        MirrorStep::NoteStarted { topic, partitions: vec![0, 1] },
     ];
     [
         ("", MirrorChange::Put { spec: Box::new(full), claim: Some(claim(1)), adoption: Adoption::Take }),
@@ -186,6 +215,7 @@ pub(crate) fn sample_cluster() -> (Cluster, ControlReply) {
     let mut c = mirrored();
     let lost = MirrorStep::CountLost { topic: TopicId(2), partition: 1, from: Offset(5), to: Offset(9) };
     step(&mut c, lost).unwrap();
+    step(&mut c, MirrorStep::NoteStarted { topic: TopicId(2), partitions: vec![0] }).unwrap();
     request(&mut c, put(promoting(PromotionMode::Forced))).unwrap();
     begin(&mut c, PromotionMode::Forced).unwrap();
     finish(&mut c, &[0, 9]).unwrap();
@@ -255,8 +285,9 @@ fn a_claimed_topic_keeps_its_configuration_and_follows_the_partition_count() {
     let mut c = mirrored();
     claim_topic(&mut c, 2).unwrap();
     let TopicRecord { id, version, .. } = topic(&c, "a");
-    step(&mut c, MirrorStep::Update { topic: id, version, partitions: 4, config: TopicConfig::default() })
-        .unwrap();
+    let (config, source_digest) = (TopicConfig::default(), Some("later".to_owned()));
+    step(&mut c, MirrorStep::Update { topic: id, version, partitions: 4, config, source_digest }).unwrap();
+    assert_eq!(copy(&c, "a").source_digest.as_deref(), Some("later"));
     let after = topic(&c, "a");
     assert_eq!((after.partitions, after.config.retention_ms), (4, Some(5_000)));
     assert!(is_mirroring(&after.config));
@@ -280,7 +311,13 @@ fn a_failback_needs_a_read_only_topic_at_the_version_that_was_compared() {
     assert!(adopt(&mut c, "t", true).is_err());
     let version = topic(&c, "t").version;
     alter(&mut c, "t", None, &[(READ_ONLY, "true")]).unwrap();
-    let stale = MirrorStep::Adopt { topic: T, version, source_topic: SOURCE_TOPIC, failback: true };
+    let stale = MirrorStep::Adopt {
+        topic: T,
+        version,
+        source_topic: SOURCE_TOPIC,
+        failback: true,
+        source_digest: Some(SOURCE_DIGEST.to_owned()),
+    };
     assert!(matches!(step(&mut c, stale), Err(Rejection::VersionMismatch { .. })));
     adopt(&mut c, "t", true).unwrap();
     assert!(copy(&c, "t").flags_offsets && c.partition(0).owner.is_some());
@@ -402,6 +439,35 @@ fn a_failback_remembers_where_the_records_of_the_earlier_source_end() {
     alter(&mut c, "a", None, &[(READ_ONLY, "true")]).unwrap();
     adopt(&mut c, "a", true).unwrap();
     assert_eq!(copy(&c, "a").earlier_ends, [Offset(0), Offset(9)]);
+    assert_eq!(copy(&c, "a").started.into_iter().collect::<Vec<_>>(), [0, 1]);
+}
+
+#[test]
+fn a_promotion_keeps_the_sources_digest_and_removes_read_only_unless_the_topic_is_claimed() {
+    for is_claimed in [false, true] {
+        let mut c = mirrored();
+        if is_claimed {
+            claim_topic(&mut c, 2).unwrap();
+        }
+        alter(&mut c, "a", None, &[(READ_ONLY, "true")]).unwrap();
+        request(&mut c, put(promoting(PromotionMode::Forced))).unwrap();
+        begin(&mut c, PromotionMode::Forced).unwrap();
+        finish(&mut c, &[0, 0]).unwrap();
+        assert_eq!(refuses_writes(&topic(&c, "a").config), is_claimed);
+        assert_eq!(copy(&c, "a").source_digest.as_deref(), Some(SOURCE_DIGEST));
+    }
+}
+
+#[test]
+fn the_start_of_an_empty_partition_is_stored_once() {
+    let mut c = mirrored();
+    let note = |partitions| MirrorStep::NoteStarted { topic: TopicId(2), partitions };
+    assert_invalid(&step(&mut c, note(vec![0, 2])).unwrap_err(), "partitions");
+    step(&mut c, note(vec![1])).unwrap();
+    let version = page(&c.state, None).version;
+    step(&mut c, note(vec![1])).unwrap();
+    assert_eq!(page(&c.state, None).version, version);
+    assert_eq!(copy(&c, "a").started.into_iter().collect::<Vec<_>>(), [1]);
 }
 
 #[test]

@@ -67,6 +67,8 @@ pub struct TopicCopy {
     pub config: TopicConfig,
     /// The ID of the source's topic.
     pub source_topic: Option<Uuid>,
+    /// The source's `mirror.promoted.digest`.
+    pub source_digest: Option<String>,
 }
 
 /// A change to one topic of a mirror.
@@ -93,6 +95,8 @@ pub enum MirrorStep {
         source_topic: Option<Uuid>,
         /// Set if the topic is read-only and has the source's digest. Otherwise it must never have been written.
         failback: bool,
+        /// The source's `mirror.promoted.digest`.
+        source_digest: Option<String>,
     },
     /// Continues a topic that has lost its mirror, and comes from the same source cluster.
     Attach(TopicId),
@@ -106,6 +110,8 @@ pub enum MirrorStep {
         partitions: u32,
         /// The complete configuration. A claimed topic keeps its own.
         config: TopicConfig,
+        /// The source's `mirror.promoted.digest`. `None` keeps the stored one.
+        source_digest: Option<String>,
     },
     /// From `Mirroring` to `Stopped`.
     Stop {
@@ -132,7 +138,7 @@ pub enum MirrorStep {
         /// The expected version of its `MirrorTopic`.
         version: Version,
     },
-    /// Counts the offsets that the source deleted before they were copied. Repeating it counts nothing twice.
+    /// Counts the offsets whose records the source deleted, lost or redrove. Repeating it counts nothing twice.
     CountLost {
         /// The topic.
         topic: TopicId,
@@ -152,7 +158,7 @@ pub enum MirrorStep {
         /// How it is promoted.
         mode: PromotionMode,
     },
-    /// From `Promoting` to `Promoted`.
+    /// From `Promoting` to `Promoted`. It also removes `read.only`, unless the topic is claimed.
     FinishPromotion {
         /// The topic.
         topic: TopicId,
@@ -174,6 +180,13 @@ pub enum MirrorStep {
         /// `None` once it has caught up.
         backlog: Option<Backlog>,
     },
+    /// Notes that empty partitions follow the source from offset 0.
+    NoteStarted {
+        /// The topic.
+        topic: TopicId,
+        /// The partitions' indexes.
+        partitions: Vec<u32>,
+    },
 }
 
 impl MirrorStep {
@@ -184,6 +197,7 @@ impl MirrorStep {
             Self::Create(copy) | Self::Recreate { copy, .. } => copy.partitions.into(),
             Self::Update { partitions, .. } => (*partitions).into(),
             Self::FinishPromotion { ends, .. } => ends.len() as u64,
+            Self::NoteStarted { partitions, .. } => partitions.len() as u64,
             _ => 0,
         }
     }

@@ -26,6 +26,8 @@ pub const MAX_RESYNC_IDS: usize = 32;
 pub const MAX_SOURCE_CLUSTER_BYTES: usize = 256;
 /// Maximum length of the text that explains why a topic has stopped, in bytes.
 pub const MAX_STOP_DETAIL_BYTES: usize = 512;
+/// Maximum length of the value of [`MIRROR_DIGEST`], in bytes.
+pub const MAX_DIGEST_BYTES: usize = 128;
 /// Maximum number of samples in a [`Backlog`].
 pub const MAX_BACKLOG_SAMPLES: usize = 32;
 
@@ -35,7 +37,8 @@ pub const READ_ONLY: &str = "read.only";
 pub const MIRROR_STATE: &str = "mirror.state";
 /// A topic key that only the quorum sets: the ID of the source's topic. It is present until promotion, if the source has IDs.
 pub const MIRROR_SOURCE_TOPIC: &str = "mirror.source.topic.id";
-/// A topic key that only the quorum sets: a hash of the source's topic ID and the ends at promotion.
+/// A topic key that only the quorum sets: a hash of the source's topic ID and the ends at promotion, `-`, and a number that
+/// differs for each promotion.
 pub const MIRROR_DIGEST: &str = "mirror.promoted.digest";
 /// The topic keys that only the quorum sets.
 pub const MIRROR_KEYS: [&str; 3] = [MIRROR_STATE, MIRROR_SOURCE_TOPIC, MIRROR_DIGEST];

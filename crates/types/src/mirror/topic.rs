@@ -1,6 +1,6 @@
 //! What the quorum knows about one mirror topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -101,7 +101,7 @@ impl MirrorState {
     }
 }
 
-/// The offsets of a partition that the source deleted before they were copied.
+/// The offsets of a partition whose records the source deleted, lost or redrove, so that they were not copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostOffsets {
     /// The partition's index.
@@ -152,6 +152,10 @@ pub struct MirrorTopic {
     pub backlogs: BTreeMap<u32, Backlog>,
     /// After a failback: where each partition ended when it was promoted from an earlier source.
     pub earlier_ends: Vec<Offset>,
+    /// The source's `mirror.promoted.digest` while it was copied. That promotion precedes the one here, so it causes no failback.
+    pub source_digest: Option<String>,
+    /// The partitions that are known to follow the source from offset 0, even while they are empty.
+    pub started: BTreeSet<u32>,
 }
 
 impl MirrorTopic {
