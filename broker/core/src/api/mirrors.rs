@@ -49,12 +49,14 @@ pub enum MirrorProblemKind {
     SettingsOverridden,
     /// The source has records after the end at which a topic was promoted.
     SourceWritten,
-    /// The source deleted records before they were copied.
+    /// Records were not copied because the source deleted, lost or redrove them.
     RecordsLost,
     /// Some of the source's settings are not copied.
     SettingsSkipped,
     /// The source has no topic IDs, so a re-created topic may go unnoticed.
     NoTopicIds,
+    /// The mirror names a topic exactly, and the source does not list it.
+    TopicNotFound,
 }
 
 impl MirrorProblemKind {
@@ -73,6 +75,7 @@ impl MirrorProblemKind {
             Self::RecordsLost => "RecordsLost",
             Self::SettingsSkipped => "SettingsSkipped",
             Self::NoTopicIds => "NoTopicIds",
+            Self::TopicNotFound => "TopicNotFound",
         }
     }
 
@@ -86,6 +89,7 @@ impl MirrorProblemKind {
                 | Self::RecordsLost
                 | Self::SettingsSkipped
                 | Self::NoTopicIds
+                | Self::TopicNotFound
         )
     }
 
@@ -204,7 +208,7 @@ impl MirrorTopicStatus {
         }
     }
 
-    /// The offsets that the source deleted before they were copied.
+    /// The offsets whose records the source deleted, lost or redrove.
     #[must_use]
     pub fn lost_offsets(&self) -> u64 {
         self.record.lost.iter().map(|lost| lost.count).fold(0, u64::saturating_add)
@@ -253,7 +257,7 @@ impl MirrorStatus {
         LagBucket::of(self.lag)
     }
 
-    /// The offsets of all topics that the source deleted before they were copied.
+    /// The offsets of all topics whose records the source deleted, lost or redrove.
     #[must_use]
     pub fn lost_offsets(&self) -> u64 {
         self.topics.iter().map(MirrorTopicStatus::lost_offsets).fold(0, u64::saturating_add)

@@ -62,7 +62,7 @@ const GAUGES: [(&str, &str); 6] = [
     ("mirror_lag_offsets", "Offsets that the source has beyond this broker's partitions of a mirror topic"),
     ("mirror_max_lag_seconds", "The lag that a mirror allows"),
     ("mirror_topics", "Topics of a mirror that this broker leads, by state"),
-    ("mirror_lost_offsets", "Offsets of a mirror's topics that the source deleted before they were copied"),
+    ("mirror_lost_offsets", "Offsets of a mirror's topics whose records the source deleted, lost or redrove"),
     ("mirror_source_reachable", "1 if the source of a mirror that this broker leads responds"),
 ];
 

@@ -39,7 +39,7 @@ pub(super) struct OwnerEnd {
     pub(super) source_end: Option<Offset>,
 }
 
-/// The value of `mirror.promoted.digest` for a copy of the topic with this ID that has these ends.
+/// The hash in `mirror.promoted.digest` for a copy of the topic with this ID that has these ends.
 pub(super) fn digest(source_topic: Uuid, ends: impl Iterator<Item = Offset>) -> String {
     let mut hash = Sha256::new();
     hash.update(source_topic.as_bytes());

@@ -1,10 +1,10 @@
 //! What the owner of a mirror topic's partition asks and reports while it copies.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    Offset,
+    Offset, TopicId,
     mirror::{Backlog, MAX_STOP_DETAIL_BYTES, MirrorStep, StopReason},
 };
 
@@ -92,6 +92,36 @@ impl Mirrors {
         let (id, epoch) = (partition.log.id(), partition.log.epoch());
         let step = MirrorStep::NoteBacklog { topic: id.topic, partition: id.index, epoch, backlog };
         Box::pin(self.take_own_step(partition, "note the backlog of", step))
+    }
+
+    /// Stores that these empty partitions of one mirror follow their source, so that no later owner takes them for new ones.
+    /// One command covers up to 1,000 topics. Returns for each partition whether that is stored.
+    ///
+    /// # Errors
+    /// The mirror is gone, or the quorum is unavailable.
+    pub fn note_started<'a>(
+        &'a self,
+        partitions: &'a [MirroredPartition],
+    ) -> BoxFuture<'a, Result<Vec<bool>, RequestError>> {
+        Box::pin(async move {
+            let mut topics: BTreeMap<TopicId, Vec<u32>> = BTreeMap::new();
+            for partition in partitions {
+                let id = partition.log.id();
+                topics.entry(id.topic).or_default().push(id.index);
+            }
+            let ids: Vec<TopicId> = topics.keys().copied().collect();
+            let steps: Vec<MirrorStep> = topics
+                .into_iter()
+                .map(|(topic, partitions)| MirrorStep::NoteStarted { topic, partitions })
+                .collect();
+            let mirror =
+                partitions.first().and_then(|first| first.copy.mirror.as_deref()).unwrap_or_default();
+            let ctx = round_context();
+            let results = self.take_steps(&ctx, (mirror, None), steps).await?;
+            let stored: BTreeMap<TopicId, bool> =
+                ids.into_iter().zip(results.iter().map(Result::is_ok)).collect();
+            Ok(partitions.iter().map(|partition| stored.get(&partition.copy.topic) == Some(&true)).collect())
+        })
     }
 
     async fn take_own_step(

@@ -3,11 +3,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use tidemill_types::{
-    ClusterId, TopicConfig, TopicId, TopicRecord,
+    ClusterId, TopicConfig, TopicId, TopicName, TopicRecord,
     mirror::{
-        self, MIRROR_DIGEST, MIRROR_SOURCE_TOPIC, MirrorRecord, MirrorState, MirrorStep, MirrorTopic,
-        PromotionMode, StopReason, TopicCopy,
+        self, MAX_DIGEST_BYTES, MIRROR_DIGEST, MIRROR_SOURCE_TOPIC, MirrorRecord, MirrorSpec, MirrorState,
+        MirrorStep, MirrorTopic, PromotionMode, StopReason, TopicCopy,
     },
+    user::NamePattern,
 };
 use uuid::Uuid;
 
@@ -84,6 +85,19 @@ pub(super) fn copies_from(source: &SourceTopic, own_cluster: ClusterId) -> bool 
     origin.is_some_and(|id| TopicId(id.as_u64_pair().1).in_cluster(own_cluster) == id)
 }
 
+/// The digest of the promotion that made the source's topic writable, if there was one.
+fn digest_of(source: &SourceTopic) -> Option<String> {
+    let digest = settings::value_of(source.settings.as_ref().ok()?, MIRROR_DIGEST)?;
+    (digest.len() <= MAX_DIGEST_BYTES).then(|| digest.to_owned())
+}
+
+/// The topics that the mirror selects by their exact names, and that are not among the `known` ones.
+pub(super) fn unlisted(spec: &MirrorSpec, known: &BTreeSet<&TopicName>) -> BTreeSet<TopicName> {
+    let exact = spec.topics.include.iter().filter(|pattern| matches!(pattern, NamePattern::Exact(_)));
+    let names = exact.filter_map(|pattern| TopicName::new(pattern.text()).ok());
+    names.filter(|name| spec.selects(name) && !known.contains(name)).collect()
+}
+
 pub(super) struct Planner<'a> {
     pub(super) mirror: &'a MirrorRecord,
     /// The cluster that responds as the source.
@@ -156,6 +170,7 @@ impl Planner<'_> {
             partitions: source.partitions,
             config,
             source_topic: source.id,
+            source_digest: digest_of(source),
         })
     }
 
@@ -185,10 +200,17 @@ impl Planner<'_> {
             Err(_) if partitions > topic.partitions => topic.config.clone(),
             Err(why) => return cannot_copy(&why),
         };
-        if partitions == topic.partitions && config == topic.config {
+        let source_digest = digest_of(source).filter(|digest| Some(digest) != copy.source_digest.as_ref());
+        if partitions == topic.partitions && config == topic.config && source_digest.is_none() {
             return self.check_claim(source, local);
         }
-        step(MirrorStep::Update { topic: topic.id, version: topic.version, partitions, config })
+        step(MirrorStep::Update {
+            topic: topic.id,
+            version: topic.version,
+            partitions,
+            config,
+            source_digest,
+        })
     }
 
     /// Warns if a claimed topic's own configuration can delete records that the source keeps.
@@ -213,19 +235,26 @@ impl Planner<'_> {
         let is_from_source = promoted.is_some_and(|copy| copy.source_cluster == self.source_cluster);
         let is_to_promote = self.mirror.spec.promotion_of(&topic.name).is_some();
         let is_frozen = self.is_forced(source) || (promoted.is_some() && is_to_promote);
-        let digest = match &source.settings {
-            Ok(given) => settings::value_of(given, MIRROR_DIGEST),
-            Err(_) if promoted.is_some() => None,
+        if let (Err(why), None) = (&source.settings, promoted) {
             // They would say whether the source copies this very topic.
-            Err(why) => return cannot_copy(&format!("the source's settings cannot be read: {why}")),
-        };
+            return cannot_copy(&format!("the source's settings cannot be read: {why}"));
+        }
+        // The digest that the source had during the copy is from before the promotion here, and must not undo it.
+        let earlier = promoted.and_then(|copy| copy.source_digest.as_ref());
+        let digest = digest_of(source).filter(|digest| Some(digest) != earlier);
         if promoted.is_none() && local.is_unwritten && topic.partitions <= source.partitions && !is_frozen {
             let (topic, version) = (topic.id, topic.version);
-            return step(MirrorStep::Adopt { topic, version, source_topic: source.id, failback: false });
+            return step(MirrorStep::Adopt {
+                topic,
+                version,
+                source_topic: source.id,
+                failback: false,
+                source_digest: digest,
+            });
         }
         match (digest, promoted) {
             (Some(digest), _) if mirror::is_set_read_only(&topic.config) && !is_frozen => {
-                Decision::Compare(digest.to_owned())
+                Decision::Compare(digest)
             }
             (_, Some(copy)) if is_from_source && copy.mirror.is_none() => step(MirrorStep::Attach(topic.id)),
             (_, Some(copy)) if is_from_source || copy.mirror.as_ref() == Some(&self.mirror.name) => {
@@ -244,9 +273,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use tidemill_types::{
-        TopicName, Version,
-        mirror::{MirrorPromotion, MirrorSpec, Promoted, READ_ONLY},
-        user::NamePattern,
+        Version,
+        mirror::{MirrorPromotion, Promoted, READ_ONLY},
     };
 
     use super::*;
@@ -292,6 +320,8 @@ mod tests {
             lost: Vec::new(),
             backlogs: BTreeMap::new(),
             earlier_ends: Vec::new(),
+            source_digest: None,
+            started: BTreeSet::new(),
         }
     }
 
@@ -390,6 +420,29 @@ mod tests {
         }
         let still_listed = record(Some(PromotionMode::Planned));
         assert_eq!(decide(&still_listed, &with_digest(), Some(&local(Some(promoted()), &read_only))), "keep");
+    }
+
+    #[test]
+    fn only_a_later_promotion_of_the_source_causes_a_failback() {
+        let (mirror, source_digest) = (record(None), Some("hash-4".to_owned()));
+        let showing = |digest| source(2, &[(MIRROR_DIGEST, digest)]);
+        let following = MirrorTopic { source_digest: source_digest.clone(), ..copy(MirrorState::Mirroring) };
+        let following = local(Some(following), &[]);
+        assert_eq!(decide(&mirror, &showing("hash-4"), Some(&following)), "keep");
+        assert_eq!(decide(&mirror, &showing("hash-9"), Some(&following)), "update");
+        let read_only = local(Some(MirrorTopic { source_digest, ..promoted() }), &[(READ_ONLY, "true")]);
+        assert_eq!(decide(&mirror, &showing("hash-4"), Some(&read_only)), "keep");
+        // No record was written between the two promotions of the source.
+        assert_eq!(decide(&mirror, &showing("hash-9"), Some(&read_only)), "compare");
+    }
+
+    #[test]
+    fn a_topic_is_missed_only_if_it_is_selected_by_its_exact_name() {
+        let mut spec = MirrorSpec::of_everything("old");
+        spec.topics.include = ["listed", "hidden", "excluded", "other-*"].map(NamePattern::parse).to_vec();
+        spec.topics.exclude = vec![NamePattern::parse("ex*")];
+        let [listed, hidden] = ["listed", "hidden"].map(|name| TopicName::new(name).unwrap());
+        assert_eq!(unlisted(&spec, &BTreeSet::from([&listed])), BTreeSet::from([hidden]));
     }
 
     #[test]

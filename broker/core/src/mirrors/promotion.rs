@@ -91,11 +91,13 @@ fn finishing(copy: &MirrorTopic, ends: &[OwnerEnd]) -> MirrorStep {
         let is_planned = copy.state == MirrorState::Promoting(PromotionMode::Planned);
         PromotedEnd { end: owner.end, lag: if is_planned { Some(0) } else { lag } }
     };
+    let hash = copy.source_topic.map(|id| digest(id, ends.iter().map(|owner| owner.end)));
     MirrorStep::FinishPromotion {
         topic: copy.topic,
         version: copy.version,
         ends: ends.iter().map(promoted).collect(),
-        digest: copy.source_topic.map(|id| digest(id, ends.iter().map(|owner| owner.end))),
+        // The version tells two promotions at the same ends apart.
+        digest: hash.map(|hash| format!("{hash}-{}", copy.version.0)),
     }
 }
 

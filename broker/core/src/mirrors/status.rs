@@ -293,7 +293,10 @@ fn add_topic_problems(
     let blocker = match (&copy.state, mirror.promotion_of(&topic.record.name, copy)) {
         (MirrorState::Promoted(_), _) => {
             if lead.is_some_and(|lead| lead.written.contains(&id)) {
-                add(Kind::SourceWritten, "the source has records that were not copied before the promotion");
+                add(
+                    Kind::SourceWritten,
+                    "the source has records beyond the promoted ends, and they are not copied; check for clients that still write there",
+                );
             }
             return;
         }

@@ -150,7 +150,13 @@ mod tests {
         let sizes = |partitions: Vec<u32>| -> Vec<usize> {
             let step = |partitions| {
                 let config = TopicConfig::default();
-                MirrorStep::Update { topic: TopicId(1), version: Version(1), partitions, config }
+                MirrorStep::Update {
+                    topic: TopicId(1),
+                    version: Version(1),
+                    partitions,
+                    config,
+                    source_digest: None,
+                }
             };
             commands(partitions.into_iter().map(step).collect()).iter().map(Vec::len).collect()
         };

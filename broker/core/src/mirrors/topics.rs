@@ -1,6 +1,9 @@
 //! The leader's round for topics: it creates, adopts, grows, configures, resyncs and stops them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::BoxFuture;
 use tidemill_types::{
@@ -41,6 +44,15 @@ struct Plan {
     steps: Vec<(TopicName, MirrorStep)>,
     candidates: Vec<Candidate>,
     problems: Vec<MirrorProblem>,
+}
+
+/// One warning for all the topics that have the same skipped keys. It names the first.
+fn skipped_settings(keys: &BTreeSet<String>, topics: &[&TopicName]) -> MirrorProblem {
+    let named: Vec<String> = keys.iter().take(MAX_SKIPPED).map(|key| quoted(key)).collect();
+    let more = if keys.len() > MAX_SKIPPED { " and others" } else { "" };
+    let others = if topics.len() > 1 { "; the same applies to other topics" } else { "" };
+    let why = format!("these keys are set at the source and not copied: {}{more}{others}", named.join(", "));
+    problem(Kind::SettingsSkipped, topics.first().copied(), &why)
 }
 
 impl Mirrors {
@@ -119,7 +131,8 @@ impl Mirrors {
 
     fn plan(&self, table: &Table, mirror: &MirrorRecord, source: &SourceTopics) -> Plan {
         let (mut plan, deleted) = (Plan::default(), source.deleted.iter().collect::<BTreeSet<_>>());
-        for topic in self.topics_of(table, &mirror.name) {
+        let own = self.topics_of(table, &mirror.name);
+        for topic in &own {
             let step = plan::check_source(&topic.copy, &source.cluster, deleted.contains(&topic.record.name));
             plan.steps.extend(step.map(|step| (topic.record.name.clone(), step)));
         }
@@ -130,6 +143,7 @@ impl Mirrors {
             broker: self.node.config(),
             skipped: BTreeSet::new(),
         };
+        let mut skipped: BTreeMap<BTreeSet<String>, Vec<&TopicName>> = BTreeMap::new();
         for topic in source.topics.iter().filter(|topic| mirror.spec.selects(&topic.name)) {
             let local = self.local_topic(table, &topic.name);
             match (planner.decide(topic, local.as_ref()), local) {
@@ -142,6 +156,17 @@ impl Mirrors {
                 }
                 (Decision::Keep | Decision::Compare(_), _) => {}
             }
+            if !planner.skipped.is_empty() {
+                skipped.entry(std::mem::take(&mut planner.skipped)).or_default().push(&topic.name);
+            }
+        }
+        // A topic that the mirror has already gets a problem of its own, or is promoted.
+        let listed = source.topics.iter().map(|topic| &topic.name);
+        let known: BTreeSet<&TopicName> = listed.chain(own.iter().map(|topic| &topic.record.name)).collect();
+        for name in plan::unlisted(&mirror.spec, &known) {
+            let why =
+                "the source does not list it: it does not exist there, or the source's user may not see it";
+            plan.problems.push(problem(Kind::TopicNotFound, Some(&name), why));
         }
         if mirror.source_cluster.as_ref() != Some(&source.cluster) {
             let why = format!(
@@ -155,12 +180,7 @@ impl Mirrors {
                 "the source has no topic IDs, so a topic that is deleted and created again may go unnoticed";
             plan.problems.push(problem(Kind::NoTopicIds, None, why));
         }
-        if !planner.skipped.is_empty() {
-            let keys: Vec<String> = planner.skipped.iter().take(MAX_SKIPPED).map(|key| quoted(key)).collect();
-            let more = if planner.skipped.len() > MAX_SKIPPED { " and others" } else { "" };
-            let why = format!("these keys are set at the source and not copied: {}{more}", keys.join(", "));
-            plan.problems.push(problem(Kind::SettingsSkipped, None, &why));
-        }
+        plan.problems.extend(skipped.iter().map(|(keys, topics)| skipped_settings(keys, topics)));
         plan
     }
 
@@ -179,9 +199,15 @@ impl Mirrors {
         for (Candidate { topic, source_topic, digest: theirs }, ends) in candidates.iter().zip(all) {
             let id = topic.id.in_cluster(self.node.cluster_id());
             match settled(&ends).map(|ends| digest(id, ends.iter().map(|end| end.end))) {
-                Ok(ours) if ours == *theirs => {
+                Ok(ours) if theirs.split('-').next() == Some(ours.as_str()) => {
                     let (version, source_topic) = (topic.version, *source_topic);
-                    let step = MirrorStep::Adopt { topic: topic.id, version, source_topic, failback: true };
+                    let step = MirrorStep::Adopt {
+                        topic: topic.id,
+                        version,
+                        source_topic,
+                        failback: true,
+                        source_digest: Some(theirs.clone()),
+                    };
                     steps.push((topic.name.clone(), step));
                 }
                 Ok(_) => {

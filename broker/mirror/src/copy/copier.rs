@@ -18,7 +18,7 @@ use tokio::{
 use super::{
     Context,
     lanes::{self, Candidate, IDLE_AFTER, Lane},
-    partition::Partition,
+    partition::{Partition, store_starts},
     round::{self, Finished},
     routes,
 };
@@ -27,6 +27,8 @@ use super::{
 const TICK: Duration = Duration::from_secs(1);
 /// The minimum time between two requests for metadata.
 const MIN_REFRESH_INTERVAL: Duration = Duration::from_millis(100);
+/// The minimum time between two commands that store the starts of empty partitions, so that each covers many.
+const MIN_STARTS_INTERVAL: Duration = Duration::from_millis(200);
 /// Requests to the quorum that run together.
 const MAX_CHORES: usize = 64;
 
@@ -36,6 +38,8 @@ enum Event {
     /// Whether its partition was waiting for that.
     Durable(bool),
     Chore,
+    /// Whether all the starts were stored.
+    Starts(bool),
 }
 
 struct Copier {
@@ -53,6 +57,10 @@ struct Copier {
     next_refresh: Option<Instant>,
     next_periodic_refresh: Instant,
     next_tick: Instant,
+    /// Whether a round has left an empty partition whose start is not stored.
+    has_new_starts: bool,
+    /// When starts may next be stored. `None` while they are.
+    next_starts: Option<Instant>,
 }
 
 /// Copies the partitions in `work` until it is dropped.
@@ -69,6 +77,8 @@ pub(super) async fn run(context: Arc<Context>, mut work: watch::Receiver<MirrorW
         chores: 0,
         next_refresh: Some(now),
         next_tick: now,
+        has_new_starts: false,
+        next_starts: Some(now),
     };
     work.mark_changed();
     let mut wake = now;
@@ -137,6 +147,10 @@ impl Copier {
             Event::Refreshed => self.next_refresh = Some(Instant::now() + MIN_REFRESH_INTERVAL),
             Event::Durable(was_waiting) => return *was_waiting,
             Event::Chore => self.chores -= 1,
+            Event::Starts(is_done) => {
+                self.has_new_starts |= !is_done;
+                self.next_starts = Some(Instant::now() + if *is_done { MIN_STARTS_INTERVAL } else { TICK });
+            }
         }
         true
     }
@@ -149,6 +163,7 @@ impl Copier {
         }
         let now = Instant::now();
         for partition in &partitions {
+            self.has_new_starts |= partition.must_store_start();
             self.start_chore(partition, now);
         }
         self.free.extend(partitions);
@@ -193,7 +208,25 @@ impl Copier {
             }
         }
         self.start_rounds(&candidates);
+        wake = self.note_starts(now).map_or(wake, |at| wake.min(at));
         self.start_refresh(unrouted, now).map_or(wake, |at| wake.min(at))
+    }
+
+    /// Returns when to try again, if it is too early.
+    fn note_starts(&mut self, now: Instant) -> Option<Instant> {
+        let earliest = self.next_starts.filter(|_| self.has_new_starts)?;
+        if now < earliest {
+            return Some(earliest);
+        }
+        self.has_new_starts = false;
+        let due: Vec<Arc<Partition>> =
+            self.partitions.values().filter(|partition| partition.must_store_start()).cloned().collect();
+        if !due.is_empty() {
+            self.next_starts = None;
+            let context = self.context.clone();
+            self.background.push(Box::pin(async move { Event::Starts(store_starts(&context, &due).await) }));
+        }
+        None
     }
 
     fn all(&self) -> Vec<Arc<Partition>> {

@@ -75,6 +75,8 @@ pub(super) struct Follower {
     /// The leader that has confirmed the local end, and the latest connection at that time. Later ones may reach a new process.
     validated: Option<(Route, u64)>,
     is_out_of_range: bool,
+    /// Whether the quorum knows that the partition follows its source from offset 0.
+    is_start_stored: bool,
     /// Since when the source has not known the leader epoch of the local end.
     doubted_since: Option<Instant>,
     /// Why the topic must stop. It is never taken back.
@@ -103,6 +105,7 @@ impl Follower {
             cleanup: None,
             validated: None,
             is_out_of_range: false,
+            is_start_stored: false,
             doubted_since: None,
             verdict: None,
             failure: None,
@@ -138,6 +141,16 @@ impl Follower {
     /// The source's last known log start.
     pub(super) fn source_start(&self) -> Offset {
         self.source_start
+    }
+
+    /// Whether the quorum must be told that the log, which ends at `end`, follows its source although it is empty.
+    pub(super) fn must_store_start(&self, end: Offset) -> bool {
+        end == Offset(0) && !self.is_start_stored && self.lag.source_end().is_some()
+    }
+
+    /// The quorum knows that the partition follows its source from offset 0.
+    pub(super) fn start_stored(&mut self) {
+        self.is_start_stored = true;
     }
 
     /// A fetch has succeeded, and the log has accepted what it returned.
@@ -245,7 +258,7 @@ impl Follower {
         self.source_start = start;
         let is_gap = self.cleanup.is_some_and(|cleanup| cleanup.deletes_on_ack)
             || !MirrorRules::current().losses_are_counted;
-        Some(if end == Offset(0) && self.lag.source_end().is_none() {
+        Some(if end == Offset(0) && !self.is_start_stored && self.lag.source_end().is_none() {
             Write::Start(start)
         } else if is_gap {
             let gap = MirroredAppend {

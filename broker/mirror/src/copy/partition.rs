@@ -81,7 +81,10 @@ impl Partition {
         let (log, index) = (local.log.clone(), local.log.id().index);
         let last_append_ms = log.current_end().map(|end| end.last_append_ms);
         let backlog = local.copy.backlogs.get(&index);
-        let follower = Follower::new(index, log.high_watermark(), last_append_ms, backlog, now);
+        let mut follower = Follower::new(index, log.high_watermark(), last_append_ms, backlog, now);
+        if local.copy.started.contains(&index) {
+            follower.start_stored();
+        }
         let lost = local.copy.lost.iter().find(|lost| lost.partition == index);
         let counted_to = lost.map_or(Offset(0), |lost| lost.end);
         Self {
@@ -114,6 +117,13 @@ impl Partition {
         let earlier_end = self.state().local.copy.earlier_ends.get(self.log.id().index as usize).copied();
         let source_epoch = position.source_epoch.filter(|_| earlier_end != Some(position.next_offset));
         Ok(MirrorPosition { source_epoch, ..position })
+    }
+
+    /// Whether only a note in the quorum can show the next owner that this partition is not new.
+    pub(super) fn must_store_start(&self) -> bool {
+        let durable = self.log.high_watermark();
+        let state = self.state();
+        !state.is_removed && state.pending_bytes == 0 && state.follower.must_store_start(durable)
     }
 
     /// Tells the core how far the partition is, if that has changed.
@@ -252,6 +262,24 @@ impl Partition {
             }
             partition.state().next_chore = Some(Instant::now() + CHORE_INTERVAL);
         }))
+    }
+}
+
+/// Stores that these empty partitions follow their source. Returns whether that succeeded for all of them.
+pub(super) async fn store_starts(context: &Context, partitions: &[Arc<Partition>]) -> bool {
+    let local: Vec<MirroredPartition> =
+        partitions.iter().map(|partition| partition.state().local.clone()).collect();
+    match context.mirrors.note_started(&local).await {
+        Ok(stored) => {
+            for (partition, _) in partitions.iter().zip(&stored).filter(|(_, is_stored)| **is_stored) {
+                partition.state().follower.start_stored();
+            }
+            !stored.contains(&false)
+        }
+        Err(error) => {
+            tracing::info!(%error, "cannot store the starts of a mirror's empty partitions; retrying");
+            false
+        }
     }
 }
 

@@ -284,6 +284,7 @@ async fn a_replaced_source_stops_the_topics_until_a_resync_accepts_it() {
         eventually("readiness", async || Some(mirror.status().await).filter(|status| status.ready)).await;
     let kinds: Vec<_> = status.problems.iter().map(|problem| problem.kind).collect();
     assert_eq!((kinds, status.source_reachable), (vec![MirrorProblemKind::SettingsSkipped], Some(true)));
+    assert_eq!(status.problems[0].topic, Some(topic_name("q")));
 
     let replaced = [source_topic("q", 1, &[]), source_topic("new", 1, &[])];
     mirror.follow_topics("west", &replaced).await;
@@ -356,6 +357,17 @@ async fn a_failback_adopts_a_topic_with_the_digest_and_replaces_its_offsets() {
     mirror.request("q", PromotionMode::Forced).await;
     mirror.promoted("q").await;
     assert_eq!(bodies(&[node.next("q").await]), ["c"]);
+
+    // The ends have not moved, so the source's old digest still matches. Only a later promotion there is a failback.
+    node.core.admin().alter_topic(&ctx(), "q", None, &read_only).await.unwrap();
+    mirror.follow_topics("east", &[source_topic("q", 1, &[(MIRROR_DIGEST, digest.as_str())])]).await;
+    assert!(mirror.state("q").await.has_left_source());
+    let later = format!("{digest}0");
+    eventually("a second failback", async || {
+        mirror.follow_topics("east", &[source_topic("q", 1, &[(MIRROR_DIGEST, later.as_str())])]).await;
+        (mirror.state("q").await == MirrorState::Mirroring).then_some(())
+    })
+    .await;
     node.kill().await;
     cluster.stop().await;
 }

@@ -185,6 +185,20 @@ fn only_a_partition_that_has_not_followed_its_source_yet_starts_at_the_log_start
 }
 
 #[test]
+fn the_start_of_an_empty_partition_is_stored_once_so_that_its_next_owner_counts_a_loss() {
+    let mut first = Case::opened(0, None, Cleanup::default());
+    assert!(!first.follower.must_store_start(Offset(0)));
+    first.fetch(&response(0, Vec::new()), 0);
+    assert_eq!([0, 1].map(|end| first.follower.must_store_start(Offset(end))), [true, false]);
+    first.follower.start_stored();
+    assert!(!first.follower.must_store_start(Offset(0)));
+
+    let mut next = Case::opened(0, None, Cleanup::default());
+    next.follower.start_stored();
+    assert_eq!(next.out_of_range(15, 20), Some(Write::Lost(Offset(15))));
+}
+
+#[test]
 fn an_idle_partition_follows_the_log_start_without_a_write() {
     let mut case = Case::new(Cleanup::default());
     case.fetch(&FetchedPartition { log_start: 6, ..response(10, Vec::new()) }, 1);
