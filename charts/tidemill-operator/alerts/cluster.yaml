@@ -254,5 +254,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The source of mirror {{ $labels.mirror }} deleted records before they were copied."
+          summary: "Mirror {{ $labels.mirror }} could not copy some records."
           runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::{Value, json};
+use tidemill_broker::BrokerConfig;
 use tidemill_cli_common::{
     connect::failed,
     error::{CliError, unreadable},
@@ -76,6 +77,20 @@ fn patterns(given: &[String]) -> Vec<String> {
     given.iter().filter(|pattern| !pattern.is_empty()).cloned().collect()
 }
 
+/// Runs the brokers' check of a source, and names the flag that it refuses.
+fn check_source(source: &Value) -> Result<(), CliError> {
+    let mut config = BrokerConfig::default();
+    let parsed = serde_json::from_value(source.clone());
+    config.mirror_sources.push(parsed.map_err(|e| CliError::usage("invalid --mirror-from", e.to_string()))?);
+    let error = config.check().err().map(|error| error.to_string()).unwrap_or_default();
+    for (key, flag) in [(": name: ", "--mirror-name"), (": bootstrap-servers: ", "--mirror-from")] {
+        if let Some((_, why)) = error.rsplit_once(key) {
+            return Err(CliError::usage(format!("invalid {flag}"), why.to_owned()));
+        }
+    }
+    Ok(())
+}
+
 impl MirrorArgs {
     pub(super) fn is_set(&self) -> bool {
         !self.mirror_from.is_empty()
@@ -140,6 +155,7 @@ impl MirrorArgs {
         let tls = self.tls()?;
         let sasl = self.sasl(tls.is_some())?;
         let source = json!({"name": self.mirror_name, "bootstrap-servers": self.mirror_from, "tls": tls, "sasl": sasl});
+        check_source(&source)?;
         Ok(Some((SOURCES.to_owned(), json!([source]).to_string())))
     }
 
@@ -194,7 +210,6 @@ impl MirrorArgs {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use tidemill_broker::BrokerConfig;
     use tidemill_runtime::config::Layers;
 
     use super::*;
@@ -231,6 +246,8 @@ mod tests {
             (format!("--mirror-token-file {path}"), "needs --mirror-tls"),
             ("--mirror-sasl SCRAM-SHA-256".to_owned(), "needs --mirror-username"),
             (format!("--mirror-ca-file {path}.absent"), ".absent"),
+            ("--mirror-from no-port".to_owned(), "invalid --mirror-from"),
+            ("--mirror-name a/b".to_owned(), "invalid --mirror-name"),
             ("--mirror-topics a*b".to_owned(), "invalid --mirror-topics"),
             ("--set broker.mirror-sources=[]".to_owned(), "cannot be combined"),
         ] {

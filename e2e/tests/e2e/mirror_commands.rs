@@ -92,7 +92,9 @@ fn a_trial_is_taken_over_by_a_manifest_and_promoted() -> Result<()> {
     source.stop()?;
 
     fails(&copy, "mirror promote default --wait 0s", "", 5, "--cancel")?;
-    assert_eq!(stdout(&copy, "mirror promote default --cancel")?, "topic orders is not being promoted\n");
+    let cancel = || stdout(&copy, "mirror promote default --cancel");
+    assert_eq!(cancel()?, "promotion of topic orders cancelled\n");
+    assert_eq!(cancel()?, "topic orders is not being promoted; nothing to cancel\n");
     // A topic that has failed back has this key, and the promotion must still make it writable.
     stdout(&copy, "topic alter orders --config read.only=true")?;
     assert!(stdout(&copy, "mirror promote default --force")?.starts_with("topic orders promoted by force"));

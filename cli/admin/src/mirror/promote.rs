@@ -3,7 +3,6 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
-use futures::future::try_join_all;
 use tidemill_cli_common::{connect::failed, error::CliError, output};
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, v1};
 use tidemill_crd::plan::problem_text;
@@ -21,7 +20,6 @@ const SETTINGS_OVERRIDDEN: &str = "SettingsOverridden";
 const NAMED_TOPICS: usize = 10;
 /// The most names that `ListTopics` accepts.
 const TOPICS_PER_LIST: usize = 1_000;
-const CONCURRENT_CHANGES: usize = 32;
 
 /// The arguments of `tidemill mirror promote`.
 #[derive(Debug, Args)]
@@ -75,16 +73,20 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
         let loss = if force { "; records that were not copied stay at the source" } else { "" };
         confirm_unless(yes, format!("this stops copying {} for good{loss}", named(&open))).await?;
         // A failover must not depend on this step.
-        if let Err(error) = Box::pin(turn_off_read_only(client, &open)).await {
+        if let Err(error) = Box::pin(warn_of_read_only(client, &open)).await {
             let why = failed(&error).why;
-            output::note(&format!("warning: topics that have read.only=true stay read-only: {why}"));
+            output::note(&format!("warning: cannot check whether a manifest keeps a topic read-only: {why}"));
         }
     }
     let request = v1::PromoteTopicsRequest { name: name.clone(), topics, forced: force, cancel };
     mirrors.promote(request).await.map_err(|e| failed(&e))?;
     let chosen: BTreeSet<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
     if cancel {
-        return report_cancellation(&mirrors.describe(&name).await.map_err(|e| failed(&e))?, &chosen);
+        return report_cancellation(
+            &before,
+            &mirrors.describe(&name).await.map_err(|e| failed(&e))?,
+            &chosen,
+        );
     }
     if chosen.is_empty() && !no_wait {
         output::note("note: the command cannot wait for topics that you may not describe");
@@ -102,34 +104,19 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     output::print(&promoted.map(outcome).collect::<String>())
 }
 
-/// A topic that has failed back still has `read.only=true`. After its promotion it would refuse writes, and without new records
-/// it would fail back again. The topics are mirror topics, so they take no writes before they are promoted.
-async fn turn_off_read_only(client: &Client, topics: &[&str]) -> Result<(), ClientError> {
-    let mut found: Vec<v1::TopicState> = Vec::new();
+/// A promotion removes `read.only`, except from a topic that a manifest manages.
+async fn warn_of_read_only(client: &Client, topics: &[&str]) -> Result<(), ClientError> {
     for names in topics.chunks(TOPICS_PER_LIST) {
         let names = names.iter().map(|name| (*name).to_owned()).collect();
         let request = v1::ListTopicsRequest { names, ..Default::default() };
-        found.extend(client.control().list_topics(request).await?.topics);
-    }
-    found.retain(|topic| topic.config.get(READ_ONLY).is_some_and(|value| value == "true"));
-    let admin = client.admin();
-    for chunk in found.chunks(CONCURRENT_CHANGES) {
-        let mut changes = Vec::new();
-        for topic in chunk {
-            changes.push(admin.alter_topic(&topic.name, 0, [(READ_ONLY.to_owned(), String::new())]));
-        }
-        try_join_all(changes).await?;
-    }
-    let names: Vec<&str> = found.iter().map(|topic| topic.name.as_str()).collect();
-    if !names.is_empty() {
-        output::note(&format!("note: turned off read.only on {}", named(&names)));
-    }
-    for topic in &found {
-        if let Some(claim) = &topic.claim {
-            output::note(&format!(
-                "warning: remove spec.readOnly from {}, or topic {} becomes read-only again",
-                claim.owner, topic.name
-            ));
+        for topic in client.control().list_topics(request).await?.topics {
+            let is_read_only = topic.config.get(READ_ONLY).is_some_and(|value| value == "true");
+            if let Some(claim) = topic.claim.as_ref().filter(|_| is_read_only) {
+                output::note(&format!(
+                    "warning: topic {} stays read-only until you remove spec.readOnly from {}",
+                    topic.name, claim.owner
+                ));
+            }
         }
     }
     Ok(())
@@ -148,11 +135,25 @@ fn outcome(topic: &v1::MirrorTopic) -> String {
     format!("topic {} promoted{left}\n", topic.name)
 }
 
-fn report_cancellation(after: &v1::MirrorStatus, chosen: &BTreeSet<&str>) -> Result<(), CliError> {
+fn cancellation(topic: &str, was_requested: bool) -> String {
+    if was_requested {
+        format!("promotion of topic {topic} cancelled\n")
+    } else {
+        format!("topic {topic} is not being promoted; nothing to cancel\n")
+    }
+}
+
+fn report_cancellation(
+    before: &v1::MirrorStatus,
+    after: &v1::MirrorStatus,
+    chosen: &BTreeSet<&str>,
+) -> Result<(), CliError> {
+    let requested: BTreeSet<&str> =
+        before.topics.iter().filter(|t| !t.promotion.is_empty()).map(|t| t.name.as_str()).collect();
     let (mut cancelled, mut kept) = (String::new(), Vec::new());
     for topic in after.topics.iter().filter(|topic| chosen.contains(topic.name.as_str())) {
         if topic.promotion.is_empty() {
-            cancelled.push_str(&format!("topic {} is not being promoted\n", topic.name));
+            cancelled.push_str(&cancellation(&topic.name, requested.contains(topic.name.as_str())));
         } else {
             kept.push(topic.name.as_str());
         }

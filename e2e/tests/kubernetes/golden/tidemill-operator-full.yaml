@@ -972,8 +972,7 @@ spec:
       - alert: TidemillMirrorLostRecords
         annotations:
           runbook_url: docs/ops/alerts.md#tidemillmirrorlostrecords
-          summary: The source of mirror {{ $labels.mirror }} deleted records before they
-            were copied.
+          summary: Mirror {{ $labels.mirror }} could not copy some records.
         expr: max by (namespace, tidemill_dev_cluster, mirror) (tidemill_broker_mirror_lost_offsets)
           > min by (namespace, tidemill_dev_cluster, mirror) (min_over_time(tidemill_broker_mirror_lost_offsets[15m]))
         labels:
