@@ -288,7 +288,7 @@ spec:
                   metrics have exact figures.
                 type: string
               lostOffsets:
-                description: Offsets that the source deleted before they were copied.
+                description: Offsets whose records the source deleted, lost or redrove.
                 format: int64
                 type: integer
               observedGeneration:
