@@ -3,6 +3,7 @@
 mod folder;
 mod lost_quorum;
 mod minio;
+mod mirror;
 mod restore;
 
 use std::{
