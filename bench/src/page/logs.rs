@@ -203,7 +203,7 @@ fn figures(case: Case, outcome: &Outcome, quiet_p99_ms: Option<f64>) -> Option<F
     ];
     match case {
         Case::EndToEnd | Case::Acknowledge => {
-            all = vec![("p50 ms", outcome.p50_ms()?), ("p99 ms", outcome.p99_ms()?)]
+            all = vec![("p50 ms", outcome.p50_ms()?), ("p99 ms", outcome.p99_ms()?)];
         }
         Case::Read(Reading::BesideWriter) => {
             let p99 = outcome.p99_ms()?;
