@@ -1,0 +1,307 @@
+//! The options of a queue, which are stored as the settings of its group.
+
+pub mod keys;
+mod parse;
+
+use tidemill_types::{Settings, TopicName};
+
+pub use self::parse::OptionError;
+use crate::{Filter, Overflow, earlier::EarlierLimits};
+
+/// A queue's stored settings without the internal ones.
+#[must_use]
+pub fn visible_settings(stored: &Settings) -> Settings {
+    stored.iter().filter(|(key, _)| !key.starts_with(keys::INTERNAL_PREFIX)).collect()
+}
+
+/// The lease duration unless one is configured: that of SQS.
+pub const DEFAULT_LEASE_MS: u64 = 30_000;
+/// The longest lease: 12 hours.
+pub const MAX_LEASE_MS: u64 = 12 * 3_600_000;
+/// The longest delay, backoff and time to live: 366 days.
+pub const MAX_DELAY_MS: u64 = 366 * 24 * 3_600_000;
+/// The highest delivery limit.
+pub const MAX_DELIVERIES: u32 = 1_000;
+/// The longest deduplication window: 24 hours.
+pub const MAX_DEDUP_WINDOW_MS: u64 = 24 * 3_600_000;
+/// Priorities range from 0, the default, to this, the most urgent, unless the queue has its own maximum.
+pub const MAX_PRIORITY: u8 = 9;
+/// The feature level of consumers, and of the settings that [`Options::delivery_key`] finds.
+pub const DELIVERY_LEVEL: u32 = 13;
+/// Leases for each partition, unless configured: the limit of SQS.
+const DEFAULT_MAX_IN_FLIGHT: u32 = 120_000;
+
+/// A queue's settings, parsed and with defaults. [`keys`] describes each.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// Empty means the topic with the queue's name.
+    pub topics: Vec<TopicName>,
+    /// The lease duration.
+    pub lease_ms: u64,
+    /// `None` is no limit.
+    pub max_deliveries: Option<u32>,
+    /// The delay after the first release.
+    pub backoff_ms: u64,
+    /// The longest delay after a release.
+    pub max_backoff_ms: u64,
+    /// Where messages go that are given up.
+    pub dead_letter_topic: Option<TopicName>,
+    /// The exchange that routes them instead. Empty is the default exchange.
+    pub dead_letter_exchange: Option<String>,
+    /// The routing key that replaces theirs.
+    pub dead_letter_key: Option<String>,
+    /// The namespace in which the default exchange looks up their keys.
+    pub dead_letter_namespace: Option<String>,
+    /// Whether expired messages go there too.
+    pub dead_letter_expired: bool,
+    /// The delay of messages without their own.
+    pub delay_ms: u64,
+    /// The age at which messages expire.
+    pub ttl_ms: Option<u64>,
+    /// Whether each message gets its own timer for that.
+    pub exact_ttl: bool,
+    /// The highest priority.
+    pub max_priority: u8,
+    /// The most messages that may wait.
+    pub max_length: Option<u64>,
+    /// The most bytes of bodies that may wait.
+    pub max_length_bytes: Option<u64>,
+    /// What happens at either limit.
+    pub overflow: Overflow,
+    /// Whether only one consumer at a time gets messages.
+    pub single_active_consumer: bool,
+    /// How long a consumer may hold a message.
+    pub consumer_timeout_ms: Option<u64>,
+    /// Whether the queue is deleted when its last consumer leaves.
+    pub auto_delete: bool,
+    /// How long the queue may be unused before it is deleted.
+    pub expires_ms: Option<u64>,
+    /// Leases for each partition.
+    pub max_in_flight: u32,
+    /// The queue's own deduplication window.
+    pub dedup_window_ms: Option<u64>,
+    /// Whether the body stands in for a missing deduplication ID.
+    pub dedup_content: bool,
+    /// Whether IDs are compared only within a message group.
+    pub dedup_per_group: bool,
+    /// Which records of the topics the queue takes.
+    pub filter: Filter,
+    /// Whether its topics and its dead-letter topic may be compacted.
+    pub allow_compacted: bool,
+    /// Distinguishes the queue from earlier ones with its name. 0 if it was created before feature level 11.
+    pub id: u64,
+    /// Part of every deduplication key, unless it is 0.
+    pub dedup_salt: u64,
+    /// What messages from before a change of the settings keep.
+    pub earlier: EarlierLimits,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            topics: Vec::new(),
+            lease_ms: DEFAULT_LEASE_MS,
+            max_deliveries: None,
+            backoff_ms: 0,
+            max_backoff_ms: 0,
+            dead_letter_topic: None,
+            dead_letter_exchange: None,
+            dead_letter_key: None,
+            dead_letter_namespace: None,
+            dead_letter_expired: false,
+            delay_ms: 0,
+            ttl_ms: None,
+            exact_ttl: false,
+            max_priority: MAX_PRIORITY,
+            max_length: None,
+            max_length_bytes: None,
+            overflow: Overflow::DropHead,
+            single_active_consumer: false,
+            consumer_timeout_ms: None,
+            auto_delete: false,
+            expires_ms: None,
+            max_in_flight: DEFAULT_MAX_IN_FLIGHT,
+            dedup_window_ms: None,
+            dedup_content: false,
+            dedup_per_group: false,
+            filter: Filter::default(),
+            allow_compacted: false,
+            id: 0,
+            dedup_salt: 0,
+            earlier: EarlierLimits::default(),
+        }
+    }
+}
+
+impl Options {
+    /// The keys that [`Self::parse`] accepts, for error messages.
+    pub const KEYS: [&str; 29] = [
+        keys::TOPICS,
+        keys::LEASE,
+        keys::MAX_DELIVERIES,
+        keys::BACKOFF,
+        keys::MAX_BACKOFF,
+        keys::DEAD_LETTER_TOPIC,
+        keys::DEAD_LETTER_EXPIRED,
+        keys::DEAD_LETTER_EXCHANGE,
+        keys::DEAD_LETTER_KEY,
+        keys::DEAD_LETTER_NAMESPACE,
+        keys::DELAY,
+        keys::TTL,
+        keys::MAX_IN_FLIGHT,
+        keys::DEDUP_WINDOW,
+        keys::DEDUP_CONTENT,
+        keys::DEDUP_SCOPE,
+        keys::FILTER_KEY,
+        "queue.filter.header.NAME",
+        keys::FILTER_MATCH,
+        keys::ALLOW_COMPACTED,
+        keys::TTL_EXACT,
+        keys::MAX_PRIORITY,
+        keys::MAX_LENGTH,
+        keys::MAX_LENGTH_BYTES,
+        keys::OVERFLOW,
+        keys::SINGLE_ACTIVE_CONSUMER,
+        keys::CONSUMER_TIMEOUT,
+        keys::AUTO_DELETE,
+        keys::EXPIRES,
+    ];
+
+    /// The first of these settings that needs [`DELIVERY_LEVEL`], or its prefix if it is opaque. An older broker would
+    /// ignore it, and refuse every later change of the queue.
+    #[must_use]
+    pub fn delivery_key(settings: &Settings) -> Option<&'static str> {
+        let newer = [
+            keys::DEAD_LETTER_EXCHANGE,
+            keys::TTL_EXACT,
+            keys::MAX_PRIORITY,
+            keys::MAX_LENGTH,
+            keys::MAX_LENGTH_BYTES,
+            keys::OVERFLOW,
+            keys::SINGLE_ACTIVE_CONSUMER,
+            keys::CONSUMER_TIMEOUT,
+            keys::AUTO_DELETE,
+            keys::EXPIRES,
+        ];
+        let zero_ttl = (settings.parse(keys::TTL) == Some(0_u64)).then_some(keys::TTL);
+        let is_used = |prefix: &&str| settings.iter().any(|(key, _)| key.starts_with(*prefix));
+        let opaque =
+            keys::OPAQUE_PREFIXES.into_iter().filter(|prefix| *prefix != keys::OPAQUE_PREFIX).find(is_used);
+        newer.into_iter().find(|key| settings.get(key).is_some()).or(zero_ttl).or(opaque)
+    }
+
+    /// Whether the queue should read new records at once, even if nobody receives, because it may have to remove them soon.
+    #[must_use]
+    pub fn acts_on_arrival(&self) -> bool {
+        self.has_length_limit() || self.exact_ttl || self.dead_letters_expired()
+    }
+
+    /// Whether the messages that are given up go to a dead-letter topic or exchange.
+    #[must_use]
+    pub fn has_dead_letters(&self) -> bool {
+        self.dead_letter_topic.is_some() || self.dead_letter_exchange.is_some()
+    }
+
+    /// Whether an expired message moves to the dead-letter topic instead of being dropped.
+    pub(crate) fn dead_letters_expired(&self) -> bool {
+        self.dead_letter_expired && self.has_dead_letters()
+    }
+
+    /// The queue's time to live for a message that was appended at `append_ms`. It is never longer for a later message.
+    pub(crate) fn ttl_at(&self, append_ms: i64) -> Option<u64> {
+        self.earlier.ttl_ms(append_ms, self.ttl_ms?)
+    }
+
+    /// Whether delivery number `delivery` of a message follows a failed one, and is the last that the limit allows.
+    #[must_use]
+    pub fn is_last_retry(&self, delivery: u32) -> bool {
+        delivery > 1 && self.max_deliveries.is_some_and(|max| delivery >= max)
+    }
+
+    /// The delay after a release of a message that has had `deliveries` deliveries.
+    #[must_use]
+    pub fn backoff(&self, deliveries: u32) -> u64 {
+        let factor = 2u64.saturating_pow(deliveries.saturating_sub(1));
+        self.backoff_ms.saturating_mul(factor).min(self.max_backoff_ms.max(self.backoff_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(pairs: &[(&str, &str)]) -> Result<Options, OptionError> {
+        Options::parse(&pairs.iter().copied().collect())
+    }
+
+    #[test]
+    fn a_dead_letter_topic_brings_a_delivery_limit() {
+        assert_eq!(parse(&[("sqs.tag.a", "b")]), Ok(Options::default()));
+        assert_eq!(parse(&[(keys::DEAD_LETTER_TOPIC, "dead")]).unwrap().max_deliveries, Some(5));
+        let both = [(keys::DEAD_LETTER_TOPIC, "dead"), (keys::MAX_DELIVERIES, "2")];
+        assert_eq!(parse(&both).unwrap().max_deliveries, Some(2));
+    }
+
+    #[test]
+    fn a_dead_letter_exchange_takes_expired_messages_and_brings_no_delivery_limit() {
+        let exchange = (keys::DEAD_LETTER_EXCHANGE, "");
+        let options = parse(&[exchange, (keys::DEAD_LETTER_KEY, "retry")]).unwrap();
+        assert_eq!((options.max_deliveries, options.dead_letters_expired()), (None, true));
+        assert!(!parse(&[exchange, (keys::DEAD_LETTER_EXPIRED, "false")]).unwrap().dead_letters_expired());
+        let error = parse(&[(keys::DEAD_LETTER_KEY, "k")]).unwrap_err().to_string();
+        assert_eq!(
+            error,
+            "invalid queue.dead.letter.routing.key \"k\": expected none without queue.dead.letter.exchange"
+        );
+        assert!(parse(&[exchange, (keys::DEAD_LETTER_TOPIC, "dead")]).is_err());
+        assert!(parse(&[(keys::DEAD_LETTER_EXCHANGE, "a b")]).is_err());
+    }
+
+    #[test]
+    fn errors_name_the_key_and_what_it_allows() {
+        let error = parse(&[(keys::MAX_DELIVERIES, "0")]).unwrap_err().to_string();
+        assert_eq!(error, "invalid queue.max.deliveries \"0\": expected a number from 1 to 1000");
+        for bad in [
+            (keys::TOPICS, "a,a"),
+            (keys::TOPICS, ""),
+            (keys::DEAD_LETTER_TOPIC, "__x"),
+            (keys::LEASE, "-1"),
+            (keys::DEDUP_SCOPE, "topic"),
+            (keys::MAX_PRIORITY, "256"),
+            (keys::OVERFLOW, "drop-tail"),
+            (keys::EXPIRES, "0"),
+            (keys::FILTER_HEADER, "x"),
+            ("lease", "1"),
+        ] {
+            assert!(parse(&[bad]).is_err(), "{bad:?}");
+            assert_eq!(Options::stored(&[bad].into_iter().collect()), Options::default());
+        }
+    }
+
+    #[test]
+    fn internal_settings_are_read_but_neither_accepted_nor_shown() {
+        let mut settings: Settings = [(keys::ID, "7"), (keys::LEASE, "1")].into_iter().collect();
+        assert_eq!(Options::parse(&settings), Err(OptionError::UnknownKey(keys::ID.to_owned())));
+        assert_eq!(visible_settings(&settings).iter().collect::<Vec<_>>(), [(keys::LEASE, "1")]);
+        assert_eq!(Options::stored(&settings).dedup_salt, 7);
+        settings.set(keys::DEDUP_SALT, Some("9".to_owned()));
+        let options = Options::stored(&settings);
+        assert_eq!((options.id, options.dedup_salt), (7, 9));
+    }
+
+    #[test]
+    fn settings_that_older_brokers_would_ignore_are_found() {
+        let key = |pair: (&str, &str)| Options::delivery_key(&[pair].into_iter().collect());
+        let found = [(keys::TTL, "1"), (keys::TTL, "0"), (keys::MAX_LENGTH, "5")].map(key);
+        assert_eq!(found, [None, Some(keys::TTL), Some(keys::MAX_LENGTH)]);
+        let opaque = [("sqs.tag.a", "b"), ("amqp.name", "q"), (keys::DECLARED_DURABLE, "true")].map(key);
+        assert_eq!(opaque, [None, Some("amqp."), Some("declared.")]);
+    }
+
+    #[test]
+    fn the_backoff_doubles_up_to_its_limit() {
+        let growing = parse(&[(keys::BACKOFF, "100"), (keys::MAX_BACKOFF, "500")]).unwrap();
+        assert_eq!([1, 2, 3, 4, 900].map(|n| growing.backoff(n)), [100, 200, 400, 500, 500]);
+        assert_eq!(parse(&[(keys::BACKOFF, "100")]).unwrap().backoff(7), 100);
+    }
+}
