@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 use tidemill_group::{Committed, NotCopied};
 use tidemill_types::{Epoch, ErrorCode, GroupName, PartitionId, TopicId};
 
@@ -13,11 +13,15 @@ use crate::{
     access::{RequestContext, require_broker},
     error::RequestError,
     peers::Forwarded,
-    routing::{Call, Remote, Serve, Target},
+    routing::{Call, PayloadFormat, Remote, Serve, Target},
 };
 
-/// The first byte of a request and of a response.
-const VERSION: u8 = 1;
+const FORMAT: PayloadFormat = PayloadFormat {
+    version: 1,
+    encode_action: "encode a mirror request",
+    field: "payload",
+    allowed: "a mirror request of this version",
+};
 /// The longest that one request takes, so that a broker that hangs holds up no other topic.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -63,9 +67,9 @@ impl Mirrors {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            let request: Request = decode(request)?;
+            let request: Request = FORMAT.decode(request)?;
             let ctx = RequestContext::system(ctx.deadline.at_most(TIMEOUT));
-            encode(&request.serve(self, &ctx).await?)
+            FORMAT.encode(&request.serve(self, &ctx).await?)
         })
     }
 
@@ -102,8 +106,8 @@ impl Call for Request {
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Response> {
         Box::pin(async move {
-            let request = encode(&self)?;
-            decode(&to.peers.mirrors(to.ctx, to.address, request).await?)
+            let request = FORMAT.encode(&self)?;
+            FORMAT.decode(&to.peers.mirrors(to.ctx, to.address, request).await?)
         })
     }
 }
@@ -136,21 +140,6 @@ impl Serve for Request {
     }
 }
 
-fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {
-    let bytes = postcard::to_extend(value, vec![VERSION]);
-    Ok(bytes.map_err(|e| RequestError::internal("encode a mirror request", &e.to_string()))?.into())
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RequestError> {
-    let malformed = |why: &str| {
-        RequestError::field(ErrorCode::InvalidArgument, "payload", why, "a mirror request of this version")
-    };
-    match bytes.split_first() {
-        Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(|e| malformed(&e.to_string())),
-        _ => Err(malformed("unknown version")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -158,7 +147,7 @@ mod tests {
     #[test]
     fn the_format_of_requests_is_fixed() {
         let id = PartitionId { topic: TopicId(2), index: 3 };
-        let bytes = |request: Request| encode(&request).unwrap().to_vec();
+        let bytes = |request: Request| FORMAT.encode(&request).unwrap().to_vec();
         assert_eq!(bytes(Request::Report(Some("m".to_owned()))), [1, 0, 1, 1, b'm']);
         assert_eq!(bytes(Request::Ends(vec![id])), [1, 1, 1, 2, 3]);
         let groups =

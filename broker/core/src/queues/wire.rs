@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use tidemill_queue::{Action, Admission, Length, Poll, Runs, SettleError, Update, Updated};
-use tidemill_types::{ErrorCode, GroupName, PartitionId, SessionId, TopicId};
+use tidemill_types::{GroupName, PartitionId, SessionId, TopicId};
 
 use super::{
     browse::Browse,
@@ -19,9 +19,15 @@ use super::{
 use crate::{
     api::{DeleteConditions, MessagePage, QueueAccounts, QueueStats, Received, Record},
     error::RequestError,
+    routing::PayloadFormat,
 };
 
-const VERSION: u8 = 1;
+const FORMAT: PayloadFormat = PayloadFormat {
+    version: 1,
+    encode_action: "encode a queue request",
+    field: "data",
+    allowed: "a queue request or response of this version",
+};
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Request<T> {
@@ -144,23 +150,11 @@ pub(super) enum Response {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {
-    let bytes = postcard::to_extend(value, vec![VERSION]);
-    Ok(bytes.map_err(|e| RequestError::internal("encode a queue request", &e.to_string()))?.into())
+    FORMAT.encode(value)
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RequestError> {
-    let malformed = |why: &str| {
-        RequestError::field(
-            ErrorCode::InvalidArgument,
-            "data",
-            why,
-            "a queue request or response of this version",
-        )
-    };
-    match bytes.split_first() {
-        Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(|e| malformed(&e.to_string())),
-        _ => Err(malformed("unknown version")),
-    }
+    FORMAT.decode(bytes)
 }
 
 pub(super) fn unexpected() -> RequestError {

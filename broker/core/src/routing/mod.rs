@@ -1,6 +1,7 @@
 //! Sends requests to the owners of partitions, on this broker or another.
 
 mod call;
+mod payload;
 mod retry;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::{
 
 pub(crate) use self::{
     call::{Call, Remote, Serve},
+    payload::PayloadFormat,
     retry::{Attempt, BACKOFF, Doubt, FullDisks, LastPause, RetryPolicy, leaves_doubt, with_retry_deadline},
 };
 

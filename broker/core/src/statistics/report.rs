@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tidemill_types::{ErrorCode, GroupName, PartitionId, TopicId};
+use serde::{Deserialize, Serialize};
+use tidemill_types::{GroupName, PartitionId, TopicId};
 use tokio::time::Instant;
 
 use super::{Statistics, history::Sample};
@@ -16,11 +16,15 @@ use crate::{
     error::RequestError,
     groups::figures::GroupFigures,
     peers::Forwarded,
-    routing::{Call, Remote},
+    routing::{Call, PayloadFormat, Remote},
 };
 
-/// The first byte of a request and of a response.
-const VERSION: u8 = 1;
+const FORMAT: PayloadFormat = PayloadFormat {
+    version: 1,
+    encode_action: "encode statistics",
+    field: "payload",
+    allowed: "statistics of this version",
+};
 /// Timeout for reading the sizes of ledgers from the quorum. What is read by then is remembered for the next request.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -65,8 +69,8 @@ impl Statistics {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            let question: Question = decode(request)?;
-            encode(&self.report(&question).await)
+            let question: Question = FORMAT.decode(request)?;
+            FORMAT.encode(&self.report(&question).await)
         })
     }
 
@@ -103,39 +107,26 @@ impl Call for Question {
 
     fn send(self, to: Remote<'_>) -> Forwarded<'_, Report> {
         Box::pin(async move {
-            let request = encode(&self)?;
-            decode(&to.peers.statistics(to.ctx, to.address, request).await?)
+            let request = FORMAT.encode(&self)?;
+            FORMAT.decode(&to.peers.statistics(to.ctx, to.address, request).await?)
         })
-    }
-}
-
-fn encode(value: &impl Serialize) -> Result<Bytes, RequestError> {
-    let bytes = postcard::to_extend(value, vec![VERSION]);
-    Ok(bytes.map_err(|e| RequestError::internal("encode statistics", &e.to_string()))?.into())
-}
-
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RequestError> {
-    let malformed = |why: &str| {
-        RequestError::field(ErrorCode::InvalidArgument, "payload", why, "statistics of this version")
-    };
-    match bytes.split_first() {
-        Some((&VERSION, rest)) => postcard::from_bytes(rest).map_err(|e| malformed(&e.to_string())),
-        _ => Err(malformed("unknown version")),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tidemill_types::ErrorCode;
+
     use super::*;
 
     #[test]
     fn the_format_of_questions_is_fixed() {
         let workers = Question::Workers { queue: GroupName::new("q").unwrap(), queue_id: 7 };
-        assert_eq!(encode(&workers).unwrap().to_vec(), [1, 4, 1, b'q', 7]);
+        assert_eq!(FORMAT.encode(&workers).unwrap().to_vec(), [1, 4, 1, b'q', 7]);
         assert_eq!(
-            encode(&Question::Traffic { steps: 2, samples_per_step: 3 }).unwrap().to_vec(),
+            FORMAT.encode(&Question::Traffic { steps: 2, samples_per_step: 3 }).unwrap().to_vec(),
             [1, 5, 2, 3]
         );
-        assert_eq!(decode::<Question>(&[2, 0]).unwrap_err().code(), ErrorCode::InvalidArgument);
+        assert_eq!(FORMAT.decode::<Question>(&[2, 0]).unwrap_err().code(), ErrorCode::InvalidArgument);
     }
 }
