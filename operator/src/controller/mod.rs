@@ -12,6 +12,7 @@ pub mod group;
 pub(crate) mod limits;
 pub mod mirror;
 mod parent;
+mod periodic;
 mod status;
 pub mod topic;
 pub mod user;

@@ -4,7 +4,6 @@
 use std::{
     collections::{BTreeSet, HashSet},
     sync::Arc,
-    time::Duration,
 };
 
 use kube::{
@@ -15,9 +14,8 @@ use kube::{
 use tidemill_client::{ErrorCode, v1};
 use tidemill_crd::{Cluster, ConsumerGroup, Exchange, Topic, plan::is_manifest_uid};
 
-use crate::{context::Context, controller::jittered};
+use crate::{context::Context, controller::periodic};
 
-const INTERVAL: Duration = Duration::from_secs(120);
 /// Objects in one response of the API server.
 const OBJECTS: u32 = 1_000;
 /// Bindings that a broker examines for one response.
@@ -32,19 +30,8 @@ enum Held {
 
 /// Runs until it is dropped.
 pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
-    loop {
-        tokio::time::sleep(jittered(INTERVAL)).await;
-        for cluster in clusters.state() {
-            let has_quorum = cluster.status.as_ref().is_some_and(|s| s.cluster_id.is_some());
-            if has_quorum
-                && cluster.metadata.deletion_timestamp.is_none()
-                && let Err(error) = Box::pin(sweep(&context, &cluster)).await
-            {
-                let (namespace, cluster) = (cluster.namespace(), cluster.name_any());
-                tracing::warn!(cluster, namespace, error, "cannot check for claims whose object is gone");
-            }
-        }
-    }
+    let failure = "cannot check for claims whose object is gone";
+    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
 }
 
 async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {

@@ -1,31 +1,18 @@
 //! Releases the claims on mirrors whose Mirror is gone, because it was deleted with its Cluster or lost its finalizer. Such a claim would
 //! keep everybody from changing or deleting the mirror (rule 8). The mirror continues.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use kube::{Api, ResourceExt, api::ListParams, runtime::reflector::Store};
 use tidemill_client::{ErrorCode, v1};
 use tidemill_crd::{Cluster, Mirror, plan::is_manifest_uid};
 
-use crate::{context::Context, controller::jittered};
-
-const INTERVAL: Duration = Duration::from_secs(120);
+use crate::{context::Context, controller::periodic};
 
 /// Runs until it is dropped.
 pub(super) async fn run(context: Arc<Context>, clusters: Store<Cluster>) {
-    loop {
-        tokio::time::sleep(jittered(INTERVAL)).await;
-        for cluster in clusters.state() {
-            let has_quorum = cluster.status.as_ref().is_some_and(|s| s.cluster_id.is_some());
-            if has_quorum
-                && cluster.metadata.deletion_timestamp.is_none()
-                && let Err(error) = Box::pin(sweep(&context, &cluster)).await
-            {
-                let (namespace, cluster) = (cluster.namespace(), cluster.name_any());
-                tracing::warn!(cluster, namespace, error, "cannot check for mirrors whose Mirror is gone");
-            }
-        }
-    }
+    let failure = "cannot check for mirrors whose Mirror is gone";
+    periodic::run(context, clusters, failure, |context, cluster| Box::pin(sweep(context, cluster))).await;
 }
 
 async fn sweep(context: &Context, cluster: &Cluster) -> Result<(), String> {
