@@ -20,5 +20,6 @@ mod space;
 mod stalled;
 mod stop;
 mod touch;
+mod transport;
 mod wait;
 mod with_meta;
