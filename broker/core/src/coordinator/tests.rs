@@ -1,22 +1,39 @@
 //! Which operations share an entry, and so a write.
 
-use std::time::Duration;
+#[path = "../../../../crates/partition-log/tests/log/bookies.rs"]
+#[allow(dead_code, reason = "the tests of the partition log use the rest")]
+mod bookies;
+#[path = "../../../../crates/partition-log/tests/log/cluster.rs"]
+#[allow(dead_code, reason = "the tests of the partition log use the rest")]
+mod cluster;
+#[path = "../../../../crates/partition-log/tests/log/quorum.rs"]
+#[allow(dead_code, reason = "the tests of the partition log use the rest")]
+mod quorum;
+
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::pending};
 use tidemill_group::Now;
-use tidemill_partition_log::StoredBatch;
+use tidemill_partition_log::{PartitionLog, StoredBatch};
 use tidemill_record::Batch;
 use tidemill_types::{ErrorCode, Offset};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    time::timeout,
+};
 
+use self::cluster::{Cluster, batch, settle};
 use super::{
     handle::{Handle, Stage},
     inbox::{Entry, Inbox},
     machine::{Effects, Pieces, StateMachine},
+    runner::Runner,
 };
 use crate::{deadline::Deadline, error::RequestError};
 
 const NOW: Now = Now { mono: Duration::ZERO, wall_ms: 0 };
+/// On the paused clock, it passes only if a request is stuck.
+const STUCK: Duration = Duration::from_secs(60);
 
 /// A number of items.
 struct Stock(u32);
@@ -36,8 +53,9 @@ impl Effects for Changes {
         self.0.len()
     }
 
+    /// One record for each entry, so that the end of the log is the number of writes.
     fn encode(&self, _: i64) -> Result<Vec<Batch>, String> {
-        Ok(Vec::new())
+        Ok(if self.0.is_empty() { Vec::new() } else { vec![batch(&["changes"], None)] })
     }
 
     fn touched(&self) -> impl Iterator<Item = &()> {
@@ -170,4 +188,46 @@ async fn a_deferred_operation_is_either_withdrawn_or_awaited() {
 
     drop(inbox);
     assert_eq!(last.await, Ok(None), "the coordinator has stopped without applying it");
+}
+
+/// A runner that serves on an empty log.
+async fn start_runner(cluster: &Cluster) -> (Handle<Stock>, Arc<PartitionLog>) {
+    let log = cluster.serve(&cluster.broker(1)).await;
+    let (operations, queue) = mpsc::channel(16);
+    let (polls, waiting_polls) = mpsc::channel(16);
+    let (stage_tx, mut stage) = watch::channel(Stage::Loading);
+    let runner = Runner::new(Stock(0), log.clone(), Inbox::new(queue), waiting_polls, cluster.clock.clone());
+    tokio::spawn(runner.run(stage_tx));
+    assert!(stage.wait_for(|stage| *stage == Stage::Serving).await.is_ok());
+    (Handle { log: Some(log.clone()), operations, polls, stage }, log)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_runner_stores_a_deferred_operation_in_the_write_that_makes_it_ready() {
+    let cluster = Cluster::new();
+    let (handle, log) = start_runner(&cluster).await;
+    let (_wait, until) = oneshot::channel::<()>();
+    let mut taken = Box::pin(take(&handle, "a", until));
+    assert_eq!((&mut taken).now_or_never(), None);
+    settle().await;
+
+    supply(&handle, 1);
+    assert_eq!(timeout(STUCK, taken).await, Ok(Ok(Some(0))));
+    assert_eq!(log.high_watermark(), Offset(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_runner_answers_a_poll_before_the_write_of_queued_operations() {
+    let cluster = Cluster::new();
+    let (handle, log) = start_runner(&cluster).await;
+    cluster.hold_adds(true);
+    // The runtime has one thread, so both are queued before the runner continues.
+    supply(&handle, 1);
+    let polled = timeout(STUCK, handle.poll((), |stock: &Stock| Some(stock.0))).await;
+    assert_eq!(polled, Ok(Ok(0)));
+    assert_eq!(log.high_watermark(), Offset(0));
+
+    cluster.hold_adds(false);
+    assert_eq!(handle.query(Deadline::NONE, |stock: &Stock| stock.0).await, Ok(1));
+    assert_eq!(log.high_watermark(), Offset(1));
 }
