@@ -15,5 +15,7 @@ pub(crate) mod machine;
 mod runner;
 mod snapshot;
 #[cfg(test)]
+pub(crate) mod test_support;
+#[cfg(test)]
 mod tests;
 pub(crate) mod volatile;

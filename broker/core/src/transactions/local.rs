@@ -130,3 +130,92 @@ impl<'a> Local<'a> {
         matches!(bounded_wait(self.ctx).bound(self.handle.park(id.clone(), confirmed)).await, Ok(Ok(())))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::{num::NonZeroU32, sync::Arc};
+
+    use futures::future::join_all;
+    use tidemill_transaction::{Decision, Flow, Init, Participant, TRANSACTIONS_TOPIC};
+    use tidemill_types::TopicId;
+
+    use super::*;
+    use crate::{
+        api::EndTransaction,
+        coordinator::test_support::{NOW, Stepped},
+        node::test_support::system,
+        transactions::{
+            operations::{CoordinatorRequest, Enrol},
+            tests::transactions,
+        },
+    };
+
+    const COORDINATOR: PartitionId = PartitionId { topic: TopicId(7), index: 0 };
+
+    fn topic() -> Topic {
+        Topic {
+            id: COORDINATOR.topic,
+            name: TRANSACTIONS_TOPIC.into(),
+            count: NonZeroU32::MIN,
+            max_batch: 1 << 20,
+            compacted: true,
+            stamps: false,
+            deletes: false,
+            retention_ms: None,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn back_to_back_transactions_take_two_coordinator_writes_each() {
+        let (transactions, ctx) = (Arc::new(transactions()), system());
+        let (mut coordinator, handle) = Stepped::<TransactionMachine>::new();
+        let local = || Local {
+            transactions: &transactions,
+            ctx: &ctx,
+            topic: topic(),
+            partition: COORDINATOR,
+            handle: handle.clone(),
+        };
+        let id = TransactionalId::new("payments").unwrap();
+        let mut machine = TransactionMachine::new(transactions.clone(), COORDINATOR);
+        let mut producer = machine.state.init(&id, Init::default(), Some(9), now_of(NOW)).unwrap();
+        machine.state.take_effects();
+
+        for number in 1..=3_u64 {
+            let mut enrolments = Box::pin(join_all((0..8).map(|index| {
+                let participant = Participant::Partition(PartitionId { topic: TopicId(8), index });
+                Enrol(Some(id.clone()), producer, participant, Flow::Implicit).run(local())
+            })));
+            if number > 1 {
+                assert_eq!(
+                    coordinator.run(&mut machine, &mut enrolments),
+                    (None, 0),
+                    "they wait for the markers"
+                );
+                let id = id.clone();
+                let completed = handle.submit(move |machine, now| {
+                    machine.state.complete(&id, number - 1, now_of(now));
+                    machine.state.take_effects()
+                });
+                completed.unwrap();
+            }
+            let (enrolled, writes) = coordinator.run(&mut machine, &mut enrolments);
+            assert_eq!(enrolled, Some(vec![Ok(number); 8]));
+            assert_eq!(
+                writes, 1,
+                "writes for the enrolments of transaction {number} and the previous completion"
+            );
+
+            let commit = EndTransaction {
+                id: id.clone(),
+                producer,
+                decision: Decision::Commit,
+                wait_for_markers: false,
+                flow: Flow::Implicit,
+            };
+            let (next, writes) = coordinator.run(&mut machine, &mut commit.run(local()));
+            assert_eq!(writes, 1, "writes for the decision of transaction {number}");
+            producer = next.unwrap().unwrap();
+        }
+    }
+}

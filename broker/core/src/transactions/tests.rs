@@ -21,7 +21,7 @@ use crate::{
 const PRODUCER: Producer = Producer { id: 9, epoch: 2 };
 const PARTITION: PartitionId = PartitionId { topic: TopicId(7), index: 3 };
 
-fn transactions() -> Transactions {
+pub(super) fn transactions() -> Transactions {
     let Parts { node, metadata, ownership, router, groups } = parts();
     let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
     Transactions::new(node, metadata, producer_ids, ownership, router, groups)
