@@ -553,3 +553,85 @@ impl Feed {
         indexed.await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::{FutureExt, future::BoxFuture};
+    use tidemill_partition_log::StoredBatch;
+    use tidemill_record::{BatchBuilder, Compression, Limits};
+    use tidemill_types::Offset;
+
+    use super::*;
+    use crate::{
+        api::Received,
+        coordinator::test_support::NOW,
+        node::test_support::system,
+        queues::{chunk::Chunk, temporary::test_support::SteppedQueue, wire::Receive},
+    };
+
+    const BODY: &[u8] = b"job";
+
+    /// A receive that has found the queue empty, and waits at the coordinator.
+    fn waiting_receive(queue: &mut SteppedQueue) -> BoxFuture<'static, Result<Received, RequestError>> {
+        let (queues, activity) = (queue.queues.clone(), queue.activity.clone());
+        let request = Receive {
+            topic: queue.hosted.partition().topic,
+            max_messages: 1,
+            max_bytes: 1 << 20,
+            wait_ms: 60_000,
+            lease_ms: None,
+            attempt: 1,
+        };
+        let mut receive = async move { queues.deliver(&system(), &activity, request).await }.boxed();
+        assert!(queue.coordinator.run(&mut queue.machine, &mut receive).0.is_none());
+        receive
+    }
+
+    /// The feed has read the first message, and has queued the operation that indexes it.
+    fn indexing(queue: &SteppedQueue) -> BoxFuture<'static, Result<Option<(u64, Next)>, RequestError>> {
+        queue.store_body(BODY);
+        let mut builder = BatchBuilder::new(Limits::DEFAULT);
+        builder.append(NOW.wall_ms, None, Some(BODY), &[]).unwrap();
+        let bytes = builder.finish(Compression::None, None).unwrap();
+        let batch = StoredBatch { base_offset: Offset(0), append_time_ms: NOW.wall_ms, bytes };
+        let mut selector = Selector { chunks: [Arc::new(Chunk::decode(&batch).unwrap())].into(), from: 0 };
+        let options = queue.hosted.options.clone();
+        let step =
+            Step { from: 0, log_start: 0, selections: selector.step(options.id, &options), next: Some(1) };
+        let feed = Feed {
+            queues: queue.queues.clone(),
+            activity: queue.activity.clone(),
+            id: queue.hosted.partition(),
+            reached: watch::Sender::new(Progress::default()),
+        };
+        let mut indexed = async move { feed.index(step, options).await }.boxed();
+        assert!((&mut indexed).now_or_never().is_none());
+        indexed
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_receive_is_leased_in_the_write_that_indexes_the_message() {
+        let mut queue = SteppedQueue::open();
+        let mut receive = waiting_receive(&mut queue);
+        let _indexed = indexing(&queue);
+
+        let entry = queue.coordinator.apply(&mut queue.machine);
+        assert!((&mut receive).now_or_never().is_none(), "the lease is not durable yet");
+        assert_eq!(entry.finish(), 1, "one write has the message and its lease");
+        let messages = receive.now_or_never().expect("the receive needs no second entry").unwrap().messages;
+        let delivered: Vec<_> = messages.iter().map(|m| (m.offset, m.deliveries, &m.body[..])).collect();
+        assert_eq!(delivered, [(Offset(0), 1, BODY)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_feed_continues_while_the_write_of_its_messages_is_in_flight() {
+        let mut queue = SteppedQueue::open();
+        let _receive = waiting_receive(&mut queue);
+        let indexed = indexing(&queue);
+
+        let entry = queue.coordinator.apply(&mut queue.machine);
+        let position = indexed.now_or_never().expect("the feed does not wait for the write").unwrap();
+        assert!(position == Some((1, Next::Read)));
+        assert_eq!(entry.finish(), 1);
+    }
+}

@@ -197,3 +197,26 @@ impl Queues {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use tidemill_queue::Link;
+    use tidemill_types::SessionId;
+
+    use super::*;
+    use crate::{node::test_support::system, queues::temporary::test_support::SteppedQueue};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_poll_of_a_link_does_not_wait_for_queued_operations() {
+        let SteppedQueue { queues, activity, mut coordinator, mut machine, .. } = SteppedQueue::open();
+        activity.handle.submit(|_, _| Changes::default()).unwrap();
+        let (ctx, poll) = (system(), Arc::new(Link::<()>::new(SessionId(1)).poll()));
+        let mut polled = Box::pin(queues.poll_link(&ctx, (&activity.name, activity.queue_id), poll));
+        assert!((&mut polled).now_or_never().is_none());
+
+        coordinator.answer_polls(&mut machine);
+        let leased = polled.now_or_never().expect("the poll overtakes the operation").unwrap();
+        assert!(leased.needs_update, "the coordinator does not know the link yet");
+    }
+}

@@ -10,6 +10,8 @@ mod lifetime;
 mod messages;
 mod owner;
 mod put;
+#[cfg(test)]
+pub(super) mod test_support;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
