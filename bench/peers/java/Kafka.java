@@ -24,6 +24,7 @@ final class Kafka implements Peer {
     private String address, topic;
     private Settings settings;
     private KafkaProducer<byte[], byte[]> producer;
+    private long written;
     private volatile boolean closed;
 
     @Override
@@ -90,7 +91,9 @@ final class Kafka implements Peer {
 
     @Override
     public void write(byte[] value, Consumer<Throwable> done) {
-        producer.send(new ProducerRecord<>(topic, value), (where, e) -> done.accept(e));
+        // The default partitioner stays with one partition for seconds at a low rate, and could miss a failed broker's pause.
+        Integer partition = topic.startsWith("failover") ? (int) (written++ % settings.size("partitions", 1)) : null;
+        producer.send(new ProducerRecord<>(topic, partition, null, value), (where, e) -> done.accept(e));
     }
 
     @Override
