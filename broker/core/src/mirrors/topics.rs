@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use tidemill_types::{
     Offset, TopicName, TopicRecord,
     meta::{ControlAction, Rejection},
-    mirror::{MirrorChange, MirrorRecord, MirrorStep, StopReason},
+    mirror::{MirrorChange, MirrorRecord, MirrorState, MirrorStep, StopReason},
 };
 use uuid::Uuid;
 
@@ -179,6 +179,11 @@ impl Mirrors {
             let why =
                 "the source has no topic IDs, so a topic that is deleted and created again may go unnoticed";
             plan.problems.push(problem(Kind::NoTopicIds, None, why));
+        } else if let Some(topic) = own.iter().find(|topic| {
+            topic.copy.source_topic.is_none() && matches!(topic.copy.state, MirrorState::Mirroring)
+        }) {
+            let why = "it was first copied without a topic ID, so deleting and creating it again may go unnoticed until a resync";
+            plan.problems.push(problem(Kind::NoTopicIds, Some(&topic.record.name), why));
         }
         plan.problems.extend(skipped.iter().map(|(keys, topics)| skipped_settings(keys, topics)));
         plan

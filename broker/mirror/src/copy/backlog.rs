@@ -36,7 +36,7 @@ pub(super) struct Waiting {
     inherited: Vec<(Offset, i64)>,
     /// When an earlier owner last knew the source's end, until this one knows it.
     earlier_contact_ms: Option<i64>,
-    /// The log has never caught up, so it has no key that a missed tombstone would have deleted.
+    /// The log has never caught up. Its wait is not limited, because a large topic could otherwise never be copied.
     is_first_copy: bool,
     /// Whether the quorum may have a note.
     is_stored: bool,

@@ -29,6 +29,9 @@ use crate::client::code_name;
 /// The delay after a failure. It doubles up to a time below [`SILENCE`].
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(50);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// Restoring a Tidemill quorum from a backup adds twice this to each leader epoch. New records can then reuse offsets, and the source
+/// cannot tell which.
+const RESTORE_EPOCHS: i32 = 1 << 15;
 
 /// The request that a partition needs next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -225,6 +228,12 @@ impl Follower {
         } else if found.leader_epoch < epoch {
             let why =
                 format!("the source has replaced the records of leader epoch {epoch} before offset {end}");
+            self.stop(StopReason::Diverged, &why);
+        } else if route.epoch.saturating_sub(epoch) >= RESTORE_EPOCHS {
+            let why = format!(
+                "the source's leader epoch jumped from {epoch} to {}, as after a restore of its quorum, so it may have other records before offset {end}",
+                route.epoch
+            );
             self.stop(StopReason::Diverged, &why);
         } else {
             self.validated = Some((route, latest));

@@ -16,6 +16,8 @@ use crate::client::{Pool, SourceError};
 /// The most selected groups of one source broker.
 const MAX_GROUPS: usize = 50_000;
 pub(super) const GROUPS_PER_REQUEST: usize = 100;
+/// The leader of each of its partitions coordinates some of Kafka's groups.
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The groups of one source broker, or of all.
 #[derive(Default)]
@@ -27,11 +29,14 @@ pub(super) struct Found {
 
 /// The groups that `filter` selects, with their offsets. Their members are read before their offsets.
 pub(super) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) -> Found {
+    let mut all = Found::default();
+    if wanted.is_final {
+        all.errors.extend(missing_coordinator(pool).await);
+    }
     let brokers = pool.brokers();
     let reads: Vec<_> =
         brokers.iter().map(|broker| Box::pin(of_broker(pool, *broker, filter, wanted))).collect();
     let results = join_all(reads).await;
-    let mut all = Found::default();
     for (broker, result) in brokers.into_iter().zip(results) {
         let found = result.unwrap_or_else(|error| Found {
             errors: vec![format!("cannot read the groups of source broker {broker}: {error}")],
@@ -45,6 +50,19 @@ pub(super) async fn read(pool: &Pool, filter: &NameFilter, wanted: &Wanted<'_>) 
         }
     }
     all
+}
+
+/// No broker lists the groups of an offsets partition without a leader. A source that does not describe the topic gives no reason to wait.
+async fn missing_coordinator(pool: &Pool) -> Option<String> {
+    let metadata = match pool.metadata(Some(vec![OFFSETS_TOPIC.to_owned()])).await {
+        Ok(metadata) => metadata,
+        Err(error) => return Some(format!("cannot read the source's group coordinators: {error}")),
+    };
+    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let index = partitions.filter(|partition| partition.leader < 0).map(|partition| partition.index).min()?;
+    Some(format!(
+        "partition {index} of {OFFSETS_TOPIC} has no leader in the source, so its groups are unknown"
+    ))
 }
 
 async fn of_broker(

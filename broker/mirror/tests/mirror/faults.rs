@@ -1,10 +1,10 @@
 //! A source that does what Tidemill never does.
 
 use tidemill_broker_core::api::MirrorProblemKind;
-use tidemill_types::mirror::{MirrorSpec, StopReason};
+use tidemill_types::mirror::{MirrorSpec, PromotionMode, StopReason};
 
 use crate::{
-    harness::{PEER, Site, becomes, everything, source},
+    harness::{PEER, Site, becomes, everything, promoting, source},
     scripted::Scripted,
 };
 
@@ -66,5 +66,19 @@ fn a_source_without_topic_ids_is_copied_with_a_warning_and_an_unknown_one_is_nam
     cluster.delete_mirror();
     cluster.apply(everything());
     cluster.caught_up("orders", &[2]);
-    cluster.problem(MirrorProblemKind::NoTopicIds, "");
+    cluster.problem(MirrorProblemKind::NoTopicIds, "the source has no topic IDs");
+    // An upgrade of the source gives the topic an ID, which does not show that it is still the same topic.
+    kafka.change("orders", |topic| topic.id = 7);
+    cluster.problem(MirrorProblemKind::NoTopicIds, "first copied without a topic ID");
+}
+
+#[test]
+fn a_planned_promotion_waits_while_some_groups_have_no_coordinator() {
+    let kafka = Scripted::start(&["orders", "__consumer_offsets"], None);
+    kafka.change("__consumer_offsets", |topic| topic.is_offline = true);
+    let cluster = Site::new().start(vec![source(PEER, kafka.address)]);
+    cluster.apply(promoting(PromotionMode::Planned));
+    cluster.problem(MirrorProblemKind::PromotionBlocked, "partition 0 of __consumer_offsets has no leader");
+    kafka.change("__consumer_offsets", |topic| topic.is_offline = false);
+    assert_eq!(cluster.promoted("orders"), [2]);
 }

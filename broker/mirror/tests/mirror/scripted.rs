@@ -31,6 +31,8 @@ pub(crate) struct Topic {
     pub(crate) log: Vec<RecordBatch>,
     /// A fetch that has this topic gets a response that claims to have 1 GiB.
     pub(crate) is_oversized: bool,
+    /// Its partition has no leader.
+    pub(crate) is_offline: bool,
 }
 
 #[derive(Default)]
@@ -180,6 +182,7 @@ impl Session {
             ApiKey::OffsetForLeaderEpoch => {
                 encode(&script.epoch_ends(&OffsetForLeaderEpochRequest::read(body).unwrap()))
             }
+            ApiKey::ListOffsets => encode(&script.ends(&ListOffsetsRequest::read(body).unwrap())),
             ApiKey::ListGroups => encode(&ListGroupsResponse::default()),
             other => panic!("unexpected request {other:?}"),
         }
@@ -219,7 +222,11 @@ impl Script {
             self.topics.iter().filter(|(name, _)| is_wanted(name)).map(|(name, topic)| MetadataTopic {
                 name: Some(name.clone()),
                 id: Uuid(topic.id),
-                partitions: vec![MetadataPartition { leader_epoch: topic.epoch, ..Default::default() }],
+                partitions: vec![MetadataPartition {
+                    leader: if topic.is_offline { -1 } else { 0 },
+                    leader_epoch: topic.epoch,
+                    ..Default::default()
+                }],
                 ..Default::default()
             });
         MetadataResponse {
@@ -261,6 +268,20 @@ impl Script {
             topics.push(FetchedTopic { name: name.clone(), id: *id, partitions: vec![fetched] });
         }
         Some(FetchResponse { topics, ..Default::default() })
+    }
+
+    fn ends(&self, request: &ListOffsetsRequest) -> ListOffsetsResponse {
+        let end = |asked: &ListOffsetsTopic| {
+            assert_eq!(asked.partitions[0].timestamp, -1);
+            ListedTopic {
+                name: asked.name.clone(),
+                partitions: vec![ListedPartition {
+                    offset: self.topics[&asked.name].end(),
+                    ..Default::default()
+                }],
+            }
+        };
+        ListOffsetsResponse { throttle_ms: 0, topics: request.topics.iter().map(end).collect() }
     }
 
     fn epoch_ends(&self, request: &OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {

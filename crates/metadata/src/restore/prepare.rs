@@ -15,6 +15,7 @@ use crate::State;
 use crate::cow::CowMap;
 
 /// More ownership changes than a partition has between a backup and the loss of the quorum.
+/// A mirror of this cluster recognises a restore by this jump.
 const EPOCH_GAP: u64 = 1 << 16;
 /// More IDs of one kind than a quorum allocates in a second.
 const IDS_PER_SECOND: u64 = 1 << 20;

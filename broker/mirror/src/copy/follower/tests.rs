@@ -116,6 +116,21 @@ fn a_truncated_source_stops_the_topic_and_names_the_offset() {
 }
 
 #[test]
+fn a_source_whose_quorum_was_restored_has_diverged_even_if_its_log_is_longer() {
+    let mut case = Case::new(Cleanup::default());
+    case.validate(Route { epoch: 1_000, ..ROUTE }, 3, 50, 0);
+    assert_eq!(case.reason(), None);
+    // The backup is from epoch 1.
+    case.validate(Route { epoch: 1 + 65_536, ..ROUTE }, 3, 50, 0);
+    assert_eq!(case.reason(), Some(StopReason::Diverged));
+    assert!(
+        case.detail().contains("from 3 to 65537") && case.detail().ends_with("offset 10"),
+        "{}",
+        case.detail()
+    );
+}
+
+#[test]
 fn an_unclean_leader_with_a_longer_log_of_an_earlier_epoch_has_diverged() {
     let mut case = Case::new(Cleanup::default());
     case.validate(ROUTE, 2, 50, 0);
