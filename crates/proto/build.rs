@@ -54,8 +54,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed={}", root.display());
     println!("cargo:rerun-if-changed=build.rs");
     let fds = protox::compile(FILES, [&root])?;
+    // Every server decodes the descriptors when it starts. Reflection needs the comments, but not the position of every token.
+    let mut served = fds.clone();
+    for source in served.file.iter_mut().filter_map(|file| file.source_code_info.as_mut()) {
+        source.location.retain(|at| {
+            at.leading_comments.is_some()
+                || at.trailing_comments.is_some()
+                || !at.leading_detached_comments.is_empty()
+        });
+    }
     let out = PathBuf::from(env::var("OUT_DIR")?);
-    fs::write(out.join("descriptor.bin"), fds.encode_to_vec())?;
+    fs::write(out.join("descriptor.bin"), served.encode_to_vec())?;
     let mut config = tonic_prost_build::configure();
     for path in BYTES {
         config = config.bytes(path);
