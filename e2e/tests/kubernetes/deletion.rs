@@ -75,6 +75,7 @@ enum First {
 }
 
 #[test]
+#[ignore = "needs the cluster alone: cargo xtask e2e --full"]
 fn a_namespace_with_fifty_topics_goes_away_also_with_the_cluster_dead() -> Result<()> {
     let _alone = Turn::measured()?;
     goes_away(First::Namespace, true)

@@ -13,6 +13,7 @@ use tidemill_proto::meta::{InitializeRequest, meta_client::MetaClient};
 const LIMIT: Duration = Duration::from_secs(180);
 
 #[test]
+#[ignore = "half a minute: cargo xtask e2e --full"]
 fn quorum_bookies_and_broker_find_each_other_by_name() -> Result<()> {
     let namespace = Namespace::create("roles")?;
     let ns = namespace.name();

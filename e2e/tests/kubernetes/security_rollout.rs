@@ -16,6 +16,7 @@ use crate::merge::merged;
 const LIMIT: Duration = Duration::from_secs(420);
 
 #[test]
+#[ignore = "two minutes: cargo xtask e2e --full"]
 fn a_plain_cluster_turns_tls_on_under_load_and_serves_its_own_certificate() -> Result<()> {
     let plain = json!({ "spec": { "tls": { "internal": false } } });
     let namespace = Namespace::with("tls", &merged(&cluster(Size::SMALL), &plain))?;
