@@ -1,27 +1,35 @@
 #!/usr/bin/env bash
 # Not `sh`: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_sim-cluster.
-# `cargo xtask` starts the compiler through this script. Cargo gives a package's tests the optimisation level of its library.
-# For the tests named here, optimising takes longer than running them, so this turns it off. Their libraries stay optimised.
+# `cargo xtask` starts the compiler through this script. It changes how the tests of the `dev` profile are compiled, and leaves the
+# product's libraries and binaries alone. Cargo does not rebuild anything when the script changes.
 
-case "${CARGO_PKG_NAME:-} ${CARGO_CRATE_NAME:-} $* " in
+previous='' out_dir=''
+for argument; do
+    [[ $previous != --out-dir ]] || out_dir=$argument
+    previous=$argument
+done
+# Cargo caps the lints of third-party crates.
+[[ ${1##*/} == rustc && " $* " != *" --cap-lints "* && $out_dir =~ /debug/(deps|examples|build/[^/]+)$ ]] || exec "$@"
+
+# Cargo gives a package's tests the optimisation level of its library. For these, optimising takes longer than running them.
+case "$CARGO_PKG_NAME $CARGO_CRATE_NAME $* " in
     # Counts of allocations can depend on the level.
-    "tidemill-types allocations "*) exec "$@" ;;
-    # The benchmark harness. Its package is optimised only for the instruction counts.
-    "tidemill-bench tidemill_bench "*) ;;
-    "tidemill-group "*" --test "* | "tidemill-ledger "*" --test "* | "tidemill-metadata "*" --test "*) ;;
-    "tidemill-proto "*" --test "* | "tidemill-runtime "*" --test "*) ;;
-    "tidemill-transaction "*" --test "* | "tidemill-types "*" --test "*) ;;
-    *) exec "$@" ;;
+    "tidemill-types allocations "*) ;;
+    # The package of the benchmark harness is optimised only for the instruction counts.
+    "tidemill-bench tidemill_bench "* | "tidemill-group "*" --test "* | "tidemill-ledger "*" --test "* | \
+        "tidemill-metadata "*" --test "* | "tidemill-proto "*" --test "* | "tidemill-runtime "*" --test "* | \
+        "tidemill-transaction "*" --test "* | "tidemill-types "*" --test "* | "tidemill-sim model "*)
+        set -- "$@" -C opt-level=0
+        # Level 0 would turn debug assertions on.
+        [[ " $* " == *" debug-assertions=on "* ]] || set -- "$@" -C debug-assertions=off
+        ;;
 esac
 
-case " $* " in
-    *" opt-level="[12]" "*) ;;
-    # Only the `dev` profile gives these packages level 1 or 2.
-    *) exec "$@" ;;
-esac
-
-# Level 0 would turn debug assertions on.
-case " $* " in
-    *" debug-assertions=on "*) exec "$@" -C opt-level=0 ;;
-    *) exec "$@" -C opt-level=0 -C debug-assertions=off ;;
-esac
+# Clippy's driver is the compiler with more lints. A target's tests include all of its code, so linting them as they are compiled saves
+# checking everything a second time. Build scripts and the crates in sim/threads have no tests of their own. The `clippy` step of
+# `cargo xtask test` reads the warnings, and runs `cargo clippy` for whatever was compiled without the driver.
+if [[ " $* " == *" --test "* || $CARGO_CRATE_NAME == build_script_build || $CARGO_MANIFEST_DIR == */sim/threads/* ]]; then
+    driver=${1%rustc}clippy-driver
+    ! command -v "$driver" >/dev/null || exec "$driver" "$@"
+fi
+exec "$@"

@@ -17,10 +17,6 @@ pub(crate) fn run(workspace: &Workspace) -> anyhow::Result<bool> {
         let all = tree::resolve(workspace, &["--workspace"], &format!("{edges},dev"))?;
         let shared = tree::resolve(workspace, &["--package", FEATURES], edges)?;
         problems.extend(uncovered(&all, &shared, is_member));
-        // The `release-features` step needs the same third-party libraries without the test support of our crates.
-        let libraries = tree::resolve(workspace, &["--package", FEATURES, "--no-default-features"], edges)?;
-        let third_party: BTreeSet<Node> = all.into_iter().filter(|node| !is_member(&node.name)).collect();
-        problems.extend(uncovered(&third_party, &libraries, is_member));
     }
     for problem in &problems {
         println!("features: {problem}");

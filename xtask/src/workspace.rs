@@ -9,7 +9,7 @@ use cargo_metadata::{Metadata, MetadataCommand};
 
 /// The package that gives every development build the same features. See `xtask/features/Cargo.toml`.
 pub(crate) const FEATURES: &str = "tidemill-features";
-/// Compiles some tests without optimisation. Cargo does not rebuild anything when the wrapper changes.
+/// Compiles the tests with clippy's driver, and some of them without optimisation.
 const RUSTC_WRAPPER: &str = "xtask/rustc-wrapper.sh";
 
 /// The checkout that the command works on.

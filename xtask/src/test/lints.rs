@@ -2,10 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::ensure;
-
 use super::job::Job;
-use crate::workspace::FEATURES;
 use crate::{go_program, tree};
 
 /// The packages of the binaries that are released.
@@ -42,43 +39,19 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Checks each binary alone: the operator enables features that `cargo install` does not.
 pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
-    let members = job.workspace.metadata()?.packages;
-    for binary in SHIPPED {
-        let selection = [&["--package", binary], shared_libraries(job)].concat();
-        let shipped = tree::resolve(job.workspace, &["--package", binary], "normal")?;
-        let checked = tree::resolve(job.workspace, &selection, "normal")?;
-        for node in shipped.difference(&checked) {
-            let is_ours = members.iter().any(|member| member.name.as_str() == node.name);
-            ensure!(!is_ours, "{FEATURES} changes the features of {} in {binary}", node.name);
-        }
-        job.exec(job.workspace.cargo(&["check", "--locked"]).args(selection))?;
-    }
-    Ok(())
+    SHIPPED.into_iter().try_for_each(|binary| job.cargo(&["check", "--locked", "--package", binary]))
 }
 
-/// Cargo's arguments that give third-party libraries the features with which clippy has checked them, so that only our own
-/// crates are checked again. `--full` checks the libraries with the shipped features too.
-fn shared_libraries(job: &Job<'_>) -> &'static [&'static str] {
-    if job.args.full { &[] } else { &["--package", FEATURES, "--no-default-features"] }
-}
-
-/// Documents the client library, and with `--full` every crate of the binaries. Selects the same features as
-/// [`release_features`], so that no library is type-checked again.
+/// Selects the same features as [`release_features`], so that no library is type-checked again.
 pub(super) fn rustdoc(job: &Job<'_>) -> anyhow::Result<()> {
-    let document = |packages: &[String]| {
-        let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
-        command.args(shared_libraries(job)).args(packages);
-        job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))
-    };
-    if !job.args.full {
-        return document(&["--package=tidemill-client".to_owned()]);
-    }
     let mut undocumented = job.workspace.metadata()?.packages;
     for binary in SHIPPED {
         let used = tree::resolve(job.workspace, &["--package", binary], "normal")?;
         let members =
             undocumented.extract_if(.., |member| used.iter().any(|node| node.name == member.name.as_str()));
-        document(&members.map(|member| format!("--package={}", member.name)).collect::<Vec<_>>())?;
+        let mut command = job.workspace.cargo(&["doc", "--no-deps", "--keep-going"]);
+        command.args(members.map(|member| format!("--package={}", member.name)));
+        job.exec(command.env("RUSTDOCFLAGS", "--deny warnings"))?;
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! `cargo xtask test`: every check and every test, as a table of named steps.
 
+mod clippy;
 mod cpu;
 mod job;
 mod lanes;
@@ -31,13 +32,13 @@ pub(crate) struct Args {
     /// With --package: run only tests whose name contains one of these strings
     #[arg(requires = "package", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Also run the steps that need other programs or root, and the checks of the release build
+    /// Also run the steps that need other programs or root
     #[arg(long)]
     all: bool,
     /// Leave out the simulation and the steps that start clusters
     #[arg(long)]
     quick: bool,
-    /// Like --all, with the long form of each suite that has one
+    /// Like --all, with the checks of the shipped features and the long form of each suite that has one
     #[arg(long, conflicts_with = "quick")]
     full: bool,
     /// Run one step at a time and stop at the first failure
@@ -66,7 +67,11 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let missing = |step: &Step| needs::missing(step.needs);
     if args.list {
         for step in selected {
-            let flag = if step.is_default() { "" } else { " (with --all)" };
+            let flag = match step {
+                _ if step.is_default() => "",
+                _ if step.is_long() => " (with --full)",
+                _ => " (with --all)",
+            };
             println!("{:<16} {}{flag}", step.name, step.about);
             missing(step).iter().for_each(|need| println!("{:<16}   {need}", ""));
         }
@@ -89,9 +94,9 @@ fn select(args: &Args) -> anyhow::Result<Vec<&'static Step>> {
         let names: Vec<&str> = STEPS.iter().map(|step| step.name).collect();
         bail!("unknown step `{unknown}`: expected one of {}", names.join(", "));
     }
-    let all = args.all || args.full || args.list;
+    let included = |step: &Step| args.full || args.list || (args.all && !step.is_long()) || step.is_default();
     let selected = |step: &&Step| match args.only.as_slice() {
-        [] => (all || step.is_default()) && (!args.quick || step.is_quick()),
+        [] => included(step) && (!args.quick || step.is_quick()),
         names => names.iter().any(|name| name == step.name),
     };
     Ok(STEPS.iter().filter(selected).collect())
@@ -136,11 +141,13 @@ mod tests {
     }
 
     #[test]
-    fn all_and_full_run_every_step() {
-        for args in [Args { all: true, ..Args::default() }, Args { full: true, ..Args::default() }] {
-            let plan = Plan::new(&select(&args).unwrap(), |_| Vec::new());
-            assert_eq!((plan.runnable.len(), plan.skipped.len()), (STEPS.len(), 0));
-        }
+    fn full_runs_every_step_and_all_leaves_out_two() {
+        let run = |args| names(&Plan::new(&select(&args).unwrap(), |_| Vec::new()).runnable);
+        let mut full = run(Args { full: true, ..Args::default() });
+        assert_eq!(full.len(), STEPS.len());
+        let all = run(Args { all: true, ..Args::default() });
+        full.retain(|name| !all.contains(name));
+        assert_eq!(full, ["release-features", "rustdoc"]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::needs::{
     RUSTFMT,
 };
 use super::suites::{ARGOCD, BUCKET, CHECKOUT, INSTRUCTIONS, PRIVILEGED, TERMINAL};
-use super::{lints, release_files, suites};
+use super::{clippy, lints, release_files, suites};
 use crate::build_size;
 
 /// One entry of the table.
@@ -29,7 +29,12 @@ impl Step {
     /// are built with.
     pub(super) fn is_default(&self) -> bool {
         let toolchain = |need: &&Need| [&RUSTFMT, &CLIPPY].iter().any(|tool| std::ptr::eq(*tool, *need));
-        self.needs.iter().all(toolchain) && !["release-features", "rustdoc"].contains(&self.name)
+        self.needs.iter().all(toolchain) && !self.is_long()
+    }
+
+    /// Whether only `--full` runs the step, because it type-checks all libraries again.
+    pub(super) fn is_long(&self) -> bool {
+        ["release-features", "rustdoc"].contains(&self.name)
     }
 
     /// Whether `--quick` includes the step.
@@ -144,9 +149,7 @@ pub(super) static STEPS: &[Step] = &[
         lane: Lane::Code,
         needs: &[&CLIPPY],
         after: &[],
-        run: |job| {
-            job.cargo(&["clippy", "--workspace", "--all-targets", "--keep-going", "--", "--deny", "warnings"])
-        },
+        run: clippy::run,
     },
     // Every other step builds with the test-only features, which would hide code that needs them by mistake.
     Step {
@@ -159,7 +162,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "rustdoc",
-        about: "the client library's documentation builds without warnings; --full adds the binaries' other crates",
+        about: "the documentation of the binaries' libraries builds without warnings",
         lane: Lane::Code,
         needs: &[],
         after: &[],

@@ -50,7 +50,7 @@ pub(super) const CHECKOUT: Special = Special {
 const SPECIAL: [Special; 6] = [BUCKET, PRIVILEGED, TERMINAL, INSTRUCTIONS, ARGOCD, CHECKOUT];
 
 /// Tests that only `--full` runs, because other tests show the same.
-const FULL_ONLY: [&str; 1] = ["two_seeds_are_two_runs"];
+const FULL_ONLY: [&str; 2] = ["two_seeds_are_two_runs", "a_lost_cluster_is_not_called_clean"];
 
 impl Special {
     pub(super) fn run(&self, job: &Job<'_>) -> anyhow::Result<()> {
