@@ -48,7 +48,8 @@ fn has_debug_assertions(path: &Path) -> anyhow::Result<bool> {
             }
         }
     } else if path.extension().is_some_and(|extension| extension == "rs") {
-        let source = fs::read_to_string(path)?;
+        // In quotes, it is a field of cargo's JSON messages.
+        let source = fs::read_to_string(path)?.replace(r#""debug_assertions""#, "");
         return Ok(USES.iter().any(|word| source.contains(word)));
     }
     Ok(false)
