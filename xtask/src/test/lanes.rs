@@ -25,7 +25,7 @@ pub(super) enum Lane {
     Pods,
     /// Rust tests that wait for servers.
     Clusters,
-    /// Other programs, against local clusters.
+    /// Tests against local clusters that need other programs or root.
     Clients,
 }
 

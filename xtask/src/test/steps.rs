@@ -218,22 +218,6 @@ pub(super) static STEPS: &[Step] = &[
         run: suites::e2e,
     },
     Step {
-        name: "e2e-root",
-        about: "clusters of real processes, with full disks and cut network links",
-        lane: Lane::Clusters,
-        needs: PRIVILEGED.needs,
-        after: &["build"],
-        run: |job| PRIVILEGED.run(job),
-    },
-    Step {
-        name: "e2e-terminal",
-        about: "the CLI on a terminal",
-        lane: Lane::Clusters,
-        needs: TERMINAL.needs,
-        after: &["build"],
-        run: |job| TERMINAL.run(job),
-    },
-    Step {
         name: "console",
         about: "the web console in a browser",
         lane: Lane::Clients,
@@ -248,14 +232,6 @@ pub(super) static STEPS: &[Step] = &[
         needs: &[&BASH, &PYTHON, &super::needs::PROMETHEUS],
         after: &["build"],
         run: |job| job.examples(&["monitoring"]),
-    },
-    Step {
-        name: "e2e-minio",
-        about: "tiered storage on MinIO",
-        lane: Lane::Clusters,
-        needs: BUCKET.needs,
-        after: &["build"],
-        run: |job| BUCKET.run(job),
     },
     Step {
         name: "workspace",
@@ -361,6 +337,31 @@ pub(super) static STEPS: &[Step] = &[
             let args: &[&str] = if job.args.full { &["--full"] } else { &[] };
             job.exec(&job.workspace.program("broker/amqp/tests/run.sh", args, "."))
         },
+    },
+    // These mostly wait, so they run beside `workspace` instead of before it.
+    Step {
+        name: "e2e-root",
+        about: "clusters of real processes, with full disks and cut network links",
+        lane: Lane::Clients,
+        needs: PRIVILEGED.needs,
+        after: &["build"],
+        run: |job| PRIVILEGED.run(job),
+    },
+    Step {
+        name: "e2e-terminal",
+        about: "the CLI on a terminal",
+        lane: Lane::Clients,
+        needs: TERMINAL.needs,
+        after: &["build"],
+        run: |job| TERMINAL.run(job),
+    },
+    Step {
+        name: "e2e-minio",
+        about: "tiered storage on MinIO",
+        lane: Lane::Clients,
+        needs: BUCKET.needs,
+        after: &["build"],
+        run: |job| BUCKET.run(job),
     },
     Step {
         name: "kubernetes",
