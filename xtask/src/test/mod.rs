@@ -32,13 +32,13 @@ pub(crate) struct Args {
     /// With --package: run only tests whose name contains one of these strings
     #[arg(requires = "package", value_name = "FILTER")]
     filters: Vec<String>,
-    /// Also run the steps that need other programs or root
+    /// Also run the steps that need other programs or root, and the check of the shipped features
     #[arg(long)]
     all: bool,
     /// Leave out the simulation and the steps that start clusters
     #[arg(long)]
     quick: bool,
-    /// Like --all, with the checks of the shipped features and the long form of each suite that has one
+    /// Like --all, with rustdoc and the long form of each suite that has one
     #[arg(long, conflicts_with = "quick")]
     full: bool,
     /// Run one step at a time and stop at the first failure
@@ -141,13 +141,13 @@ mod tests {
     }
 
     #[test]
-    fn full_runs_every_step_and_all_leaves_out_two() {
+    fn full_runs_every_step_and_all_leaves_out_only_rustdoc() {
         let run = |args| names(&Plan::new(&select(&args).unwrap(), |_| Vec::new()).runnable);
         let mut full = run(Args { full: true, ..Args::default() });
         assert_eq!(full.len(), STEPS.len());
         let all = run(Args { all: true, ..Args::default() });
         full.retain(|name| !all.contains(name));
-        assert_eq!(full, ["release-features", "rustdoc"]);
+        assert_eq!(full, ["rustdoc"]);
     }
 
     #[test]

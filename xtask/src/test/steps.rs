@@ -29,12 +29,12 @@ impl Step {
     /// are built with.
     pub(super) fn is_default(&self) -> bool {
         let toolchain = |need: &&Need| [&RUSTFMT, &CLIPPY].iter().any(|tool| std::ptr::eq(*tool, *need));
-        self.needs.iter().all(toolchain) && !self.is_long()
+        self.needs.iter().all(toolchain) && self.name != "release-features" && !self.is_long()
     }
 
-    /// Whether only `--full` runs the step, because it type-checks all libraries again.
+    /// Whether only `--full` runs the step, because it analyses all of our crates once more.
     pub(super) fn is_long(&self) -> bool {
-        ["release-features", "rustdoc"].contains(&self.name)
+        self.name == "rustdoc"
     }
 
     /// Whether `--quick` includes the step.
