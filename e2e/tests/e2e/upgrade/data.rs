@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, fs};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use tidemill_client::{Client, ClientConfig};
 use tidemill_e2e::{Cluster, Options, tidemill};
 
 use super::{
@@ -12,11 +11,12 @@ use super::{
     unpacked::{Unpacked, recorded},
 };
 
-const CENTURY_MS: u64 = 100 * 365 * 86_400_000;
+/// Keeps offsets for a century. Some were recorded with the default retention of 7 days, and the tests must pass on any date.
+pub(super) const KEEP_OFFSETS: &str = "broker.offsets-retention-ms=3153600000000";
 
-/// What `tidemill up` starts by default.
+/// What `tidemill up` starts by default, with [`KEEP_OFFSETS`].
 pub(super) fn options() -> Options {
-    Options { processes: false, ..Options::default() }
+    Options { processes: false, set: vec![KEEP_OFFSETS.to_owned()], ..Options::default() }
 }
 
 /// Runs a command against the cluster and returns its output.
@@ -58,18 +58,6 @@ pub(super) fn offsets(cluster: &Cluster, group: &str) -> Result<Value> {
     Ok(json!(offsets))
 }
 
-/// Keeps the offsets of `billing` whatever the date. A release may have recorded them with the default retention of 7 days, and a broker
-/// first looks for expired offsets a minute after it has loaded them. Call this as soon as the cluster runs.
-pub(super) fn keep_offsets(cluster: &Cluster) -> Result<()> {
-    tokio::runtime::Runtime::new()?.block_on(async {
-        let groups = Client::connect(ClientConfig::new([cluster.server()])).await?.groups();
-        let (mut config, _) = groups.config("billing").await?.unwrap_or_default();
-        config.offsets_retention_ms = CENTURY_MS;
-        groups.configure("billing", Some(config), None).await?;
-        Ok(())
-    })
-}
-
 pub(super) fn ensure_same(found: &[Value], expected: &[Value]) -> Result<()> {
     for (line, (found, expected)) in (1..).zip(found.iter().zip(expected)) {
         ensure!(found == expected, "line {line}: found {found}, expected {expected}");
@@ -85,7 +73,6 @@ fn a_released_data_directory_opens_whole_and_accepts_writes() -> Result<()> {
         let unpacked = Unpacked::new(release)?;
         let mut cluster = unpacked.start(&[])?;
         run(&cluster, &["diff", "-f", &release.join("manifests.yaml").to_string_lossy()], "")?;
-        keep_offsets(&cluster)?;
         ensure_same(&contents(&cluster)?, &expected)?;
 
         run(&cluster, &["produce", "orders"], "after the upgrade\n")?;
@@ -108,14 +95,12 @@ fn a_released_data_directory_is_offloaded_and_restored_whole() -> Result<()> {
         let bucket = unpacked.path("bucket");
         fs::create_dir_all(&bucket)?;
         let mut old = unpacked.start(&[])?;
-        keep_offsets(&old)?;
         for topic in ["orders", "changes"] {
             run(&old, &["topic", "offload", topic, "--wait"], "")?;
         }
         old.kill_all()?;
         let source = format!("--restore-from={}", bucket.display());
         let restored = Cluster::with_args(options(), &[&source], &[])?;
-        keep_offsets(&restored)?;
         ensure_same(&contents(&restored)?, &expected)
     })
 }

@@ -24,6 +24,7 @@ fn start(root: &Path) -> Result<Cluster> {
     let set = vec![
         format!("broker.offload={}", root.join("bucket").display()),
         "broker.internal-partitions=2".to_owned(),
+        data::KEEP_OFFSETS.to_owned(),
     ];
     std::fs::create_dir_all(root.join("data"))?;
     let link = |own: &Path| Ok(std::os::unix::fs::symlink(root.join("data"), own.join("data"))?);

@@ -50,7 +50,6 @@ fn record_this_commit() -> Result<()> {
 
     let mut cluster = Cluster::start(data::options())?;
     data::run(&cluster, &["apply", "-f", &manifests.to_string_lossy()], "")?;
-    data::keep_offsets(&cluster)?;
     fill(&mut cluster)?;
     let mut contents = GzEncoder::new(File::create(release.join("contents.jsonl.gz"))?, Compression::best());
     for line in data::contents(&cluster)? {

@@ -44,7 +44,8 @@ impl Unpacked {
         let offload = bucket.is_dir().then(|| format!("broker.offload={}", bucket.display()));
         // Taking over 200 partitions on a busy machine can outlast the default session, and would then start again and again.
         // The start waits this long for the session of the recorded broker to expire.
-        let set = offload.into_iter().chain(["meta.session-ttl-ms=12000".to_owned()]).collect();
+        let fixed = ["meta.session-ttl-ms=12000", data::KEEP_OFFSETS].map(str::to_owned);
+        let set = offload.into_iter().chain(fixed).collect();
         let link = |own: &Path| Ok(symlink(self.path("data"), own.join("data"))?);
         Cluster::with_data_and_args(Options { set, ..data::options() }, args, link)
     }
