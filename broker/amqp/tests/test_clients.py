@@ -1,11 +1,14 @@
-"""The integration tests of the Go client and of kombu, and a Celery application whose broker is killed."""
+"""The integration tests of the Go client and of kombu, and a Celery application and Flower whose broker is killed."""
 
+import json
 import os
 import re
 import sys
+import urllib.request
 
+from cluster import free_addresses
 from failover import deploy
-from support import CLIENTS, run, run_python_suite
+from support import APPS, CLIENTS, background, run, run_python_suite
 
 # It opens 80,000 channels.
 GO_NEVER = "Issue136"
@@ -41,3 +44,32 @@ def test_celery_survives_the_death_of_its_broker(tmp_path):
         assert deployment.ask(application) == "49"
         # Remote control uses a fanout exchange and temporary queues, which the worker has declared again.
         assert "pong" in run([*CELERY, "inspect", "ping", "--timeout=60", "-d", "jobs@test"], **deployment.options)
+
+
+def test_flower(tmp_path):
+    (address,) = free_addresses(1)
+    host, port = address.split(":")
+
+    def get(path):
+        try:
+            with urllib.request.urlopen(f"http://{address}/api/{path}", timeout=30) as response:
+                return json.load(response)
+        except OSError:
+            return {}
+
+    def has_seen_a_task():
+        # Flower misses the events that are sent before it has connected again.
+        assert deployment.ask(application) == "49"
+        return any(task["name"] == "square" and task["state"] == "SUCCESS" for task in get("tasks").values())
+
+    application = [sys.executable, "celery_app.py"]
+    worker = [*CELERY, "worker", "--hostname=jobs@test", "--concurrency=2", "--task-events"]
+    with deploy(tmp_path) as deployment:
+        command = [*CELERY, "flower", f"--address={host}", f"--port={port}"]
+        command += [f"--broker_api=http://guest:guest@{deployment.management}/api/"]
+        environment = deployment.options["env"] | {"FLOWER_UNAUTHENTICATED_API": "true"}
+        with background(command, cwd=APPS, env=environment) as flower, deployment.survive_a_kill(application, worker):
+            flower.wait_until("the worker", lambda: "jobs@test" in get("workers?refresh=1"))
+            flower.wait_until("a task", has_seen_a_task)
+            queues = get("queues/length")["active_queues"]
+            assert [(queue["name"], queue["consumers"]) for queue in queues] == [("jobs", 1)]

@@ -329,7 +329,7 @@ pub(super) static STEPS: &[Step] = &[
     },
     Step {
         name: "amqp-clients",
-        about: "the AMQP listener with the Go client, kombu and Celery; --full adds applications and RabbitMQ",
+        about: "the AMQP listener with the Go client, kombu, Celery and Flower; --full adds applications and RabbitMQ",
         lane: Lane::Clients,
         needs: &[&BASH, &PYTHON, &GO],
         after: &["build"],
