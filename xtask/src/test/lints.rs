@@ -9,9 +9,8 @@ use crate::{go_program, tree};
 const SHIPPED: [&str; 2] = ["tidemill", "tidemill-operator"];
 
 /// The Python and Go files that predate their linters. No file is ever added here.
-const NOT_LINTED: [&str; 9] = [
+const NOT_LINTED: [&str; 8] = [
     "e2e/kube/kstatus/main.go",
-    "e2e/kube/modules/coredns/main.go",
     "examples/go/group.go",
     "examples/go/main.go",
     "examples/python/files.py",
@@ -39,7 +38,12 @@ pub(super) fn deny(job: &Job<'_>) -> anyhow::Result<()> {
 
 /// Checks each binary alone: the operator enables features that `cargo install` does not.
 pub(super) fn release_features(job: &Job<'_>) -> anyhow::Result<()> {
-    SHIPPED.into_iter().try_for_each(|binary| job.cargo(&["check", "--locked", "--package", binary]))
+    SHIPPED.into_iter().try_for_each(|binary| job.cargo(&["check", "--locked", "--package", binary]))?;
+    if !job.args.full {
+        return Ok(());
+    }
+    // `cargo install --git` ignores the flags in `.cargo/config.toml`. Without them, every library is checked again.
+    job.exec(job.workspace.cargo(&["check", "--locked", "--package", "tidemill"]).env("RUSTFLAGS", ""))
 }
 
 /// Selects the same features as [`release_features`], so that no library is type-checked again.
