@@ -153,7 +153,12 @@ impl Writer {
     async fn write(&mut self, batch: &v1::FetchedBatch, count: usize) -> Result<()> {
         let frame =
             v1::ProduceFrame { topic: "t".to_owned(), batches: batch.batch.clone(), ..Default::default() };
-        (0..count).try_for_each(|_| self.frames.send(frame.clone()))?;
+        for _ in 0..count {
+            // The broker has ended the stream. The loop below returns its status.
+            if self.frames.send(frame.clone()).is_err() {
+                break;
+            }
+        }
         let mut written = 0;
         while written < count {
             let results = self.acks.message().await?.context("the stream ended")?.results;
