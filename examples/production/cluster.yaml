@@ -5,7 +5,7 @@ metadata:
   name: orders
 spec:
   # Upgrading the operator does not upgrade the cluster; changing this line does.
-  version: 0.2.0
+  version: 0.3.0
   meta:
     replicas: 3
     storage:
