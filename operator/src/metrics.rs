@@ -1,4 +1,4 @@
-//! Metrics of the operator; docs/ops/kubernetes/metrics.md lists them.
+//! Metrics of the operator; docs/reference/metrics.md lists them.
 
 use std::{sync::atomic::AtomicU64, time::Duration};
 

@@ -74,8 +74,8 @@ async fn the_metrics_page_and_its_description_agree() {
         .filter_map(|l| l.split('{').next())
         .map(|n| n.trim_end_matches("_bucket").trim_end_matches("_count").trim_end_matches("_sum"))
         .collect();
-    let doc = include_str!("../../../docs/ops/bookie.md");
-    let table = &doc[doc.find("## Metrics").unwrap()..];
+    let doc = include_str!("../../../docs/reference/metrics.md");
+    let table = doc.split("\n## ").find(|section| section.starts_with("Bookie\n")).unwrap();
     let described: std::collections::BTreeSet<&str> = table
         .lines()
         .filter_map(|l| l.strip_prefix("| `"))

@@ -19,11 +19,12 @@ fn every_figure_is_described(member: &Member) {
     let text = member.metrics.encode();
     let names =
         text.lines().filter_map(|l| l.strip_prefix("# TYPE tidemill_meta_")?.split_whitespace().next());
-    let doc = include_str!("../../../docs/ops/meta.md");
-    let missing: Vec<&str> = names.filter(|n| !doc.contains(&format!("`{n}`"))).collect();
+    let doc = include_str!("../../../docs/reference/metrics.md");
+    let table = doc.split("\n## ").find(|section| section.starts_with("Metadata quorum\n")).unwrap();
+    let missing: Vec<&str> = names.filter(|n| !table.contains(&format!("`{n}`"))).collect();
     assert!(
         text.contains("tidemill_meta_term") && missing.is_empty(),
-        "not in docs/ops/meta.md: {missing:?}"
+        "not in docs/reference/metrics.md: {missing:?}"
     );
 }
 

@@ -1,4 +1,4 @@
-//! docs/ops/kubernetes/metrics.md lists the metrics that there are, and no other.
+//! docs/reference/metrics.md lists the metrics that there are, and no other.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
@@ -31,7 +31,7 @@ fn the_page_lists_what_the_operator_serves() {
         .collect();
     assert!(served.len() > 10, "{served:?}");
 
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/ops/kubernetes/metrics.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/metrics.md");
     let page = fs::read_to_string(page).unwrap();
     let listed: BTreeSet<String> = (page.lines())
         .filter_map(|line| line.strip_prefix("| `")?.split(['`', '{']).next())

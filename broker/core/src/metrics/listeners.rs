@@ -58,13 +58,13 @@ mod tests {
         own.connections("test").inc();
         own.refused_connections("test").inc();
         own.operation("test", "Write").0.inc();
-        let page = include_str!("../../../../docs/ops/broker.md");
+        let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let types = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_whitespace().next());
         let names: Vec<&str> = types.filter(|name| name.contains("_listener_")).collect();
         assert_eq!(names.len(), 4, "{text}");
         for name in names {
-            assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/ops/broker.md");
+            assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/reference/metrics.md");
         }
     }
 }

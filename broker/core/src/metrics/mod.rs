@@ -1,4 +1,4 @@
-//! A broker's metrics. They are documented in `docs/ops/broker.md`.
+//! A broker's metrics. They are documented in `docs/reference/metrics.md`.
 
 pub(crate) mod bucket;
 mod compaction;
@@ -255,13 +255,13 @@ mod tests {
     fn every_metric_is_documented() {
         let metrics = Metrics::new();
         BrokerMetrics::new().register(&metrics, "broker-0");
-        let page = include_str!("../../../../docs/ops/broker.md");
+        let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let names: Vec<&str> =
             text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_whitespace().next()).collect();
         assert!(names.len() > 20, "{text}");
         for name in names {
-            assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/ops/broker.md");
+            assert!(page.contains(&format!("`{name}`")), "{name} is missing in docs/reference/metrics.md");
         }
     }
 }
