@@ -142,6 +142,8 @@ impl Serve for Request {
 
 #[cfg(test)]
 mod tests {
+    use tidemill_types::Offset;
+
     use super::*;
 
     #[test]
@@ -158,5 +160,31 @@ mod tests {
             bytes(Request::FlagOffsets { coordinator: id, topics: [TopicId(7)].into() }),
             [1, 3, 2, 3, 1, 7]
         );
+    }
+
+    /// Decodes a response, and checks that this broker would send the same bytes.
+    fn response(released: &[u8]) -> Response {
+        let decoded = FORMAT.decode(released).unwrap();
+        assert_eq!(FORMAT.encode(&decoded).unwrap(), released);
+        decoded
+    }
+
+    #[test]
+    fn the_format_of_responses_is_fixed() {
+        let partitions: &[u8] = &[1, 2, 3, 8, 1, 10, 6, 7, 1, 1, b'e'];
+        let leads: &[u8] = &[1, 1, b'm', 1, 1, 1, b'c', 1, 9, 1, 2, 1, 1, b't', 1, b'p', 1, 2, 1, b'b', 1, 4];
+        assert!(matches!(response(&[&[1, 0], partitions, leads].concat()), Response::Report(_)));
+        let end = OwnerEnd {
+            end: Offset(4),
+            is_final: true,
+            has_open_transaction: false,
+            source_end: Some(Offset(5)),
+        };
+        assert!(
+            matches!(response(&[1, 1, 2, 1, 8, 1, 0, 1, 10, 0]), Response::Ends(ends) if ends == [Some(end), None])
+        );
+        let behind = [[(PartitionId { topic: TopicId(2), index: 3 }, NotCopied::InUse)]];
+        assert!(matches!(response(&[1, 2, 1, 1, 2, 3, 1]), Response::Copied(copied) if copied == behind));
+        assert!(matches!(response(&[1, 3]), Response::Flagged));
     }
 }

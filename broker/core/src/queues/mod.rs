@@ -73,6 +73,8 @@ mod topic_deletion;
 mod trim;
 mod window;
 mod wire;
+#[cfg(test)]
+mod wire_tests;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

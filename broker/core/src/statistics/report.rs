@@ -121,6 +121,11 @@ mod tests {
 
     #[test]
     fn the_format_of_questions_is_fixed() {
+        let plain = [Question::Topics, Question::Groups, Question::Queues, Question::Connections];
+        assert_eq!(
+            plain.map(|question| FORMAT.encode(&question).unwrap().to_vec()),
+            [[1, 0], [1, 1], [1, 2], [1, 3]]
+        );
         let workers = Question::Workers { queue: GroupName::new("q").unwrap(), queue_id: 7 };
         assert_eq!(FORMAT.encode(&workers).unwrap().to_vec(), [1, 4, 1, b'q', 7]);
         assert_eq!(
@@ -128,5 +133,26 @@ mod tests {
             [1, 5, 2, 3]
         );
         assert_eq!(FORMAT.decode::<Question>(&[2, 0]).unwrap_err().code(), ErrorCode::InvalidArgument);
+    }
+
+    #[test]
+    fn the_format_of_reports_is_fixed() {
+        let rate: &[u8] = &1.5_f64.to_le_bytes();
+        let fields: [&[&[u8]]; 9] = [
+            &[&[1, 8, 5, 2, 3]],
+            &[&[1, 8], rate, rate],
+            &[&[1, 4]],
+            &[&[1, 1, b'g', 2, 1, 1, 8, 1, 9]],
+            &[&[1, 1, b'g', 8], rate],
+            &[&[1, 1, b'q', 1, 2, 3, 4, 5, 1, 12, 7, 8, 9], rate],
+            &[&[1, 1, b'l', 1, b'a', 1, b'u', 1, 6, 1, 7]],
+            &[&[1], rate, rate, rate, &[2, 3, 4]],
+            &[&[9]],
+        ];
+        let released = [vec![1], fields.concat().concat()].concat();
+        let report: Report = FORMAT.decode(&released).unwrap();
+        assert_eq!(FORMAT.encode(&report).unwrap(), released);
+        assert_eq!(report.sizes, [(PartitionId { topic: TopicId(8), index: 5 }, 2, 3)]);
+        assert_eq!((report.clients[0].user.as_str(), report.offload_backlog_bytes), ("u", 9));
     }
 }

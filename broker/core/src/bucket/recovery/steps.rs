@@ -172,3 +172,50 @@ impl Recovery {
         responses.map(|(response, peer)| response.map_err(|e| format!("broker {}: {e}", peer.name))).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::{Offset, TopicId};
+
+    use super::*;
+    use crate::queues::backup::QueuePage;
+
+    const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
+
+    fn bytes(step: &Step) -> Vec<u8> {
+        encode(step).unwrap().to_vec()
+    }
+
+    /// Decodes a response, and checks that this broker would send the same bytes.
+    fn response<T: Serialize + DeserializeOwned>(released: &[u8]) -> T {
+        let decoded = decode(released).unwrap();
+        assert_eq!(encode(&decoded).unwrap(), released);
+        decoded
+    }
+
+    #[test]
+    fn the_format_of_steps_is_fixed() {
+        assert_eq!(bytes(&Step::Status), [0]);
+        assert_eq!(bytes(&Step::Ends), [1]);
+        assert_eq!(bytes(&Step::Hold(300)), [2, 0xac, 2]);
+        assert_eq!(bytes(&Step::Queues(PARTITION, GroupName::new("q").ok())), [3, 8, 5, 1, 1, b'q']);
+        assert_eq!(bytes(&Step::Pause(9)), [4, 9]);
+        assert_eq!(bytes(&Step::Resume(9)), [5, 9]);
+        assert_eq!(bytes(&Step::Seal), [6]);
+        assert_eq!(bytes(&Step::Release(9)), [7, 9]);
+    }
+
+    #[test]
+    fn the_format_of_responses_is_fixed() {
+        assert_eq!(response::<Status>(&[1, 9, 1, b'w']), (Some(9), "w".to_owned()));
+        let end = response::<Vec<PartitionEnd>>(&[1, 8, 5, 3, 4, 42, 1, 6, 1, 14, 20, 22]).remove(0);
+        assert_eq!((end.partition, end.log_start, end.end), (PARTITION, Offset(2), Offset(21)));
+        assert_eq!((end.epoch, end.last_append_ms, end.max_timestamp_ms), (Epoch(3), 10, 11));
+        let (records, next) = response::<QueuePage>(&[1, 1, b'q', 8, 5, 2, 6, 7, 1, 1, b'r']);
+        assert_eq!((records[0].queue.as_str(), &records[0].bytes[..]), ("q", &[6, 7][..]));
+        assert_eq!(next, GroupName::new("r").ok());
+        assert_eq!(response::<Paused>(&[9, 1, 8, 5, 3]), (9, vec![(PARTITION, Epoch(3))]));
+        assert_eq!(response::<u64>(&[9]), 9);
+        response::<()>(&[]);
+    }
+}
