@@ -39,8 +39,6 @@ enum Command {
     Sizes,
     /// Compare the amount of compiled code with the recorded budget
     BuildSize(build_size::Args),
-    /// Write docs/protocol/messages.md out of the proto files
-    Messages,
     /// Write the pages of docs/formats that list the fields of stored types
     Fields,
     /// Explore the models of the protocol: scopes, states, time
@@ -72,7 +70,6 @@ impl Cli {
             Command::Features => features::run(&workspace),
             Command::Sizes => sizes::run(&workspace),
             Command::BuildSize(args) => build_size::run(&workspace, args),
-            Command::Messages => pages::write(&workspace, "messages"),
             Command::Fields => pages::write(&workspace, "fields"),
             Command::Model(args) => model::run(&workspace, args),
             Command::Chaos(args) => chaos::run(&workspace, args),

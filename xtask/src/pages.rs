@@ -1,5 +1,5 @@
-//! `cargo xtask messages` and `cargo xtask fields`: rewrite the generated pages. The generators are in `xtask/tests/xtask`,
-//! where they also check that the pages are up to date.
+//! `cargo xtask fields`: rewrites the generated pages. The generator is in `xtask/tests/xtask`, where it also checks
+//! that the pages are up to date.
 
 use anyhow::Context;
 

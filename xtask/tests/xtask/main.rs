@@ -5,7 +5,6 @@ mod fields;
 mod fuzz;
 mod generated;
 mod links;
-mod messages;
 mod profiles;
 mod safety;
 mod version;

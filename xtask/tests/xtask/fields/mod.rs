@@ -1,4 +1,4 @@
-//! `cargo xtask fields`: the pages of docs/formats that list every field of what is stored and sent in postcard, out of the
+//! `cargo xtask fields`: the pages beside the golden files that list every field of what is stored and sent in postcard, out of the
 //! declarations of the types.
 
 mod page;
@@ -26,13 +26,13 @@ struct Page {
 
 const PAGES: [Page; 2] = [
     Page {
-        path: "docs/formats/metadata-fields.md",
+        path: "crates/metadata/tests/all/fields.md",
         head: "# Metadata fields
 
 `cargo xtask fields` generates this page from the Rust types. A test checks that it is current and sufficient to decode the golden bytes.
 
-It lists every type in the quorum's commands, responses, events and snapshots. [Metadata encoding](metadata.md) describes the framing, and
-[metadata commands](../protocol/metadata.md) gives each command's preconditions.
+It lists every type in the quorum's commands, responses, events and snapshots. [Metadata encoding](../../../../docs/formats/metadata.md) describes the framing, and
+[metadata commands](../../../../docs/protocol/metadata.md) gives the rules for applying them.
 ",
         sources: &["crates/types/src", "crates/metadata/src/state/mod.rs", "crates/metadata/src/state/session.rs"],
         roots: &[
@@ -69,12 +69,12 @@ It lists every type in the quorum's commands, responses, events and snapshots. [
         ],
     },
     Page {
-        path: "docs/formats/offsets-fields.md",
+        path: "crates/group/tests/all/fields.md",
         head: "# Offsets topic fields
 
 `cargo xtask fields` generates this page from the Rust types. A test checks that it is current and sufficient to decode the golden bytes.
 
-It lists every type in the [records of `__consumer_offsets`](offsets.md). A key is a version byte, 1, followed by a [`Key`](#key). A value is
+It lists every type in the [records of `__consumer_offsets`](../../../../docs/formats/offsets.md). A key is a version byte, 1, followed by a [`Key`](#key). A value is
 a version byte, 1, followed by the [`Value`](#value) variant that belongs to its key.
 ",
         sources: &["crates/group/src/log/mod.rs", "crates/group/src/model.rs", "crates/group/src/classic/model.rs", "crates/types/src"],

@@ -31,7 +31,7 @@ A value is the concatenation of its parts. There is no padding, and there are no
 | a type with fields | its fields, in the order of the table |
 | a type with variants | the number of the variant as varint, then its fields |
 
-`None` means an absent optional value. References such as R16, M22 and 1.6 are [numbered rules](../protocol/rules.md).
+`None` means an absent optional value. References such as R16, M22 and 1.6 are [numbered rules](../../../../docs/protocol/rules.md).
 ";
 
 /// Types without an end of their own.
