@@ -1,9 +1,11 @@
-//! The page on safety names tests that exist, for every rule and every mutation that it knows.
+//! The index of safety tests names tests that exist, for every rule and every mutation that it knows.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+
+const INDEX: &str = "sim/TESTS.md";
 
 /// Names of all tests of the workspace that run without being asked for.
 fn functions(folder: &Path, out: &mut BTreeSet<String>) {
@@ -53,7 +55,7 @@ fn number_of_mutation(cell: &str) -> Option<u32> {
 #[test]
 fn every_test_that_the_page_names_exists_and_every_rule_names_one() {
     let top = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let page = fs::read_to_string(top.join("docs/safety.md")).unwrap();
+    let page = fs::read_to_string(top.join(INDEX)).unwrap();
     let mut tests = BTreeSet::new();
     functions(&top, &mut tests);
     assert!(tests.len() > 500, "few tests were found: {}", tests.len());
@@ -63,7 +65,7 @@ fn every_test_that_the_page_names_exists_and_every_rule_names_one() {
         let cells: Vec<&str> = row.trim_matches('|').split('|').map(str::trim).collect();
         // Tests are also named in the middle of a sentence.
         for name in row.split('`').skip(1).step_by(2).filter(|n| n.matches('_').count() >= 3) {
-            assert!(tests.contains(name), "docs/safety.md names the test `{name}`, which does not exist");
+            assert!(tests.contains(name), "{INDEX} names the test `{name}`, which does not exist");
         }
         let last = cells.last().unwrap();
         let names: Vec<&str> = last.split('`').skip(1).step_by(2).collect();
@@ -71,7 +73,7 @@ fn every_test_that_the_page_names_exists_and_every_rule_names_one() {
             continue;
         }
         for name in &names {
-            assert!(tests.contains(*name), "docs/safety.md names the test `{name}`, which does not exist");
+            assert!(tests.contains(*name), "{INDEX} names the test `{name}`, which does not exist");
             named += 1;
         }
         // A row that begins with a number is a bug's: its first test bears that number.
@@ -95,6 +97,6 @@ fn every_test_that_the_page_names_exists_and_every_rule_names_one() {
     let numbers: BTreeSet<u32> = bugs.iter().filter_map(|n| number_of_bug(n)).collect();
     assert_eq!(numbers, BUGS.into(), "each bug has a row");
     let unnamed: Vec<_> = tests.iter().filter(|t| number_of_bug(t).is_some() && !bugs.contains(*t)).collect();
-    assert!(unnamed.is_empty(), "docs/safety.md does not name {unnamed:?}");
+    assert!(unnamed.is_empty(), "{INDEX} does not name {unnamed:?}");
     assert!(named > 80, "only {named} tests are named");
 }
