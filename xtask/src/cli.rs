@@ -4,8 +4,8 @@ use clap::{Parser, Subcommand};
 
 use crate::workspace::Workspace;
 use crate::{
-    bench, build_size, chaos, dist, e2e, features, image, kube, layers, model, pages, profile, sim, sizes,
-    test, version,
+    bench, build_size, chaos, dist, e2e, features, image, kube, layers, model, pages, profile, sim, site,
+    sizes, test, version,
 };
 
 /// The command line.
@@ -25,8 +25,10 @@ enum Command {
     E2e(e2e::Args),
     /// Build the container image
     Image(image::Args),
-    /// Build the files of a release: image, binary archive, charts, install.yaml and checksums
+    /// Build the files of a release: image, binary archive, charts, install.yaml, manual and checksums
     Dist(dist::Args),
+    /// Build the manual as a static site with search, in target/site
+    Site(site::Args),
     /// Set the version of the crates, charts, image and examples
     Version(version::Args),
     /// A Kubernetes cluster on this machine
@@ -39,7 +41,7 @@ enum Command {
     Sizes,
     /// Compare the amount of compiled code with the recorded budget
     BuildSize(build_size::Args),
-    /// Write the pages of docs/formats that list the fields of stored types
+    /// Write the lists of the stored types' fields, beside their golden files
     Fields,
     /// Explore the models of the protocol: scopes, states, time
     Model(model::Args),
@@ -64,6 +66,7 @@ impl Cli {
             Command::E2e(args) => e2e::run(&workspace, args),
             Command::Image(args) => image::run(&workspace, args),
             Command::Dist(args) => dist::run(&workspace, args),
+            Command::Site(args) => site::run(&workspace, args),
             Command::Version(args) => version::run(&workspace, args),
             Command::Kube(args) => kube::run(&workspace, args),
             Command::Layers => layers::run(&workspace),

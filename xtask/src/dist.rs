@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 
 use crate::image::{self, Profile};
 use crate::kube::{self, Tools};
+use crate::site;
 use crate::workspace::Workspace;
 
 /// The charts, in the order in which they are installed.
@@ -35,17 +36,21 @@ pub(crate) struct Args {
     /// Where the files go; by default artifacts/VERSION in the target folder
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    site: site::Args,
 }
 
 /// Runs the command.
 pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
-    // Helm comes first, so that a missing prerequisite is reported before the long build.
+    // Helm and the manual come first, so that a missing prerequisite or a broken link is reported before the long build.
     let helm = Tools::new(workspace)?.helm()?;
+    let version = image::version(workspace)?;
+    let manual_folder = format!("tidemill-{version}-manual");
+    let manual = site::archive(workspace, &args.site, &manual_folder)?;
     let profile = if args.debug_binaries { Profile::Dev } else { Profile::Dist };
     if !args.prebuilt {
         image::compile(workspace, profile)?;
     }
-    let version = image::version(workspace)?;
     let dir = match &args.output {
         Some(dir) => dir.clone(),
         None => workspace.target()?.join("artifacts").join(&version),
@@ -64,6 +69,10 @@ pub(crate) fn run(workspace: &Workspace, args: &Args) -> anyhow::Result<bool> {
     let folder = format!("tidemill-{version}-linux-{ARCH}");
     let archive = format!("{folder}.tar.gz");
     write(&archive, &image::binary_archive(workspace, profile, &folder)?)?;
+    files.push(archive);
+
+    let archive = format!("{manual_folder}.tar.gz");
+    write(&archive, &manual)?;
     files.push(archive);
 
     let mut packages = Vec::new();

@@ -20,6 +20,7 @@ mod model;
 mod pages;
 mod profile;
 mod sim;
+mod site;
 mod sizes;
 mod test;
 mod tree;

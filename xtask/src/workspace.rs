@@ -42,6 +42,15 @@ impl Workspace {
         Ok(self.metadata()?.target_directory.into())
     }
 
+    /// The folder for downloaded programs: the user's cache, which checkouts share, or else the target folder.
+    pub(crate) fn cache(&self) -> anyhow::Result<PathBuf> {
+        let home = || Some(PathBuf::from(env::var_os("HOME")?).join(".cache")).filter(|dir| dir.is_dir());
+        match env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home) {
+            Some(cache) => Ok(cache.join("tidemill")),
+            None => self.target(),
+        }
+    }
+
     /// The members of the workspace, without their dependencies. Needs no network.
     pub(crate) fn metadata(&self) -> anyhow::Result<Metadata> {
         MetadataCommand::new().current_dir(&self.root).no_deps().exec().context("cargo metadata")

@@ -1,8 +1,11 @@
-//! The archive for people who run `tidemill` without a container.
+//! The `.tar.gz` archives of a release: the binary, for people who run it without a container, and the manual.
 
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
+use flate2::Compression;
 
 use super::archive::{compress, tar};
 use super::root::{Entry, read, stripped, with_parents};
@@ -41,4 +44,13 @@ pub(crate) fn binary_archive(
         entries.push(Entry::file(&format!("{folder}/{file}"), read(&workspace.root().join(file))?));
     }
     compress(&tar(&with_parents(entries))?, profile.compression())
+}
+
+/// Returns a `.tar.gz` archive that has the `files` of `dir` in `folder`.
+pub(crate) fn folder_archive(dir: &Path, files: &BTreeSet<String>, folder: &str) -> anyhow::Result<Vec<u8>> {
+    let mut entries = Vec::new();
+    for file in files {
+        entries.push(Entry::file(&format!("{folder}/{file}"), read(&dir.join(file))?));
+    }
+    compress(&tar(&with_parents(entries))?, Compression::default())
 }

@@ -20,7 +20,7 @@ use flate2::Compression;
 use crate::workspace::Workspace;
 use archive::Image;
 pub(crate) use archive::full_name;
-pub(crate) use binary::binary_archive;
+pub(crate) use binary::{binary_archive, folder_archive};
 pub(crate) use root::{compile, single};
 
 /// Above this size an image is not what a node should have to fetch.

@@ -1,6 +1,5 @@
 //! The programs of the test cluster: pinned conda-forge packages, cached under a hash of the pins.
 
-use std::env;
 use std::fmt::Write;
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -43,13 +42,7 @@ impl Tools {
     ///
     /// The user's cache folder is shared by checkouts; a machine without one keeps them in the target folder.
     pub(crate) fn new(workspace: &Workspace) -> anyhow::Result<Self> {
-        let key = key(workspace)?;
-        let home = || Some(PathBuf::from(env::var_os("HOME")?).join(".cache")).filter(|dir| dir.is_dir());
-        let place = match env::var_os("XDG_CACHE_HOME").map(PathBuf::from).or_else(home) {
-            Some(cache) => cache.join("tidemill").join("kube"),
-            None => workspace.target()?.join("kube"),
-        };
-        Ok(Self { dir: place.join(key) })
+        Ok(Self { dir: workspace.cache()?.join("kube").join(key(workspace)?) })
     }
 
     /// The folder.

@@ -12,7 +12,11 @@ pub(super) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     let dir = folder.path().to_str().context("the path of the temporary folder is not UTF-8")?;
     job.xtask(&["dist", "--debug-binaries", "--prebuilt", "--output", dir])?;
     job.exec(&job.workspace.program("sha256sum", &["--check", "--strict", "SHA256SUMS"], dir))?;
-    let name = format!("tidemill-{}-linux-{ARCH}", image::version(job.workspace)?);
+    let version = image::version(job.workspace)?;
+    let manual = format!("tidemill-{version}-manual");
+    let unpack = ["-xzf", &format!("{manual}.tar.gz"), &format!("{manual}/index.html")];
+    job.exec(&job.workspace.program("tar", &unpack, dir))?;
+    let name = format!("tidemill-{version}-linux-{ARCH}");
     job.exec(&job.workspace.program("tar", &["-xzf", &format!("{name}.tar.gz")], dir))?;
     let readme = format!("{dir}/{name}/README.md");
     let mut quickstart = job.workspace.program("examples/run.sh", &["docs", &readme], ".");
