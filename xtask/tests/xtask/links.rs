@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-fn pages(dir: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
+pub(crate) fn pages(dir: &Path, found: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
@@ -30,7 +30,7 @@ fn prose(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The targets of `[text](target)` within the project, as a file and an anchor. Either may be empty.
-fn targets(text: &str) -> Vec<(&str, &str)> {
+pub(crate) fn targets(text: &str) -> Vec<(&str, &str)> {
     prose(text)
         .flat_map(|line| line.split("](").skip(1))
         .filter_map(|rest| rest.split(')').next())

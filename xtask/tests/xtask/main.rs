@@ -1,5 +1,6 @@
 //! Checks that the documentation and the fuzz targets match the code.
 
+mod budgets;
 mod error_codes;
 mod fields;
 mod fuzz;
