@@ -1,0 +1,167 @@
+"""Watches the memory of the server processes, and the brokers' memory pools.
+
+The cap applies to anonymous memory, as /proc reports it. A cgroup would need privileges, would also count the pages
+of the binary, and would end the test at the first excess.
+"""
+
+import os
+import re
+import threading
+import time
+import urllib.request
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+
+from cluster import WAIT_LIMIT_SECONDS
+from crowd.report import Report, Violation
+from crowd.servers import MEMORY_CAP, MIB, Broker, Servers
+
+SAMPLE_SECONDS = 0.2
+SCRAPE_SECONDS = 5
+POOL_SERIES = re.compile(r'^tidemill_broker_memory_(used|capacity)_bytes\{[^}]*\bpool="([^"]+)"[^}]*\} (\S+)$', re.M)
+
+
+class Process:
+    """The anonymous memory of a process, in bytes."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        self.alive = True
+        self.current = 0
+        self.peak = 0
+        self._most_file_pages = 0
+
+    def sample(self) -> None:
+        try:
+            status = Path(f"/proc/{self.pid}/status").read_text()
+        except (FileNotFoundError, ProcessLookupError):
+            status = ""
+        sizes = {name: int(kib) << 10 for name, kib in re.findall(r"^(\w+):\s+(\d+) kB$", status, re.M)}
+        if "RssAnon" not in sizes:
+            self.alive = False
+            return
+        self.current = sizes["RssAnon"]
+        self._most_file_pages = max(self._most_file_pages, sizes["RssFile"] + sizes["RssShmem"])
+        # The kernel's high-water mark reveals a peak between two samples.
+        self.peak = max(self.peak, self.current, sizes["VmHWM"] - self._most_file_pages)
+
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class ProcessWatch:
+    """Samples all processes in a thread, and prints a row of their memory at an interval."""
+
+    def __init__(self, servers: Servers, report: Report, row_seconds: float) -> None:
+        self._servers = servers
+        self._report = report
+        self._row_seconds = row_seconds
+        self._processes = {name: Process(pid) for name, pid in {**servers.pids, "clients": os.getpid()}.items()}
+        self._over_cap_at: dict[str, float] = {}
+        self._stop = threading.Event()
+        self._thread = threading.Thread(target=self._run, daemon=True)
+
+    def start(self) -> None:
+        print(f"Anonymous memory in MiB, sampled from /proc. A broker's cap is {MEMORY_CAP // MIB} MiB.")
+        self._print_row("seconds", [*self._processes, "disk"])
+        self._thread.start()
+
+    def finish(self) -> None:
+        self._stop.set()
+        self._thread.join()
+        self._sample()
+        self._print_memory()
+        processes = self._processes.values()
+        self._print_row("peak", [f"{process.peak / MIB:.1f}" for process in processes])
+        self._print_row("CPU s", [f"{process.cpu_seconds():.0f}" if process.alive else "-" for process in processes])
+        for name, elapsed in self._over_cap_at.items():
+            text = f"peak of {self._processes[name].peak / MIB:.1f} MiB, first above the cap at {elapsed:.0f} s"
+            self._report.violation(Violation.MEMORY_CAP, name, text)
+
+    def _run(self) -> None:
+        next_row = 0.0
+        while not self._stop.wait(SAMPLE_SECONDS):
+            self._sample()
+            if time.monotonic() >= next_row:
+                next_row = time.monotonic() + self._row_seconds
+                self._print_memory()
+
+    def _sample(self) -> None:
+        for name, process in self._processes.items():
+            if process.alive:
+                process.sample()
+                if not process.alive:
+                    self._report.violation(Violation.PROCESS_EXITED, name, f"process {process.pid} is gone")
+                if name.startswith("broker") and process.peak > MEMORY_CAP:
+                    self._over_cap_at.setdefault(name, self._report.elapsed())
+
+    def _print_memory(self) -> None:
+        sizes = [process.current for process in self._processes.values()] + [disk_usage(self._servers.data_dir)]
+        self._print_row(f"{self._report.elapsed():.0f}", [f"{size / MIB:.1f}" for size in sizes])
+
+    @staticmethod
+    def _print_row(label: str, cells: list[str]) -> None:
+        print("".join(f"{cell:>10}" for cell in [label, *cells]))
+
+
+def disk_usage(folder: Path) -> int:
+    total = 0
+    for parent, _, files in os.walk(folder):
+        for file in files:
+            with suppress(FileNotFoundError):
+                total += os.stat(os.path.join(parent, file)).st_blocks * 512
+    return total
+
+
+class PoolWatch:
+    """Follows the brokers' pools, and compares them with their levels at the time of its creation."""
+
+    def __init__(self, brokers: list[Broker], report: Report) -> None:
+        self._brokers = brokers
+        self._report = report
+        self._capacity: dict[str, int] = {}
+        self._peak: defaultdict[str, int] = defaultdict(int)
+        self._idle = self.scrape()
+        for broker in brokers:
+            if not any(name == broker.name for name, _ in self._idle):
+                report.violation(Violation.NO_POOL_METRICS, broker.name, "no tidemill_broker_memory_used_bytes")
+
+    def scrape(self) -> dict[tuple[str, str], int]:
+        """Return the bytes in use by broker and pool. A broker that does not respond has no entries."""
+        used: dict[tuple[str, str], int] = {}
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for broker in self._brokers:
+            try:
+                with opener.open(f"http://{broker.http}/metrics", timeout=WAIT_LIMIT_SECONDS) as response:
+                    text = response.read().decode()
+            except OSError as error:
+                self._report.violation(Violation.NO_POOL_METRICS, broker.name, f"cannot read /metrics: {error}")
+                continue
+            for measure, pool, value in POOL_SERIES.findall(text):
+                size = int(float(value))
+                if measure == "capacity":
+                    self._capacity[pool] = size
+                else:
+                    used[broker.name, pool] = size
+                    self._peak[pool] = max(self._peak[pool], size)
+        return used
+
+    def wait_until_idle(self) -> None:
+        deadline = time.monotonic() + WAIT_LIMIT_SECONDS
+        while (above := self._above_idle()) and time.monotonic() < deadline:
+            time.sleep(1)
+        for (broker, pool), size in above.items():
+            text = f"{broker} uses {size} bytes; its idle level is {self._idle.get((broker, pool), 0)}"
+            self._report.violation(Violation.POOL_NOT_IDLE, pool, text)
+
+    def print_peaks(self) -> None:
+        if self._peak:
+            print(f"\n{'pool':<28}{'highest use seen':>18}{'capacity':>12}  (MiB)")
+        for pool, peak in sorted(self._peak.items()):
+            print(f"{pool:<28}{peak / MIB:>18.2f}{self._capacity.get(pool, 0) / MIB:>12.2f}")
+
+    def _above_idle(self) -> dict[tuple[str, str], int]:
+        pools = self.scrape().items()
+        return {key: size for key, size in pools if size > self._idle.get(key, 0) and not key[1].endswith("_cache")}
