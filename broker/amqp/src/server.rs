@@ -24,6 +24,7 @@ const TRANSPORT: Transport = Transport {
     // The frame with the credentials, and a `connection.close-ok` if they are refused.
     unauthenticated_bytes: HANDSHAKE_FRAME_MAX as usize + (1 << 10),
     await_advertised: None,
+    max_unsent_bytes: Some(256 << 10),
     on_abort: OnAbort::Close,
 };
 

@@ -40,7 +40,6 @@ pub struct Broker(Opaque<Parts>);
 
 struct Parts {
     node: Arc<Node>,
-    memory: Arc<Memory>,
     metadata: Arc<Metadata>,
     users: Arc<Users>,
     listeners: Arc<Directory>,
@@ -74,7 +73,6 @@ impl Broker {
     ) -> Self {
         let restoring = bucket.as_ref().map(|bucket| bucket.pending_groups.clone()).unwrap_or_default();
         let node = Arc::new(node);
-        let memory = Arc::new(Memory::new(node.clone()));
         let metadata = Arc::new(Metadata::new(node.clone(), client));
         let users = Arc::new(Users::new(node.clone(), metadata.clone(), access.clone()));
         let listeners = Arc::new(Directory::new(node.clone(), metadata.clone()));
@@ -82,13 +80,7 @@ impl Broker {
         let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
         let tenants = Arc::new(Tenants::new(node.clone(), metadata.clone(), ownership.clone()));
         let router = Arc::new(Router::new(node.clone(), metadata.clone(), peers));
-        let reads = Arc::new(Reads::new(
-            node.clone(),
-            memory.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            router.clone(),
-        ));
+        let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
         let groups = Arc::new(Groups::new(
             node.clone(),
             metadata.clone(),
@@ -181,7 +173,6 @@ impl Broker {
         ));
         Self(Opaque::new(Parts {
             node,
-            memory,
             metadata,
             users,
             listeners,
@@ -210,10 +201,10 @@ impl Broker {
         &self.0.node
     }
 
-    /// The budgets for request bodies and for responses.
+    /// The pools that share the broker's memory.
     #[must_use]
     pub fn memory(&self) -> &Arc<Memory> {
-        &self.0.memory
+        self.0.node.memory()
     }
 
     /// Looks up topics and brokers, and sends queries and commands to the metadata quorum.
@@ -334,18 +325,23 @@ impl Broker {
 pub struct BrokerSlot {
     broker: Arc<OnceLock<Arc<Broker>>>,
     access: Arc<Access>,
+    memory: Arc<Memory>,
     stopping: CancellationToken,
 }
 
 impl BrokerSlot {
-    pub(crate) fn new(access: Access, stopping: CancellationToken) -> Self {
-        Self { broker: Arc::default(), access: Arc::new(access), stopping }
+    pub(crate) fn new(access: Access, memory: Memory, stopping: CancellationToken) -> Self {
+        Self { broker: Arc::default(), access: Arc::new(access), memory: Arc::new(memory), stopping }
     }
 
     /// Authenticates callers. It is there before the broker is.
     #[must_use]
     pub fn access(&self) -> &Arc<Access> {
         &self.access
+    }
+
+    pub(crate) fn memory(&self) -> &Arc<Memory> {
+        &self.memory
     }
 
     pub(crate) fn set(&self, broker: Arc<Broker>) {

@@ -26,6 +26,7 @@ use crate::{
     bucket::{self, Bucket, open::OpenError},
     config::{AuthMode, BrokerConfig, ConfigError},
     groups,
+    memory::Memory,
     metrics::BrokerMetrics,
     node::Node,
     ownership::manager::{self, Ended},
@@ -78,7 +79,11 @@ impl Lifecycle {
     ) -> Result<Self, ConfigError> {
         let tokens = StopTokens::default();
         let metrics = BrokerMetrics::new();
-        let slot = BrokerSlot::new(Access::new(&config, &metrics.access)?, tokens.stopping.clone());
+        let slot = BrokerSlot::new(
+            Access::new(&config, &metrics.access)?,
+            Memory::new(&config),
+            tokens.stopping.clone(),
+        );
         let endpoint = config.endpoint(bound);
         Ok(Self { config, clock, endpoint, tasks, metrics, peers, slot, tokens })
     }
@@ -98,7 +103,7 @@ impl Lifecycle {
     /// Registers the metrics and reports "not ready" at once. The future runs until the broker is drained, or until its
     /// supervisor stops it without a handover.
     pub fn start<F: Frontend>(self, front: F, metrics: &Metrics) -> impl Future<Output = ()> + Send + use<F> {
-        self.metrics.register(metrics, &self.config.name);
+        self.metrics.register(metrics, &self.config.name, self.slot.memory());
         self.waits_for("quorum", "the metadata quorum has not responded yet");
         self.waits_for("session", "no session with the metadata quorum yet");
         async move {
@@ -244,7 +249,7 @@ impl Lifecycle {
     /// Retries until the bucket is open. A wrong configuration ends the process.
     async fn open_bucket(&self, client: &MetaClient, cluster: ClusterId) -> Option<Bucket> {
         loop {
-            match bucket::open::open(&self.config, client, cluster).await {
+            match bucket::open::open(&self.config, self.slot.memory(), client, cluster).await {
                 Ok(bucket) => return bucket,
                 Err(OpenError::Retry(why)) => {
                     tracing::warn!(error = why, "cannot open or restore the cluster's data yet; retrying");
@@ -262,13 +267,19 @@ impl Lifecycle {
         let access = QuorumAccess::start(&client, &self.tasks);
         let ledgers = LedgerClient::new(access.clone(), ledger_config(&config, cluster, &self.metrics));
         let session = Arc::new(CurrentSession(client.clone()));
-        let mut log_config = log_config(&config);
-        if bucket.is_some() && config.offload_cache_bytes == 0 {
-            log_config.tail_cache_bytes /= 2;
-        }
+        let (log_config, memory) = (log_config(&config), self.slot.memory().clone());
         let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
-        let logs = LogContext::with_bucket(ledgers, access, clock.clone(), session, log_config, tier);
-        let node = Node::new(config, cluster, clock, self.metrics.clone(), self.tokens.stopping.clone());
+        let logs = LogContext::with_memory(
+            ledgers,
+            access,
+            clock.clone(),
+            session,
+            log_config,
+            tier,
+            memory.for_logs(),
+        );
+        let node =
+            Node::new(config, cluster, clock, self.metrics.clone(), memory, self.tokens.stopping.clone());
         Arc::new(Broker::assemble(node, self.slot.access().clone(), client, logs, self.peers.clone(), bucket))
     }
 
@@ -321,9 +332,7 @@ fn ledger_config(c: &BrokerConfig, cluster: ClusterId, metrics: &BrokerMetrics) 
 }
 
 fn log_config(c: &BrokerConfig) -> PartitionLogConfig {
-    let shares = PartitionLogConfig::with_memory(c.memory_bytes);
     PartitionLogConfig {
-        tail_cache_bytes: shares.tail_cache_bytes - c.messages_bytes() - c.fetch_response_bytes(),
         produce_wait: c.produce_wait(),
         roll_bytes: c.roll_bytes,
         roll_age: Duration::from_millis(c.roll_ms),
@@ -334,6 +343,6 @@ fn log_config(c: &BrokerConfig) -> PartitionLogConfig {
         compacted_ledger_bytes: c.compacted_ledger_bytes,
         compaction_keys_bytes: c.compaction_keys_bytes,
         compaction_bytes_per_second: c.compaction_bytes_per_second,
-        ..shares
+        ..PartitionLogConfig::default()
     }
 }

@@ -13,16 +13,18 @@ use crate::{
     config::BrokerConfig,
     error::{RequestError, quoted},
     identity::member_id,
+    memory::{Memory, Pools},
     metrics::BrokerMetrics,
 };
 
-/// The broker's identity, configuration, clock and metrics. It refers to no other part.
+/// The broker's identity, configuration, clock, metrics and memory. It refers to no other part.
 pub struct Node {
     config: Opaque<BrokerConfig>,
     cluster: ClusterId,
     member: MemberId,
     clock: Arc<dyn Clock>,
     metrics: Opaque<BrokerMetrics>,
+    memory: Opaque<Arc<Memory>>,
     stopping: CancellationToken,
 }
 
@@ -32,10 +34,19 @@ impl Node {
         cluster: ClusterId,
         clock: Arc<dyn Clock>,
         metrics: BrokerMetrics,
+        memory: Arc<Memory>,
         stopping: CancellationToken,
     ) -> Self {
         let member = member_id(cluster, &config.name);
-        Self { config: Opaque::new(config), cluster, member, clock, metrics: Opaque::new(metrics), stopping }
+        Self {
+            config: Opaque::new(config),
+            cluster,
+            member,
+            clock,
+            metrics: Opaque::new(metrics),
+            memory: Opaque::new(memory),
+            stopping,
+        }
     }
 
     /// The id of the cluster.
@@ -82,6 +93,14 @@ impl Node {
 
     pub(crate) fn metrics(&self) -> &BrokerMetrics {
         &self.metrics
+    }
+
+    pub(crate) fn memory(&self) -> &Arc<Memory> {
+        &self.memory
+    }
+
+    pub(crate) fn pools(&self) -> &Pools {
+        self.memory.pools()
     }
 
     /// Cancelled once all partitions are handed over. Long polls and streams then end.

@@ -31,6 +31,19 @@ pub(crate) fn attach(mut response: http::Response<Body>) -> http::Response<Body>
     }
 }
 
+/// Keeps `charge` until the response has ended.
+pub(crate) fn keep_until_sent(
+    response: http::Response<Body>,
+    charge: ResponseCharge,
+) -> http::Response<Body> {
+    response.map(|body| {
+        Body::new(http_body_util::BodyExt::map_err(body, move |status| {
+            let _kept = &charge;
+            status
+        }))
+    })
+}
+
 struct ChargedBody {
     inner: Body,
     pending: Charges,

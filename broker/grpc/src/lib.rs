@@ -20,4 +20,6 @@ mod typed;
 
 pub use error::BrokerError;
 pub use handle::{BrokerHandle, start, start_with, start_with_fronts};
-pub use tidemill_broker_core::{BrokerConfig, ConfigError, Front, member_id};
+pub use tidemill_broker_core::{
+    BrokerConfig, ConfigError, Front, budget_within, max_resident_bytes, member_id,
+};

@@ -17,6 +17,7 @@ pub(crate) const TRANSPORT: Transport = Transport {
     // The HTTP/2 preface and a few requests' headers.
     unauthenticated_bytes: 64 << 10,
     await_advertised: None,
+    max_unsent_bytes: None,
     on_abort: OnAbort::Finish,
 };
 

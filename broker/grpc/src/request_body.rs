@@ -1,6 +1,7 @@
 //! Charges a large unary request to the broker's memory before it is received, and until it has been answered.
 //!
-//! A stream is not charged here: its method has responded before it reads a message, and it reads one message at a time.
+//! The messages of a stream are not charged here: its method has responded before it reads one, and it reads one at a time.
+//! Every request and stream also has a fixed charge until its response has ended.
 
 use std::{
     pin::Pin,
@@ -17,12 +18,14 @@ use tidemill_broker_core::{BrokerSlot, Deadline, RequestCharge, RequestError, li
 use tonic::{Status, body::Body};
 use tower::Service;
 
-use crate::{context, convert::error::status, service::producer};
+use crate::{charged, context, convert::error::status, service::producer};
 
 /// The prefix of a gRPC message: a compression flag and the length.
 const PREFIX: usize = 5;
 /// A request up to this size is not charged, so that heartbeats and fetches never wait behind writes.
 const SMALL: usize = 64 << 10;
+/// The memory of a running request or an open stream, without its messages.
+const CALL_BYTES: usize = 16 << 10;
 /// No method accepts a larger message. The decoder refuses it from its prefix alone.
 pub(crate) const LARGEST: usize =
     if producer::MAX_MESSAGE > 16 << 20 { producer::MAX_MESSAGE } else { 16 << 20 };
@@ -39,7 +42,12 @@ pub(crate) struct ChargedRequests<S>(pub(crate) S, pub(crate) BrokerSlot, pub(cr
 
 impl<S> Service<http::Request<Body>> for ChargedRequests<S>
 where
-    S: Service<http::Request<Body>, Future: Send + 'static>,
+    S: Service<
+            http::Request<Body>,
+            Response = http::Response<Body>,
+            Error: Send + 'static,
+            Future: Send + 'static,
+        >,
 {
     type Response = S::Response;
     type Error = S::Error;
@@ -54,12 +62,20 @@ where
         if self.1.get().is_err() || request.headers().contains_key(context::FORWARDED) {
             return self.0.call(request).boxed();
         }
+        let open = match self.2.keep_open("requests and streams", CALL_BYTES) {
+            Ok(open) => open,
+            Err(error) => return std::future::ready(Ok(status(error).into_http())).boxed(),
+        };
         let held = Arc::new(Held::default());
         let request = request.map(|inner| {
             let (memory, held) = (self.2.clone(), Arc::downgrade(&held));
             Body::new(ChargedBody { inner, memory, held, stage: Stage::Prefix([0; PREFIX], 0) })
         });
-        self.0.call(request).inspect(move |_| drop(held)).boxed()
+        let finish = move |response: Result<S::Response, S::Error>| {
+            drop(held);
+            response.map(|response| charged::keep_until_sent(response, open))
+        };
+        self.0.call(request).map(finish).boxed()
     }
 }
 
@@ -122,7 +138,7 @@ impl ChargedBody {
             && let Some(held) = self.held.upgrade()
             && let Some(charge) = held.lock().as_mut()
         {
-            charge.received();
+            charge.unwatch();
         }
     }
 }

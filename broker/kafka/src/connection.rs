@@ -13,14 +13,13 @@ use std::{
 use bytes::Bytes;
 use tidemill_broker_core::{
     Broker, BrokerSlot, Deadline, RequestCharge, RequestContext, RequestError, Work,
-    listener::{Admitted, Operation, Session, SessionMemory},
+    listener::{Admitted, ClientSocket, Operation, Session, SessionMemory},
     next_connection,
 };
 use tidemill_kafka_wire::{
     ApiKey, DecodeError, Reader, RequestHeader, Wire,
     messages::{ProduceRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest},
 };
-use tidemill_runtime::net::{Restricted, Socket};
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader},
     sync::{Semaphore, mpsc},
@@ -85,7 +84,7 @@ struct Connection {
 
 pub(crate) async fn serve(
     session: Arc<Session>,
-    socket: Restricted<Socket>,
+    socket: ClientSocket,
     settings: Arc<Settings>,
     slot: BrokerSlot,
 ) {
@@ -111,7 +110,7 @@ pub(crate) async fn serve(
 }
 
 impl Connection {
-    async fn run(&self, socket: Restricted<Socket>, slot: &BrokerSlot) -> Result<(), Closed> {
+    async fn run(&self, socket: ClientSocket, slot: &BrokerSlot) -> Result<(), Closed> {
         let broker = slot.get()?.clone();
         let login = Login::new(&broker, &self.session);
         let (input, output) = tokio::io::split(socket);
@@ -160,7 +159,7 @@ impl Connection {
         let waiting_reads = Arc::new(Semaphore::new(MAX_WAITING_READS));
         let (connection, refused_writes, share_sessions) =
             (next_connection(), Arc::default(), Arc::default());
-        let max_elements = self.session.memory().max_decoded_bytes()? / ELEMENT_BYTES;
+        let max_elements = self.session.memory().max_decoded_bytes() / ELEMENT_BYTES;
         loop {
             let (api, len, start) = self.next_request(&login, &mut input).await?;
             if !(self.session.is_authenticated() || api == ApiKey::ApiVersions || dispatch::is_sasl(api)) {
@@ -217,7 +216,7 @@ impl Connection {
             };
             if api == ApiKey::Produce {
                 if let Some(charge) = &mut charge {
-                    charge.received();
+                    charge.unwatch();
                 }
                 let produce = ProduceRequest::read(&mut body).inspect_err(|_| request.fail())?;
                 let elements = reserve_elements(self.session.memory(), body.elements()).await;
@@ -236,7 +235,7 @@ impl Connection {
             place.send(Queued::Other(Box::pin(async move {
                 // Until now, the request waited for the client's earlier ones, and could be dropped if others needed the memory.
                 if let Some(charge) = &mut charge {
-                    charge.received();
+                    charge.unwatch();
                 }
                 // These wait for a long time, and what they keep is limited by the core.
                 let parks = matches!(api, ApiKey::Fetch | ApiKey::JoinGroup | ApiKey::SyncGroup);
@@ -288,7 +287,11 @@ impl Connection {
             let Reply { buffers, mut charge } = reply;
             let bytes: usize = buffers.iter().map(Bytes::len).sum();
             if charge.is_none() && bytes >= CHARGE_FROM {
-                charge = Some(self.session.memory().reserve_response(bytes).await?);
+                // The response exists already, so closing the connection for lack of memory would gain little.
+                let memory = self.session.memory();
+                charge = Some(
+                    memory.reserve_response(bytes).await.unwrap_or_else(|_| memory.count_response(bytes)),
+                );
             }
             responses::write_all(&mut output, &buffers).await?;
             drop(charge);
@@ -313,7 +316,7 @@ async fn reserve_elements(memory: &SessionMemory, elements: usize) -> Option<Req
 /// Keeps a charge until the response is ready. The client is responsible for it while it has not read the earlier responses.
 fn holding(mut charge: RequestCharge, pending: Pending) -> Pending {
     Box::pin(async move {
-        charge.received();
+        charge.unwatch();
         let reply = pending.await;
         drop(charge);
         reply

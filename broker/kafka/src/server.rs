@@ -41,6 +41,7 @@ fn named(socket: net::Listener, name: ListenerName, config: &BrokerConfig) -> Fr
         tls: Protocol::Kafka { plaintext: auth != AuthMode::Required },
         unauthenticated_bytes: MAX_LOGIN_BYTES,
         await_advertised: Some(STARTUP_TIMEOUT),
+        max_unsent_bytes: None,
         on_abort: OnAbort::Close,
     };
     Front::new(name.0, move |context| {

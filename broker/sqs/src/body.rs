@@ -21,7 +21,7 @@ pub(crate) async fn read(session: &Session, body: &mut Body) -> Result<(Vec<u8>,
     let size = 2 * max_size(body)?;
     let mut charge = session.memory().reserve_request(size, Deadline::NONE).await?;
     let bytes = collect(body).await?;
-    charge.received();
+    charge.unwatch();
     Ok((bytes, charge))
 }
 

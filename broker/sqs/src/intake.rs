@@ -82,7 +82,7 @@ impl<'a> Intake<'a, '_> {
         // A request that holds memory must not wait for a quota.
         self.request.await_turn(room.is_none()).await?;
         let mut charge = session.memory().reserve_request(2 * bytes.len(), Deadline::NONE).await?;
-        charge.received();
+        charge.unwatch();
         Ok((bytes, charge))
     }
 

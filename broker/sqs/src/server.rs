@@ -8,9 +8,11 @@ use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tidemill_broker_core::{
     FrontContext, ListenerName,
-    listener::{Authentication, Listener, OnAbort, Policy, QuotaPolicy, Session, Traffic, Transport},
+    listener::{
+        Authentication, ClientSocket, Listener, OnAbort, Policy, QuotaPolicy, Session, Traffic, Transport,
+    },
 };
-use tidemill_runtime::net::{self, Restricted, Socket, tls::Protocol};
+use tidemill_runtime::net::{self, tls::Protocol};
 use tower::ServiceExt;
 
 use crate::{action::Action, limits::MAX_BODY_BYTES};
@@ -27,6 +29,7 @@ const TRANSPORT: Transport = Transport {
     // A signature covers the body, so a client needs one whole request to authenticate.
     unauthenticated_bytes: BUFFER_BYTES + MAX_BODY_BYTES,
     await_advertised: None,
+    max_unsent_bytes: None,
     on_abort: OnAbort::Close,
 };
 
@@ -47,7 +50,7 @@ pub(crate) fn serve(socket: net::Listener, router: Router, context: &FrontContex
 }
 
 /// When the client closes the connection, hyper drops the request in progress. That ends an abandoned long poll.
-async fn connection(session: Arc<Session>, socket: Restricted<Socket>, router: Router) {
+async fn connection(session: Arc<Session>, socket: ClientSocket, router: Router) {
     let draining = session.draining().clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(session.clone());

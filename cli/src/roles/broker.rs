@@ -154,10 +154,12 @@ impl Role for Broker {
         ("drain-deadline-ms", "Time limit for handing over partitions at shutdown"),
     ];
 
-    /// The other half is left for connections, compaction and the allocator.
     fn defaults_within(memory_limit: u64) -> BrokerConfig {
         let config = BrokerConfig::default();
-        BrokerConfig { memory_bytes: (memory_limit / 2).clamp(MIN_MEMORY, config.memory_bytes), ..config }
+        BrokerConfig {
+            memory_bytes: tidemill_broker::budget_within(memory_limit).clamp(MIN_MEMORY, config.memory_bytes),
+            ..config
+        }
     }
 
     fn routes(listen: SocketAddr) -> axum::Router {

@@ -232,6 +232,14 @@ mod tests {
     }
 
     #[test]
+    fn the_default_budget_of_a_container_keeps_its_broker_within_the_limit() {
+        for limit in [160 << 20, 512 << 20, 1 << 30, 1_600 << 20, 8 << 30] {
+            let budget = broker::Broker::defaults_within(limit).memory_bytes;
+            assert!(tidemill_broker::max_resident_bytes(budget) <= limit, "{budget} for {limit}");
+        }
+    }
+
+    #[test]
     fn every_configuration_key_is_a_flag() {
         every_key_is_a_flag::<meta::Meta>();
         every_key_is_a_flag::<bookie::Bookie>();

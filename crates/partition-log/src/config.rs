@@ -5,7 +5,8 @@ use std::time::Duration;
 use tidemill_runtime::defaults;
 use tidemill_types::TopicConfig;
 
-/// Limits and times that all partitions of a broker share.
+/// Limits and times that all partitions of a broker share. A broker replaces the three sizes of memory with a
+/// [`LogMemory`](crate::LogMemory).
 #[derive(Clone, Debug)]
 pub struct PartitionLogConfig {
     /// Bytes of produced data that are not acknowledged yet, over all partitions.
@@ -114,20 +115,11 @@ fn millis(d: Duration) -> u64 {
 
 impl Default for PartitionLogConfig {
     fn default() -> Self {
-        Self::with_memory(defaults::BROKER_MEMORY)
-    }
-}
-
-impl PartitionLogConfig {
-    /// The defaults with this memory budget: 25 % in flight, 50 % tail cache, 25 % catch-up.
-    #[must_use]
-    pub fn with_memory(bytes: u64) -> Self {
-        let quarter = usize::try_from(bytes / 4).unwrap_or(usize::MAX);
         Self {
-            in_flight_bytes: quarter,
+            in_flight_bytes: 16 << 20,
             produce_wait: defaults::PRODUCE_WAIT,
-            tail_cache_bytes: bytes / 2,
-            catch_up_bytes: quarter,
+            tail_cache_bytes: 32 << 20,
+            catch_up_bytes: 16 << 20,
             read_ahead_bytes: 1 << 20,
             state_entry_every: defaults::STATE_ENTRY_EVERY,
             roll_bytes: defaults::ROLL_BYTES,
@@ -149,7 +141,9 @@ impl PartitionLogConfig {
             retry: (Duration::from_millis(20), Duration::from_secs(1)),
         }
     }
+}
 
+impl PartitionLogConfig {
     pub(crate) fn roll_bytes(&self, topic: &TopicConfig) -> u64 {
         roll_bytes(topic, self.roll_bytes)
     }

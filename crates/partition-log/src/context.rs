@@ -4,6 +4,7 @@ use std::sync::{Arc, atomic::AtomicU64};
 
 use futures::future::BoxFuture;
 use tidemill_ledger::{LedgerClient, LedgerMeta, MetaError};
+use tidemill_memory::Pool;
 use tidemill_runtime::clock::Clock;
 use tidemill_types::{
     PartitionId, SessionId, TopicConfig,
@@ -12,7 +13,7 @@ use tidemill_types::{
 use tokio::sync::Semaphore;
 
 use crate::{
-    CompactionCounters, Failures, PartitionLogConfig,
+    CompactionCounters, Failures, LogMemory, PartitionLogConfig,
     cache::TailCache,
     priority::WritePriority,
     retention::Rule,
@@ -85,12 +86,12 @@ pub struct LogContext {
     pub failures: Failures,
     /// Where ledgers are read from.
     pub(crate) source: Box<dyn LedgerSource>,
-    pub(crate) in_flight: Arc<Semaphore>,
+    pub(crate) in_flight: Pool,
     /// Produce calls since the start: a compaction rests while there are any.
     pub(crate) calls: AtomicU64,
     /// Since when appends find the bookies' disks full: ms of the boot clock and one, 0 = they are not.
     pub(crate) full_since: AtomicU64,
-    pub(crate) catch_up: Arc<Semaphore>,
+    pub(crate) catch_up: Pool,
     pub(crate) write_priority: Arc<WritePriority>,
     pub(crate) tail_cache: Arc<TailCache>,
     pub(crate) trims: Arc<Semaphore>,
@@ -123,18 +124,33 @@ impl LogContext {
         config: PartitionLogConfig,
         bucket: Option<Bucket>,
     ) -> Arc<Self> {
+        let memory = LogMemory::fixed(&config);
+        Self::with_memory(ledgers, meta, clock, session, config, bucket, memory)
+    }
+
+    /// As [`Self::with_bucket`], with a broker's pools in place of the sizes in `config`.
+    #[must_use]
+    pub fn with_memory(
+        ledgers: LedgerClient,
+        meta: Arc<dyn PartitionMeta>,
+        clock: Arc<dyn Clock>,
+        session: Arc<dyn OwnerSession>,
+        config: PartitionLogConfig,
+        bucket: Option<Bucket>,
+        LogMemory { in_flight, catch_up, tail_cache }: LogMemory,
+    ) -> Arc<Self> {
         let tier = Tier::new(meta.clone(), bucket);
-        let permits = |bytes: usize| Arc::new(Semaphore::new(bytes.min(Semaphore::MAX_PERMITS)));
+        let permits = |count: usize| Arc::new(Semaphore::new(count));
         Arc::new(Self {
             source: Box::new(TieredSource { bookies: BookieSource(ledgers.clone()), tier: tier.clone() }),
             tier,
-            in_flight: permits(config.in_flight_bytes),
+            in_flight,
             failures: Failures::default(),
             calls: AtomicU64::new(0),
             full_since: AtomicU64::new(0),
-            catch_up: permits(config.catch_up_bytes),
+            catch_up,
             write_priority: WritePriority::new(),
-            tail_cache: TailCache::new(config.tail_cache_bytes),
+            tail_cache: TailCache::new(move |used| tail_cache.fit_cache(used)),
             trims: permits(TRIMS),
             compactions: permits(1),
             compaction_pace: Pace::new(config.compaction_bytes_per_second),
@@ -170,6 +186,11 @@ impl LogContext {
         let expired_at = self.meta.confirmed_time_ms().and_then(|now| now.checked_sub(kept_ms));
         let bytes = topic.retention_bytes.filter(|_| crate::config::refusing_size(topic).is_none());
         Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0) }
+    }
+
+    /// Shrinks the tail cache if other pools need the memory that it has borrowed. Call it regularly.
+    pub fn fit_tail_cache(&self) {
+        self.tail_cache.evict(self.tail_cache.used());
     }
 
     /// Bytes in the tail cache, over all partitions.

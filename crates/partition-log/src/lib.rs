@@ -13,6 +13,7 @@ pub mod envelope;
 mod error;
 mod failures;
 pub mod index;
+mod memory;
 mod mirror;
 mod partition;
 mod priority;
@@ -30,6 +31,7 @@ pub use config::{
 pub use context::{LogContext, OwnerSession, PartitionMeta};
 pub use error::{FetchError, ProduceError, WriteOutcome};
 pub use failures::{Activity, Failure, Failures};
+pub use memory::LogMemory;
 pub use mirror::{Durable, MirrorError, MirrorPosition, MirroredAppend};
 pub use partition::entries::stored_batches;
 pub use partition::{

@@ -68,6 +68,7 @@ impl Layer {
             | "tidemill-certs"
             | "tidemill-group"
             | "tidemill-history"
+            | "tidemill-memory"
             | "tidemill-chart"
             | "tidemill-commit" => Self::Base,
             "tidemill-storage" | "tidemill-metadata" | "tidemill-crd" => Self::Engines,

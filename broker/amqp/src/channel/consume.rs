@@ -24,6 +24,9 @@ use crate::{
     names::REPLY_TO,
 };
 
+/// The memory of a consumer on its channel, on its link and at its queue.
+const CONSUMER_BYTES: usize = 3 << 10;
+
 fn consume_exception(error: &RequestError, vhost: &VirtualHost, queue: &str) -> Exception {
     match error.code() {
         ErrorCode::WrongState if !error.has_subcode(Subcode::QUEUE_LOCKED) => {
@@ -80,6 +83,8 @@ impl Channel {
             (self.connection.clone(), &caller.ctx, method.queue == REPLY_TO);
         let vhost = &connection.client.vhost;
         let (mut spec, mut queue) = (consumer_spec(vhost, method, self.prefetch)?, method.queue.clone());
+        let memory = connection.session.memory().keep_open("consumers", CONSUMER_BYTES);
+        let memory = memory.map_err(|error| consume_exception(&error, vhost, &queue))?;
         let deliveries = self.open_deliveries(caller)?;
         let tag = match method.consumer_tag.as_str() {
             "" => format!("amq.ctag-{}", Uuid::new_v4().simple()),
@@ -112,7 +117,7 @@ impl Channel {
             no_ack: method.no_ack,
             counts_deliveries: counts_deliveries(&connection, ctx, &stored),
         };
-        deliveries.add_consumer(id, tag.clone(), source, is_for_replies);
+        deliveries.add_consumer(id, tag.clone(), source, is_for_replies, memory);
         Ok(tag)
     }
 
@@ -165,6 +170,7 @@ impl Channel {
         multiple: bool,
         disposition: Disposition,
     ) -> Result<(), Exception> {
+        self.connection.session.memory().client_progressed();
         let unknown = || precondition_failed(format!("unknown delivery tag {tag}"));
         let is_all = multiple && tag == 0;
         let Some(Deliveries { queues, .. }) = &self.deliveries else {

@@ -9,7 +9,7 @@ use tidemill_amqp_wire::{
     methods::{BasicCancel, BasicDeliver, BasicGetOk},
 };
 use tidemill_broker_core::{
-    Deadline, QueueChannel, RequestContext,
+    Charge, Deadline, QueueChannel, RequestContext,
     api::{ChannelEvent, ConsumerId, QueueDelivery},
     listener::Meter,
 };
@@ -37,6 +37,7 @@ struct Consumer {
     tag: String,
     source: Source,
     _counted: Counted,
+    _memory: Charge,
 }
 
 /// How a message is announced.
@@ -90,7 +91,14 @@ impl Deliveries {
         self.reply.as_ref().map(|(_, queue)| queue.clone())
     }
 
-    pub(super) fn add_consumer(&mut self, id: ConsumerId, tag: String, source: Source, is_for_replies: bool) {
+    pub(super) fn add_consumer(
+        &mut self,
+        id: ConsumerId,
+        tag: String,
+        source: Source,
+        is_for_replies: bool,
+        memory: Charge,
+    ) {
         if is_for_replies {
             self.reply = Some((id, source.queue.clone().into()));
         }
@@ -98,7 +106,12 @@ impl Deliveries {
         self.by_tag.insert(tag.clone(), id);
         self.consumers.insert(
             id,
-            Consumer { tag, source, _counted: Counted::new(&self.connection.shared.metrics.consumers) },
+            Consumer {
+                tag,
+                source,
+                _counted: Counted::new(&self.connection.shared.metrics.consumers),
+                _memory: memory,
+            },
         );
     }
 
@@ -197,7 +210,7 @@ impl Deliveries {
         };
         self.connection.shared.metrics.delivered.inc();
         let receipt = Receipt { charge, auto_ack: source.no_ack.then_some((&self.queues, delivery_tag)) };
-        self.connection.output.delivery(self.number, &method, (&properties, &body), &receipt)
+        self.connection.output.delivery(self.number, &method, (&properties, &body), receipt)
     }
 
     /// Cancels the consumers and requeues what is unsettled. The future resolves once that is stored.

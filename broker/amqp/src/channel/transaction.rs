@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, mem};
 use futures::future::BoxFuture;
 use tidemill_amqp_wire::Exception;
 use tidemill_broker_core::{
-    Deadline, RequestCharge, RequestContext,
+    Charge, Deadline, RequestContext,
     api::{Disposition, exchanges::RoutedMessage},
 };
 
@@ -13,10 +13,15 @@ use super::{
     Channel, REQUEST_TIMEOUT,
     outcomes::{Mandatory, Mode},
 };
-use crate::exceptions::{exception, exchange_exception, precondition_failed};
+use crate::{
+    connection::BLOCKED_AFTER,
+    exceptions::{exception, exchange_exception, precondition_failed},
+};
 
 /// The most memory that the publishes of one transaction may take.
 const MAX_BYTES: usize = 64 << 20;
+/// Its charge grows in steps of this size.
+const CHARGE_STEP: usize = 16 << 10;
 
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -25,8 +30,8 @@ pub(super) struct Transaction {
     /// By tag. The channel's unsettled deliveries limit them.
     pub(super) settlements: BTreeMap<u64, Disposition>,
     bytes: usize,
-    /// The broker's memory that is reserved for the publishes, and how much that is.
-    charge: Option<(RequestCharge, usize)>,
+    /// The broker's memory that is reserved for the publishes, from the first one on.
+    charge: Option<Charge>,
 }
 
 impl Channel {
@@ -60,32 +65,45 @@ impl Channel {
             checked.map_err(|error| {
                 exchange_exception(&error, &self.connection.client.vhost, &published.0.exchange)
             })?;
-            let (memory, transaction) =
-                (self.connection.session.memory(), self.transaction.get_or_insert_default());
-            let max = memory.max_decoded_bytes().map_err(|error| exception(&error))?.min(MAX_BYTES);
-            transaction.bytes += bytes;
-            if transaction.bytes > max {
-                return Err(precondition_failed(format!(
-                    "the transaction is larger than {max} bytes: commit more often"
-                )));
-            }
-            // The smaller charge is released first, or two transactions could wait for each other.
-            transaction.charge.take_if(|(_, reserved)| *reserved < transaction.bytes);
-            if transaction.charge.is_none() {
-                let reserved = transaction.bytes.next_power_of_two();
-                let charge = memory.reserve_decoded(reserved).await.map_err(|error| exception(&error))?;
-                transaction.charge = Some((charge, reserved));
-            }
-            transaction.publishes.push((message, published));
+            self.charge_transaction(bytes).await?;
+            self.transaction.get_or_insert_default().publishes.push((message, published));
             Ok(())
         })
+    }
+
+    /// Waits until the transaction has memory for `bytes` more.
+    async fn charge_transaction(&mut self, bytes: usize) -> Result<(), Exception> {
+        let (memory, transaction) =
+            (self.connection.session.memory(), self.transaction.get_or_insert_default());
+        transaction.bytes += bytes;
+        let charge = transaction.charge.get_or_insert_with(|| memory.for_staged());
+        if transaction.bytes <= charge.bytes() {
+            return Ok(());
+        }
+        let (staged, connection_max) = memory.staged_bytes();
+        let others = staged - charge.bytes() as u64;
+        let max = usize::try_from(connection_max.saturating_sub(others)).unwrap_or(MAX_BYTES).min(MAX_BYTES);
+        if transaction.bytes > max {
+            return Err(precondition_failed(format!(
+                "the transaction is larger than {max} bytes: commit more often"
+            )));
+        }
+        charge.watch();
+        let mut growing =
+            std::pin::pin!(charge.grow(transaction.bytes.next_multiple_of(CHARGE_STEP).min(max)));
+        if Deadline::within(BLOCKED_AFTER).bound(growing.as_mut()).await.is_ok() {
+            return Ok(());
+        }
+        let why = "other open transactions use the broker's memory";
+        let _blocked = self.connection.block(why);
+        Deadline::within(REQUEST_TIMEOUT).bound(growing).await.map_err(|_| precondition_failed(why))
     }
 
     /// Stores the publishes and then the settlements, so that a failure never acknowledges a message whose result is lost.
     pub(super) async fn commit(&mut self, ctx: &RequestContext) -> Result<(), Exception> {
         let Transaction { publishes, settlements, mut charge, .. } = self.take_transaction()?;
-        if let Some((charge, _)) = &mut charge {
-            charge.received();
+        if let Some(charge) = &mut charge {
+            charge.unwatch();
         }
         let ctx = &ctx.with_deadline(Deadline::NONE);
         for (message, published) in publishes {

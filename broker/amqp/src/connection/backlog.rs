@@ -5,16 +5,23 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
+use parking_lot::Mutex;
+use tidemill_broker_core::Charge;
 use tokio::sync::Notify;
 
-/// The socket is not read while commands of this many bytes wait for their channels. Only large bodies among them are charged
-/// to the broker's memory.
+/// The socket is not read while commands of this many bytes wait for their channels.
 const MAX_WAITING: usize = 512 << 10;
 /// The same for those together with the publishes that the core has accepted and charged, and has not finished.
 const MAX_UNFINISHED: usize = 16 << 20;
 
+/// Waiting commands of up to this size are part of the connection's own memory. Beyond it they are charged, in steps of this size.
+const UNCHARGED_BYTES: usize = 16 << 10;
+
 #[derive(Default)]
 pub(super) struct Backlog {
+    /// The waiting commands that have no charge of their own, and the charge for them.
+    small: AtomicUsize,
+    charge: Mutex<Charge>,
     waiting: AtomicUsize,
     unfinished: AtomicUsize,
     /// Wakes the reader.
@@ -26,17 +33,41 @@ pub(crate) struct Share {
     backlog: Arc<Backlog>,
     bytes: usize,
     is_waiting: bool,
+    is_small: bool,
 }
 
 impl Backlog {
+    pub(super) fn new(charge: Charge) -> Arc<Self> {
+        Arc::new(Self { charge: Mutex::new(charge), ..Self::default() })
+    }
+
     pub(super) fn add(self: &Arc<Self>, bytes: usize) -> Share {
+        self.small.fetch_add(bytes, Relaxed);
+        let mut share = self.add_charged(bytes);
+        share.is_small = true;
+        share
+    }
+
+    /// Adds a command that has its own charge.
+    pub(super) fn add_charged(self: &Arc<Self>, bytes: usize) -> Share {
         self.waiting.fetch_add(bytes, Relaxed);
         self.unfinished.fetch_add(bytes, Relaxed);
-        Share { backlog: self.clone(), bytes, is_waiting: true }
+        Share { backlog: self.clone(), bytes, is_waiting: true, is_small: false }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.load(Relaxed) >= MAX_WAITING || self.unfinished.load(Relaxed) >= MAX_UNFINISHED
+        self.waiting.load(Relaxed) >= MAX_WAITING
+            || self.unfinished.load(Relaxed) >= MAX_UNFINISHED
+            || !self.has_memory()
+    }
+
+    /// Charges the small commands, if the broker has memory for them.
+    fn has_memory(&self) -> bool {
+        let bytes = self.small.load(Relaxed);
+        bytes <= UNCHARGED_BYTES || {
+            let mut charge = self.charge.lock();
+            bytes <= charge.bytes() || charge.try_resize_spare(bytes.next_multiple_of(UNCHARGED_BYTES))
+        }
     }
 
     pub(super) async fn room(&self) {
@@ -56,6 +87,12 @@ impl Share {
     pub(crate) fn accept(&mut self) {
         if std::mem::take(&mut self.is_waiting) {
             self.backlog.waiting.fetch_sub(self.bytes, Relaxed);
+            if self.is_small {
+                let before = self.backlog.small.fetch_sub(self.bytes, Relaxed);
+                if before > UNCHARGED_BYTES && before - self.bytes <= UNCHARGED_BYTES {
+                    self.backlog.charge.lock().set(0);
+                }
+            }
             self.backlog.freed.notify_one();
         }
     }

@@ -87,7 +87,7 @@ fn login_exception(error: &RequestError, mechanism: &str) -> Exception {
 impl Handshake<'_> {
     pub(super) async fn open(&mut self) -> Result<Opened, End> {
         if !is_supported_protocol(self.input.protocol_header().await?) {
-            write_all(self.sink, &[PROTOCOL_HEADER.to_vec().into()]).await?;
+            write_all(self.sink, &[PROTOCOL_HEADER.to_vec().into()], self.session.memory()).await?;
             return Err(End::lost("the client does not speak AMQP 0-9-1"));
         }
         let has_certificate = matches!(self.session.info().peer, Peer::Client(Some(_)));
@@ -141,7 +141,7 @@ impl Handshake<'_> {
     async fn send(&mut self, method: Method) -> Result<(), End> {
         let mut encoder = Encoder::new(FRAME_MIN);
         encoder.method(0, &method);
-        Ok(write_all(self.sink, &encoder.take()).await?)
+        Ok(write_all(self.sink, &encoder.take(), self.session.memory()).await?)
     }
 
     async fn receive(&mut self) -> Result<Method, End> {

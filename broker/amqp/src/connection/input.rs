@@ -4,8 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::{Buf, BytesMut};
 use tidemill_amqp_wire::{FRAME_OVERHEAD, Frame, HANDSHAKE_FRAME_MAX, Method};
-use tidemill_broker_core::Deadline;
-use tidemill_runtime::net::{Restricted, Socket};
+use tidemill_broker_core::{Deadline, listener::ClientSocket};
 use tokio::io::{AsyncReadExt, ReadHalf};
 
 use super::{Connection, End};
@@ -16,7 +15,7 @@ const SMALL_READ: usize = 4 << 10;
 const LARGE_READ: usize = 64 << 10;
 
 pub(super) struct Input {
-    socket: ReadHalf<Restricted<Socket>>,
+    socket: ReadHalf<ClientSocket>,
     buffer: BytesMut,
     /// Whether the buffer was allocated for more than a small read.
     is_large: bool,
@@ -27,7 +26,7 @@ pub(super) struct Input {
 }
 
 impl Input {
-    pub(super) fn new(socket: ReadHalf<Restricted<Socket>>) -> Self {
+    pub(super) fn new(socket: ReadHalf<ClientSocket>) -> Self {
         let (buffer, frame_max) = (BytesMut::new(), HANDSHAKE_FRAME_MAX);
         Self { socket, buffer, is_large: false, last_read: 0, frame_max, max_silence: None }
     }

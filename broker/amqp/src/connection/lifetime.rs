@@ -12,8 +12,10 @@ use futures::{
 };
 use parking_lot::Mutex;
 use tidemill_amqp_wire::{Exception, Method, ReplyCode};
-use tidemill_broker_core::{Deadline, QueueOwner, RequestError, listener::Session};
-use tidemill_runtime::net::{Restricted, Socket};
+use tidemill_broker_core::{
+    Deadline, QueueOwner, RequestError,
+    listener::{ClientSocket, Session},
+};
 use tokio::{
     io::AsyncWriteExt,
     sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
@@ -54,7 +56,7 @@ struct Ending {
     finished: CancellationToken,
 }
 
-pub(crate) async fn serve(session: Arc<Session>, socket: Restricted<Socket>, shared: Arc<Shared>) {
+pub(crate) async fn serve(session: Arc<Session>, socket: ClientSocket, shared: Arc<Shared>) {
     let remote = session.info().remote_addr;
     let (source, mut sink) = tokio::io::split(socket);
     let mut input = Input::new(source);
@@ -96,7 +98,7 @@ async fn run(
     let connection = &Arc::new(Connection {
         owner: owner.connection(),
         output: Output::new(client.limits.frame_max),
-        backlog: Arc::default(),
+        backlog: super::Backlog::new(session.memory().for_requests()),
         failure: Mutex::default(),
         failed: CancellationToken::new(),
         blocks: Mutex::default(),

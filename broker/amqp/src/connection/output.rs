@@ -10,8 +10,10 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tidemill_amqp_wire::{Content, Encoder, Method, Properties};
-use tidemill_broker_core::{Deadline, QueueChannel, ResponseCharge, listener::SessionMemory};
-use tidemill_runtime::net::{Restricted, Socket};
+use tidemill_broker_core::{
+    Deadline, QueueChannel, ResponseCharge,
+    listener::{ClientSocket, SessionMemory},
+};
 use tokio::{
     io::{AsyncWriteExt, WriteHalf},
     sync::Notify,
@@ -26,14 +28,14 @@ const DELIVERY_BYTES: usize = 128 << 10;
 const REPLY_BYTES: usize = 1 << 20;
 /// A write with this many bytes of other frames is charged to the broker's memory. Deliveries bring their own charges.
 const CHARGE_FROM: usize = 64 << 10;
-/// Time for a client to accept more of a write.
+/// Time for a client to accept more of a write, or to settle a message.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) type Sink = WriteHalf<Restricted<Socket>>;
+pub(super) type Sink = WriteHalf<ClientSocket>;
 
 /// What a delivery needs besides its frames.
 pub(crate) struct Receipt<'a> {
-    pub(crate) charge: Arc<ResponseCharge>,
+    pub(crate) charge: ResponseCharge,
     /// The channel and the tag of a delivery that is acknowledged once it is written.
     pub(crate) auto_ack: Option<(&'a Arc<QueueChannel>, u64)>,
 }
@@ -42,7 +44,7 @@ pub(crate) struct Receipt<'a> {
 #[derive(Default)]
 struct Held {
     reply_bytes: usize,
-    charges: Vec<Arc<ResponseCharge>>,
+    charges: Vec<ResponseCharge>,
     auto_acks: Vec<(Arc<QueueChannel>, u64)>,
 }
 
@@ -105,17 +107,16 @@ impl Output {
         channel: u16,
         method: &Method,
         (properties, body): (&Properties, &Bytes),
-        receipt: &Receipt<'_>,
+        Receipt { mut charge, auto_ack }: Receipt<'_>,
     ) -> usize {
-        let mut size = 0;
+        charge.watch();
+        let (mut size, mut charge) = (0, Some(charge));
         self.add(&mut |State { encoder, held, .. }| {
             let before = encoder.len();
             encoder.content(channel, method, properties, body);
             size = encoder.len() - before;
-            if !held.charges.last().is_some_and(|last| Arc::ptr_eq(last, &receipt.charge)) {
-                held.charges.push(receipt.charge.clone());
-            }
-            if let Some((queues, tag)) = receipt.auto_ack {
+            held.charges.extend(charge.take());
+            if let Some((queues, tag)) = auto_ack {
                 held.auto_acks.pop_if(|(last, _)| Arc::ptr_eq(last, queues));
                 held.auto_acks.push((queues.clone(), tag));
             }
@@ -224,12 +225,9 @@ impl Output {
                 }
                 continue;
             };
-            let _charge = if held.reply_bytes < CHARGE_FROM {
-                None
-            } else {
-                Some(memory.reserve_response(held.reply_bytes).await.map_err(io::Error::other)?)
-            };
-            write_all(sink, &buffers).await?;
+            // It cannot wait, because only this write frees the connection's deliveries.
+            let _charge = (held.reply_bytes >= CHARGE_FROM).then(|| memory.count_response(held.reply_bytes));
+            write_all(sink, &buffers, memory).await?;
             for (queues, tag) in &held.auto_acks {
                 queues.written(*tag);
             }
@@ -254,13 +252,15 @@ impl Output {
     }
 }
 
-pub(super) async fn write_all(sink: &mut Sink, buffers: &[Bytes]) -> io::Result<()> {
+pub(super) async fn write_all(sink: &mut Sink, buffers: &[Bytes], memory: &SessionMemory) -> io::Result<()> {
     let mut slices: Vec<IoSlice<'_>> = buffers.iter().map(|buffer| IoSlice::new(buffer)).collect();
     let mut left = slices.as_mut_slice();
     while !left.is_empty() {
-        match timeout(WRITE_TIMEOUT, sink.write_vectored(left)).await?? {
-            0 => return Err(io::ErrorKind::WriteZero.into()),
-            written => IoSlice::advance_slices(&mut left, written),
+        match timeout(WRITE_TIMEOUT, sink.write_vectored(left)).await {
+            Ok(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut left, written?),
+            Err(_) if memory.last_progress().is_some_and(|at| at.elapsed() < WRITE_TIMEOUT) => {}
+            Err(elapsed) => return Err(elapsed.into()),
         }
     }
     timeout(WRITE_TIMEOUT, sink.flush()).await?

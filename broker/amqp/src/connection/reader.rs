@@ -1,7 +1,7 @@
 //! Joins the frames of an open connection into commands, and passes each to its channel.
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, hash_map::Entry},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -13,7 +13,7 @@ use tidemill_amqp_wire::{
     Assembler, Command, DecodeError, Exception, Frame, FrameKind, Method, ReplyCode,
     methods::{BasicPublish, ChannelClose, ConnectionUpdateSecret},
 };
-use tidemill_broker_core::{Deadline, RequestCharge, limits::MAX_MESSAGE_CEILING};
+use tidemill_broker_core::{Charge, Deadline, RequestError, limits::MAX_MESSAGE_CEILING};
 use tokio::sync::mpsc::{self, UnboundedSender};
 
 use super::{BLOCKED_AFTER, Connection, End, Share, handshake::credentials, input::Input};
@@ -30,6 +30,8 @@ const UNCHARGED_BYTES: usize = 64 << 10;
 const MAX_PARTIAL_BYTES: usize = 64 << 20;
 /// A smaller body is copied, which is cheap and frees the read buffer. A larger one stays a slice of that buffer.
 const SHARE_FROM: usize = 4 << 10;
+/// The memory of a channel: its future, its mailbox, its publisher and the task of its deliveries.
+const CHANNEL_BYTES: usize = 12 << 10;
 /// The memory of a command without its strings, tables and body.
 const COMMAND_BYTES: usize = 768;
 /// The most memory that one byte of a table takes once it is decoded.
@@ -40,13 +42,13 @@ struct Slot {
     mailbox: UnboundedSender<(Incoming, Share)>,
     /// `None` once the client has sent `channel.close` or `channel.close-ok`.
     open: Option<Open>,
+    _memory: Charge,
 }
 
 struct Open {
     assembler: Assembler,
     /// The payload of the incomplete command's frames.
     wire_bytes: usize,
-    charge: Option<RequestCharge>,
     /// Set when the broker closes the channel.
     is_closing: Arc<AtomicBool>,
 }
@@ -58,6 +60,8 @@ struct Reader<'a> {
     slots: HashMap<u16, Slot>,
     /// The memory that all incomplete messages will need.
     partial_bytes: usize,
+    /// One charge for them all. With one each, the reader could wait for memory that only further reading frees.
+    partial: Charge,
 }
 
 /// Reads until the connection ends. The channels then finish the commands that they have.
@@ -66,7 +70,9 @@ pub(super) async fn read(
     input: &mut Input,
     start: UnboundedSender<(u16, Mailbox)>,
 ) -> End {
-    let mut reader = Reader { connection, start, slots: HashMap::new(), partial_bytes: 0 };
+    let mut partial = connection.session.memory().for_requests();
+    partial.watch();
+    let mut reader = Reader { connection, start, slots: HashMap::new(), partial_bytes: 0, partial };
     loop {
         if let Err(end) = reader.step(input).await {
             return end;
@@ -85,15 +91,19 @@ impl Reader<'_> {
         let number = frame.channel;
         if number == 0 {
             self.connection_frame(&frame).await?;
-        } else if let Some(bytes) = self.channel_frame(frame)? {
-            let charge = Box::pin(reserve(self.connection, bytes)).await;
-            if let Some(open) = self.slots.get_mut(&number).and_then(|slot| slot.open.as_mut()) {
-                open.charge = Some(charge);
+        } else {
+            self.channel_frame(frame)?;
+            let is_charged = self.partial.bytes() > 0 || self.partial_bytes > UNCHARGED_BYTES;
+            if is_charged && !self.partial.try_grow(self.partial_bytes) {
+                Box::pin(self.wait_for_memory()).await;
             }
         }
         let Connection { backlog, output, .. } = &**self.connection;
         if backlog.is_full() {
+            // The client cannot finish its messages while the socket is not read.
+            self.partial.unwatch();
             backlog.room().await;
+            self.partial.watch();
         }
         if output.is_congested() {
             output.decongested().await;
@@ -118,12 +128,20 @@ impl Reader<'_> {
         }
     }
 
-    /// Returns the memory to reserve before the next frame is read, if the frame announces a large message.
-    fn channel_frame(&mut self, frame: Frame) -> Result<Option<usize>, Exception> {
+    /// The socket is not read meanwhile, which slows the client down.
+    async fn wait_for_memory(&mut self) {
+        let mut growing = std::pin::pin!(self.partial.grow(self.partial_bytes));
+        if Deadline::within(BLOCKED_AFTER).bound(growing.as_mut()).await.is_err() {
+            let _blocked = self.connection.block("the broker's memory budget is exhausted");
+            growing.await;
+        }
+    }
+
+    fn channel_frame(&mut self, frame: Frame) -> Result<(), Exception> {
         let (backlog, id) = (&self.connection.backlog, frame.method_id());
         let is_closed = self.slots.get(&frame.channel).is_none_or(|slot| slot.open.is_none());
         if is_closed && id == Some(Method::ChannelOpen.id()) {
-            return self.open(&frame).map(|()| None);
+            return self.open(&frame);
         }
         let Some(slot) = self.slots.get_mut(&frame.channel) else { return Err(not_open(&frame)) };
         let (is_close, is_close_ok) = (id == Some(ChannelClose::ID), id == Some(Method::ChannelCloseOk.id()));
@@ -137,7 +155,7 @@ impl Reader<'_> {
             if is_close {
                 slot.send(Incoming::LateClose, backlog.add(COMMAND_BYTES));
             }
-            return Ok(None);
+            return Ok(());
         };
 
         let (before, payload) = (open.assembler.pending_bytes(), frame.payload.len());
@@ -147,13 +165,16 @@ impl Reader<'_> {
         self.partial_bytes = self.partial_bytes - before + pending;
         match pushed {
             Ok(Some(command)) => {
-                let received = open.complete(command);
+                let charge = (before > 0 && self.partial.bytes() > 0).then(|| self.partial.split(before));
+                let is_charged = charge.is_some();
+                let received = open.complete(command, charge);
                 if is_close {
                     slot.open = None;
                 }
                 let bytes = COMMAND_BYTES + if before > 0 { before } else { payload * DECODED_BYTES };
-                slot.send(Incoming::Command(received), backlog.add(bytes));
-                Ok(None)
+                let share = if is_charged { backlog.add_charged(bytes) } else { backlog.add(bytes) };
+                slot.send(Incoming::Command(received), share);
+                Ok(())
             }
             Ok(None) if self.partial_bytes > MAX_PARTIAL_BYTES => {
                 let text = format!(
@@ -161,11 +182,11 @@ impl Reader<'_> {
                 );
                 Err(Exception::new(ReplyCode::ResourceError, text).caused_by(BasicPublish::ID))
             }
-            Ok(None) => Ok((pending > before && self.partial_bytes > UNCHARGED_BYTES).then_some(pending)),
+            Ok(None) => Ok(()),
             Err(error @ DecodeError::BodyTooLarge { .. }) => {
                 open.is_closing.store(true, Relaxed);
                 slot.send(Incoming::Refused(error.into()), backlog.add(COMMAND_BYTES));
-                Ok(None)
+                Ok(())
             }
             Err(error) => Err(error.into()),
         }
@@ -179,16 +200,22 @@ impl Reader<'_> {
                 format!("channel number ({number}) is greater than the negotiated channel_max ({max})");
             return Err(Exception::new(ReplyCode::NotAllowed, text).caused_by(id));
         }
-        let slot = self.slots.entry(number).or_insert_with(|| {
-            let (mailbox, receiver) = mpsc::unbounded_channel();
-            // The receiver outlives the reader.
-            let _sent = self.start.send((number, receiver));
-            Slot { mailbox, open: None }
-        });
+        let slot = match self.slots.entry(number) {
+            Entry::Occupied(used) => used.into_mut(),
+            Entry::Vacant(unused) => {
+                let memory = self.connection.session.memory().keep_open("channels", CHANNEL_BYTES);
+                let refused = |error: RequestError| {
+                    Exception::new(ReplyCode::ResourceError, error.to_string()).caused_by(id)
+                };
+                let (memory, (mailbox, receiver)) = (memory.map_err(refused)?, mpsc::unbounded_channel());
+                // The receiver outlives the reader.
+                let _sent = self.start.send((number, receiver));
+                unused.insert(Slot { mailbox, open: None, _memory: memory })
+            }
+        };
         let is_closing = Arc::new(AtomicBool::new(false));
         slot.send(Incoming::Open(is_closing.clone()), self.connection.backlog.add(COMMAND_BYTES));
-        slot.open =
-            Some(Open { assembler: Assembler::new(MAX_BODY), wire_bytes: 0, charge: None, is_closing });
+        slot.open = Some(Open { assembler: Assembler::new(MAX_BODY), wire_bytes: 0, is_closing });
         Ok(())
     }
 }
@@ -201,30 +228,12 @@ impl Slot {
 }
 
 impl Open {
-    fn complete(&mut self, Command { method, content }: Command) -> Box<Received> {
+    fn complete(&mut self, Command { method, content }: Command, charge: Option<Charge>) -> Box<Received> {
         let mut content = content.unwrap_or_default();
         if content.body.len() < SHARE_FROM {
             content.body = Bytes::copy_from_slice(&content.body);
         }
-        let mut charge = self.charge.take();
-        if let Some(charge) = &mut charge {
-            charge.received();
-        }
         Box::new(Received { method, content, wire_bytes: std::mem::take(&mut self.wire_bytes), charge })
-    }
-}
-
-/// Waits for memory. Meanwhile the socket is not read, which slows the client down.
-async fn reserve(connection: &Arc<Connection>, bytes: usize) -> RequestCharge {
-    let (mut deadline, mut blocked) = (Deadline::within(BLOCKED_AFTER), None);
-    loop {
-        match connection.session.memory().reserve_request(bytes, deadline).await {
-            Ok(charge) => return charge,
-            Err(error) => {
-                blocked.get_or_insert_with(|| connection.block(&error.to_string()));
-                deadline = Deadline::NONE;
-            }
-        }
     }
 }
 

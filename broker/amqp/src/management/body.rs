@@ -49,9 +49,9 @@ pub(super) async fn read_json(
         ));
     };
     let bytes = bytes?;
-    charge.received();
+    charge.unwatch();
     meter.charge_body(bytes.len());
-    let (needed, max) = (parsed_size(&bytes), memory.max_decoded_bytes()?);
+    let (needed, max) = (parsed_size(&bytes), memory.max_decoded_bytes());
     if needed > max {
         let reason =
             format!("the file needs up to {needed} bytes of memory, and this broker allows {max}: split it");
@@ -59,7 +59,7 @@ pub(super) async fn read_json(
     }
     let mut decoded = memory.reserve_decoded(needed).await?;
     // The client has nothing more to send, so it must not be disconnected for stalling while the import runs.
-    decoded.received();
+    decoded.unwatch();
     Ok((json::parse(&bytes)?, decoded))
 }
 

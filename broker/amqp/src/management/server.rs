@@ -8,9 +8,11 @@ use hyper::{Request, body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tidemill_broker_core::{
     BrokerConfig, Front, FrontContext, ListenerName,
-    listener::{Authentication, Listener, OnAbort, Policy, QuotaPolicy, Session, Traffic, Transport},
+    listener::{
+        Authentication, ClientSocket, Listener, OnAbort, Policy, QuotaPolicy, Session, Traffic, Transport,
+    },
 };
-use tidemill_runtime::net::{self, Restricted, Socket, tls::Protocol};
+use tidemill_runtime::net::{self, tls::Protocol};
 
 use super::{route::Route, service::Service};
 
@@ -27,6 +29,7 @@ const TRANSPORT: Transport = Transport {
     tls: Protocol::Http,
     unauthenticated_bytes: BUFFER_BYTES,
     await_advertised: None,
+    max_unsent_bytes: None,
     on_abort: OnAbort::Close,
 };
 
@@ -50,7 +53,7 @@ pub fn management_front(socket: net::Listener, config: &BrokerConfig) -> Front {
     })
 }
 
-async fn connection(service: Arc<Service>, session: Arc<Session>, socket: Restricted<Socket>) {
+async fn connection(service: Arc<Service>, session: Arc<Session>, socket: ClientSocket) {
     let draining = session.draining().clone();
     let handler = service_fn(move |request: Request<Incoming>| {
         service.clone().handle(session.clone(), request.map(Body::new)).map(Ok::<_, Infallible>)

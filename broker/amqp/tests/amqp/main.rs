@@ -10,5 +10,6 @@ mod declaring;
 mod harness;
 mod limits;
 mod management;
+mod memory;
 mod publishing;
 mod routing;

@@ -8,9 +8,9 @@ use std::{
     },
 };
 
+use tidemill_memory::Holder;
 use tidemill_transaction::Connection;
 use tidemill_types::trace::TraceContext;
-use tokio_util::sync::CancellationToken;
 
 use crate::{access::principal::Principal, deadline::Deadline};
 
@@ -47,8 +47,8 @@ pub struct RequestContext {
     pub deadline: Deadline,
     /// The caller's network address, if known.
     pub remote: Option<SocketAddr>,
-    /// Closes the caller's connection when cancelled.
-    pub(crate) disconnect: Option<CancellationToken>,
+    /// The caller's connection, which is charged for memory and can be closed.
+    pub(crate) holder: Option<Holder>,
     /// The caller's entry in the list of connections.
     pub(crate) client: Option<Arc<super::Client>>,
     /// The caller's connection, from [`next_connection`]. A front sets it on the requests that add to or end a transaction of
@@ -72,7 +72,7 @@ impl RequestContext {
             listener,
             deadline,
             remote: None,
-            disconnect: None,
+            holder: None,
             client: None,
             connection: None,
             operator_epoch: None,

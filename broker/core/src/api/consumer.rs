@@ -1,9 +1,9 @@
 //! Consumers of queues, which get messages pushed through a [`QueueChannel`](crate::QueueChannel).
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use super::produce::Record;
-use crate::{error::RequestError, response_memory::ResponseCharge};
+use crate::{error::RequestError, memory::ResponseCharge};
 
 /// A consumer to start.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +27,7 @@ pub struct ConsumerSpec {
 pub struct ConsumerId(pub u64);
 
 /// A message that is leased to a channel until it is settled or the channel closes.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct QueueDelivery {
     /// Settles it. A channel numbers its deliveries from 1, without gaps.
     pub tag: u64,
@@ -35,12 +35,12 @@ pub struct QueueDelivery {
     pub record: Record,
     /// Deliveries by this queue, including this one.
     pub deliveries: u32,
-    /// Its part of the broker's memory. Keep it until the message has been written.
-    pub charge: Arc<ResponseCharge>,
+    /// Its part of the broker's memory. Watch it and keep it until the message has been written.
+    pub charge: ResponseCharge,
 }
 
 /// What a channel reports.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum ChannelEvent {
     /// A message for a consumer.
     Delivery(ConsumerId, QueueDelivery),

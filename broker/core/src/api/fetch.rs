@@ -6,7 +6,7 @@ use tidemill_partition_log::{Gap, OffsetSpec, StoredBatch};
 use tidemill_types::{Epoch, Offset, TopicId};
 
 use super::{produce::Record, transactions::Isolation};
-use crate::{error::RequestError, response_memory::ResponseCharge};
+use crate::{error::RequestError, memory::ResponseCharge};
 
 /// Reads partitions that this broker owns.
 #[derive(Clone, Debug, Default)]

@@ -21,6 +21,14 @@ pub struct Record {
     pub timestamp_ms: i64,
 }
 
+impl Record {
+    /// The memory that it takes.
+    pub(crate) fn memory(&self) -> usize {
+        let headers = self.headers.iter().map(|header| (header.key.len(), header.value.as_ref()));
+        crate::memory::record_bytes(self.key.as_ref(), self.value.as_ref(), headers)
+    }
+}
+
 impl From<tidemill_record::Record> for Record {
     fn from(r: tidemill_record::Record) -> Self {
         let header = |h: tidemill_record::Header| Header { key: h.key_str().into_owned(), value: h.value };

@@ -8,7 +8,10 @@ use tidemill_offload::{BlockCache, Source, Store, StoreError};
 use tidemill_types::{ClusterId, recovery::RECOVERY_LEVEL};
 
 use super::{Bucket, fence::Fence, guard::PrefixGuard, recovery, restore};
-use crate::config::{BrokerConfig, ConfigError};
+use crate::{
+    config::{BrokerConfig, ConfigError},
+    memory::Memory,
+};
 
 /// Why the bucket was not opened.
 pub(crate) enum OpenError {
@@ -43,6 +46,7 @@ impl From<StoreError> for OpenError {
 /// does not keep a broker from serving the records on the bookies.
 pub(crate) async fn open(
     config: &BrokerConfig,
+    memory: &Memory,
     client: &MetaClient,
     cluster: ClusterId,
 ) -> Result<Option<Bucket>, OpenError> {
@@ -64,7 +68,7 @@ pub(crate) async fn open(
     let guard = PrefixGuard::new(client.clone(), record.clone(), fence.clone());
     Ok(Some(Bucket {
         store: Store::open(&config.store_config(), cluster, own.as_ref(), &sources)?.guarded_by(guard),
-        cache: BlockCache::new(config.block_cache_bytes()),
+        cache: BlockCache::new(memory.take_bucket_cache(config)),
         record,
         pending_groups: pending.into_iter().map(|g| g.group).collect(),
         lost_ledgers: Arc::new(lost.into_iter().collect()),

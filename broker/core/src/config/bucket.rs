@@ -46,10 +46,6 @@ impl BrokerConfig {
             upload_bytes_per_second: self.offload_bytes_per_second,
         }
     }
-
-    pub(crate) fn block_cache_bytes(&self) -> u64 {
-        if self.offload_cache_bytes == 0 { self.memory_bytes / 8 } else { self.offload_cache_bytes }
-    }
 }
 
 pub(super) fn check(config: &BrokerConfig) -> Result<(), ConfigError> {

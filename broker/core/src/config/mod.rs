@@ -330,23 +330,8 @@ impl BrokerConfig {
             .unwrap_or_else(|| Endpoint { host: bound.ip().to_string(), port: bound.port() })
     }
 
-    /// The memory of the Messages service. It comes out of the tail cache's half.
-    pub(crate) fn messages_bytes(&self) -> u64 {
-        self.memory_bytes / 8
-    }
-
     pub(crate) fn produce_wait(&self) -> Duration {
         Duration::from_millis(self.produce_wait_ms)
-    }
-
-    /// The memory of fetch responses that are not sent yet. It comes out of the tail cache's half.
-    pub(crate) fn fetch_response_bytes(&self) -> u64 {
-        self.memory_bytes / 8
-    }
-
-    /// The memory of request bodies. Most become writes, which have their own share, so it is not taken from another one.
-    pub(crate) fn request_bytes(&self) -> u64 {
-        self.memory_bytes / 8
     }
 
     pub(crate) fn drain_deadline(&self) -> Duration {

@@ -19,8 +19,6 @@ use crate::{
 
 /// Headers of a message, which leaves room for the reserved ones.
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 24;
-/// Memory that a message or a header takes besides its bytes.
-const ITEM_OVERHEAD: usize = 192;
 
 pub(super) fn check_keys(field: &str, keys: &[String]) -> Result<(), RequestError> {
     RequestError::check_count(field, keys.len(), 0, limits::MAX_ROUTING_KEYS)?;
@@ -97,11 +95,4 @@ pub(super) fn into_record(message: RoutedMessage, now_ms: i64) -> (Record, Optio
         record.timestamp_ms = now_ms;
     }
     (record, keys_header(BCC_HEADER, bcc))
-}
-
-/// The memory of a record.
-pub(super) fn size(record: &Record) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers: usize = record.headers.iter().map(|h| ITEM_OVERHEAD / 2 + h.key.len() + len(&h.value)).sum();
-    ITEM_OVERHEAD + len(&record.key) + len(&record.value) + headers
 }

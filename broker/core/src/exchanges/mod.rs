@@ -27,16 +27,14 @@ use tidemill_types::{ErrorCode, Revision, Subcode};
 pub use self::publisher::{PublishEvents, Publisher};
 use self::{changes::RoutingChanges, dropped::DropLog};
 use crate::{
-    budget::Budget,
     error::{RequestError, quoted},
+    memory::Pool,
     metadata::Metadata,
     node::Node,
     queues::Queues,
     quorum::Batches,
 };
 
-/// The messages that publishers have accepted and not finished get this fraction of the broker's memory.
-const MEMORY_DIVISOR: u64 = 16;
 /// How often the numbers of exchanges and bindings are exported.
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -50,13 +48,13 @@ pub struct Exchanges {
     changes_task: Mutex<Option<BoxFuture<'static, ()>>>,
     /// A revision that every broker has applied or cannot route without. Its holder asks the brokers.
     settled: tokio::sync::Mutex<Revision>,
-    unfinished: Budget,
+    unfinished: Pool,
     drop_log: DropLog,
 }
 
 impl Exchanges {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, queues: Arc<Queues>) -> Self {
-        let unfinished = Budget::new(node.config().memory_bytes / MEMORY_DIVISOR);
+        let unfinished = node.pools().exchanges.clone();
         let (changes, task) = Batches::new(metadata.client().clone());
         Self {
             node,

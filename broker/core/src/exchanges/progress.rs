@@ -8,8 +8,8 @@ use tokio::sync::{mpsc, watch};
 
 use crate::{
     api::exchanges::{PublishEvent, PublishOutcome},
-    budget::Charge,
     error::RequestError,
+    memory::Charge,
     metrics::exchanges::ExchangeMetrics,
 };
 

@@ -8,7 +8,7 @@ use tidemill_types::{ErrorCode, exchange::Destination};
 use tokio::sync::mpsc;
 
 use super::{
-    Exchanges, MEMORY_DIVISOR,
+    Exchanges,
     lane::{Accepted, Lanes},
     message,
     progress::Progress,
@@ -17,8 +17,8 @@ use super::{
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, require_caller},
     api::exchanges::{PublishEvent, PublishTarget, RoutedMessage},
-    budget::{Budget, Charge},
     error::{RequestError, quoted},
+    memory::{Charge, Pool},
     produce::trace,
     queues::copies::Target,
 };
@@ -37,7 +37,7 @@ const SESSION_POLL: Duration = Duration::from_millis(50);
 /// The messages that it has accepted are stored even after it is dropped.
 pub struct Publisher {
     lanes: Arc<Lanes>,
-    unfinished: Budget,
+    unfinished: Pool,
     /// The number of accepted messages.
     accepted: u64,
     drops_when_full: bool,
@@ -63,8 +63,7 @@ impl Exchanges {
     #[must_use]
     pub fn publisher(self: &Arc<Self>) -> (Publisher, PublishEvents) {
         let (progress, events) = Progress::new(self.node.metrics().exchanges.clone());
-        let unfinished =
-            Budget::new(MAX_UNFINISHED_BYTES.min(self.node.config().memory_bytes / MEMORY_DIVISOR / 2));
+        let unfinished = Pool::fixed(MAX_UNFINISHED_BYTES.min(self.unfinished.spec().per_holder));
         (
             Publisher {
                 lanes: Arc::new(Lanes::new(self.clone(), progress)),
@@ -125,7 +124,7 @@ impl Publisher {
             if traced > 0 {
                 ctx.principal.charge_work(Work::Inflated(traced));
             }
-            let bytes = message::size(&record) + hidden + traced;
+            let bytes = record.memory() + hidden + traced;
             let needed = bytes + COPY_BYTES * destinations;
             let own = self.reserve(ctx, &self.unfinished, needed).await?;
             let shared = self.reserve(ctx, &exchanges.unfinished, needed).await?;
@@ -215,14 +214,13 @@ impl Publisher {
     async fn reserve(
         &self,
         ctx: &RequestContext,
-        budget: &Budget,
+        budget: &Pool,
         bytes: usize,
     ) -> Result<Charge, RequestError> {
-        let mut charge = Charge::default();
-        if budget.try_resize(&mut charge, bytes) {
+        if let Some(charge) = budget.try_charge(None, bytes) {
             return Ok(charge);
         }
-        let mut waiting = pin!(budget.charge(bytes));
+        let mut waiting = pin!(budget.charge(None, bytes));
         if let Ok(charge) = ctx.deadline.at_most(BLOCKED_AFTER).bound(waiting.as_mut()).await {
             return Ok(charge);
         }

@@ -20,12 +20,11 @@ mod stream;
 use std::sync::Arc;
 
 use self::{known_ends::KnownEnds, slow_reads::SlowReads};
-use crate::{memory::Memory, metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
+use crate::{metadata::Metadata, node::Node, ownership::Ownership, routing::Router};
 
 /// Reads records and looks up offsets.
 pub struct Reads {
     node: Arc<Node>,
-    memory: Arc<Memory>,
     metadata: Arc<Metadata>,
     ownership: Arc<Ownership>,
     router: Arc<Router>,
@@ -36,17 +35,11 @@ pub struct Reads {
 impl Reads {
     pub(crate) fn new(
         node: Arc<Node>,
-        memory: Arc<Memory>,
         metadata: Arc<Metadata>,
         ownership: Arc<Ownership>,
         router: Arc<Router>,
     ) -> Self {
-        let slow = SlowReads::new(node.config().memory_bytes);
-        Self { known_ends: KnownEnds::default(), slow, node, memory, metadata, ownership, router }
-    }
-
-    /// The budget that what is read for a client is charged to.
-    pub(crate) fn memory(&self) -> &Memory {
-        &self.memory
+        let slow = SlowReads::new(node.pools().bucket_reads.clone());
+        Self { known_ends: KnownEnds::default(), slow, node, metadata, ownership, router }
     }
 }

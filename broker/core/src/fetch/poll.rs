@@ -17,7 +17,6 @@ use crate::{
     error::RequestError,
     limits,
     peers::Forwarded,
-    response_memory::ResponseCharge,
     routing::{Call, Remote, Serve},
 };
 
@@ -25,6 +24,9 @@ use crate::{
 const PRESSURE_CHECK: Duration = Duration::from_millis(500);
 /// An empty fetch waits at least this long for the bucket, so that a client with a short `max_wait_ms` does not spin.
 const MIN_BUCKET_WAIT: Duration = Duration::from_secs(1);
+
+/// A response is cut to its connection's fair part of the memory, but not below this size.
+const MIN_RESPONSE_BYTES: usize = 64 << 10;
 
 /// When a fetch returns.
 #[derive(Clone, Copy)]
@@ -78,6 +80,11 @@ impl Reads {
             max_bytes = max_bytes.min(ctx.principal.read_limit(u32::MAX) as usize);
             min_bytes = min_bytes.min(max_bytes);
         }
+        let (responses, holder) = (&self.node.pools().responses, ctx.holder.as_ref());
+        if !request.decode {
+            max_bytes = max_bytes.min(responses.fair_room(holder).max(MIN_RESPONSE_BYTES));
+            min_bytes = min_bytes.min(max_bytes);
+        }
         let max_wait = Duration::from_millis(request.max_wait_ms.into());
         // A single read waits for its result. A consumer gets an empty response, because it may have other partitions to add.
         let is_single = request.partitions.len() == 1 && max_wait.is_zero();
@@ -89,9 +96,9 @@ impl Reads {
         let item = move |partition: FetchPartition| Item::new(self, ctx, partition, isolation, for_client);
         let mut items: Vec<Item> = request.partitions.into_iter().map(item).collect();
         let mut inflate_limit = records::USUAL_INFLATE_LIMIT;
-        let (partitions, room) = loop {
+        let (partitions, mut room) = loop {
             let workspace = if request.decode { records::workspace(max_bytes, inflate_limit) } else { 0 };
-            let mut room = Room::new(max_bytes, workspace);
+            let mut room = Room::new(max_bytes, workspace, responses.empty(holder));
             self.fill(ctx, &mut items, start, &mut room, until, pacing).await?;
             if !request.decode {
                 break (items.into_iter().map(Item::into_response).collect(), room);
@@ -105,7 +112,7 @@ impl Reads {
             if let Some(records::Decoded { partitions, bytes, surplus }) = decoded {
                 ctx.principal.charge_work(Work::Read(surplus));
                 // Twice, because a front copies the records into its response.
-                self.memory.responses().budget.try_resize(&mut room.charge, room.used + 2 * bytes);
+                room.charge.set(room.used + 2 * bytes);
                 break (partitions, room);
             }
             // Start again with nothing held, so that two such fetches cannot wait for each other's memory.
@@ -114,12 +121,11 @@ impl Reads {
         };
         self.node.metrics().fetch_calls.inc();
         self.node.metrics().fetch_bytes.inc_by(room.used as u64);
-        let charge = if room.used == 0 {
-            ResponseCharge::default()
-        } else {
-            self.memory.responses().hand_over(ctx, room.charge)
-        };
-        Ok(FetchResponse { partitions, charge })
+        if room.used == 0 {
+            room.release();
+        }
+        room.charge.watch();
+        Ok(FetchResponse { partitions, charge: room.charge })
     }
 
     /// Reads into `items` until they have `min_bytes` or `wait` passes.
@@ -148,7 +154,9 @@ impl Reads {
                 return Err(RequestError::deadline());
             }
             if let Some(bytes) = room.take_shortfall() {
-                let charge = ctx.deadline.bound(self.memory.responses().wait_for(bytes)).await;
+                room.release();
+                let charge =
+                    ctx.deadline.bound(self.node.pools().responses.charge(ctx.holder.as_ref(), bytes)).await;
                 let why = "the broker has no memory for more fetch responses";
                 room.prepay(charge.map_err(|_| RequestError::overloaded(why))?);
                 continue;
@@ -164,7 +172,7 @@ impl Reads {
                 || wait.passed()
                 || self.node.stopping().is_cancelled()
                 // A response that waits for more data must not keep others from their memory.
-                || (room.used > 0 && self.memory.responses().budget.is_exhausted())
+                || (room.used > 0 && self.node.pools().responses.is_exhausted())
             {
                 return Ok(());
             }

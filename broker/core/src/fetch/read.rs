@@ -131,7 +131,7 @@ fn keep(reads: &Reads, item: &mut Item, mut outcome: Outcome, room: &mut Room) -
             item.redriven = remove_redriven(&mut read.batches);
         }
         bytes = read.batches.iter().map(|b| b.bytes.len()).sum();
-        room.admit(&reads.memory.responses().budget, read);
+        room.admit(read);
     }
     item.store(reads, outcome);
     bytes

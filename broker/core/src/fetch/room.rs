@@ -3,7 +3,7 @@
 use tidemill_partition_log::ReadResult;
 
 use super::share;
-use crate::budget::{Budget, Charge};
+use crate::memory::Charge;
 
 pub(super) struct Room {
     /// Bytes that may still go into the response.
@@ -25,8 +25,7 @@ pub(super) struct Room {
 }
 
 impl Room {
-    pub(super) fn new(max_bytes: usize, workspace: usize) -> Self {
-        let charge = Charge::default();
+    pub(super) fn new(max_bytes: usize, workspace: usize, charge: Charge) -> Self {
         Self {
             left: max_bytes,
             used: 0,
@@ -40,10 +39,10 @@ impl Room {
     }
 
     /// Cuts `read` to what fits, and charges for it. Without memory, nothing of it is kept.
-    pub(super) fn admit(&mut self, budget: &Budget, read: &mut ReadResult) {
+    pub(super) fn admit(&mut self, read: &mut ReadResult) {
         let (batches, first) = (read.batches.len(), self.used == 0);
         let mut kept = share::cut(read, self.left, first);
-        if kept > 0 && !budget.try_resize(&mut self.charge, self.workspace + self.used + kept) {
+        if kept > 0 && !self.charge.try_resize(self.workspace + self.used + kept) {
             if first && !self.prepaid {
                 self.shortfall.get_or_insert(self.workspace + kept);
             }
@@ -67,7 +66,8 @@ impl Room {
 
     /// Gives back the memory of an empty response.
     pub(super) fn release(&mut self) {
-        (self.charge, self.waited) = (Charge::default(), false);
+        self.charge.set(0);
+        self.waited = false;
     }
 
     /// Whether it holds no memory.
@@ -92,24 +92,25 @@ mod tests {
 
     #[test]
     fn without_memory_a_fetch_keeps_nothing_and_progresses_after_waiting() {
-        let budget = Budget::new(100);
-        let (mut first, mut second) = (Room::new(1_000, 0), Room::new(1_000, 10));
-        first.admit(&budget, &mut read(3));
+        let budget = crate::memory::Pool::fixed(100);
+        let (mut first, mut second) =
+            (Room::new(1_000, 0, budget.empty(None)), Room::new(1_000, 10, budget.empty(None)));
+        first.admit(&mut read(3));
         assert_eq!((first.used, first.take_shortfall()), (90, None));
 
         let mut dropped = read(2);
-        second.admit(&budget, &mut dropped);
+        second.admit(&mut dropped);
         assert_eq!(
             (dropped.batches.len(), dropped.next_offset, second.take_shortfall()),
             (0, Offset(0), Some(70))
         );
 
         drop(first);
-        second.prepay(budget.charge(70).now_or_never().unwrap());
-        let _other = budget.charge(30).now_or_never().unwrap();
+        second.prepay(budget.charge(None, 70).now_or_never().unwrap());
+        let _other = budget.charge(None, 30).now_or_never().unwrap();
         // More has arrived meanwhile than was paid for.
         let mut grown = read(3);
-        second.admit(&budget, &mut grown);
+        second.admit(&mut grown);
         assert_eq!((second.used, grown.next_offset, second.take_shortfall()), (30, Offset(1), None));
     }
 }

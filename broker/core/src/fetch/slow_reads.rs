@@ -14,7 +14,7 @@ use tokio::{
 
 use crate::{
     api::Isolation,
-    budget::{Budget, Charge},
+    memory::{Charge, Pool},
 };
 
 /// The most reads that run in the background or wait to be picked up.
@@ -25,8 +25,6 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 const KEEP: Duration = Duration::from_secs(10);
 /// How long after a failed read the bucket is expected to be slow.
 const SUSPECT_FOR: Duration = Duration::from_secs(60);
-/// The results that wait to be picked up get this fraction of the broker's memory.
-const MEMORY_DIVISOR: u64 = 32;
 
 pub(super) type Outcome = Result<ReadResult, FetchError>;
 
@@ -70,12 +68,13 @@ struct Table {
 
 pub(super) struct SlowReads {
     table: Mutex<Table>,
-    budget: Budget,
+    /// For the results that wait to be picked up.
+    memory: Pool,
 }
 
 impl SlowReads {
-    pub(super) fn new(memory_bytes: u64) -> Arc<Self> {
-        Arc::new(Self { table: Mutex::default(), budget: Budget::new(memory_bytes / MEMORY_DIVISOR) })
+    pub(super) fn new(memory: Pool) -> Arc<Self> {
+        Arc::new(Self { table: Mutex::default(), memory })
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -152,8 +151,8 @@ impl SlowReads {
 
     fn finish(&self, read: &Running, outcome: Outcome) {
         let bytes = outcome.as_ref().map_or(0, |found| found.batches.iter().map(|b| b.bytes.len()).sum());
-        let mut charge = Charge::default();
-        if !self.budget.try_resize(&mut charge, bytes) {
+        let mut charge = self.memory.empty(None);
+        if !charge.try_resize(bytes) {
             // Only the fetches that are waiting get it. A later one reads it again, usually from a cache.
             self.forget(read.position, read.number);
         }
@@ -223,7 +222,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_later_fetch_picks_up_the_result_once() {
-        let reads = SlowReads::new(1 << 20);
+        let reads = SlowReads::new(Pool::fixed(1 << 20));
         start(&reads, POSITION, 5).unwrap();
         let read = reads.find(POSITION).unwrap();
         assert_eq!(reads.take(&read), None);
@@ -234,7 +233,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_bucket_becomes_an_error_that_is_forgotten_if_nobody_asks() {
-        let reads = SlowReads::new(1 << 20);
+        let reads = SlowReads::new(Pool::fixed(1 << 20));
         let read = start(&reads, POSITION, 3_600).unwrap();
         read.finished().await;
         assert!(reads.is_failing() && !reads.is_empty());
@@ -245,7 +244,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn without_memory_only_a_waiting_fetch_gets_the_result() {
-        let reads = SlowReads::new(150 * MEMORY_DIVISOR);
+        let reads = SlowReads::new(Pool::fixed(150));
         let other = Position { offset: Offset(9), ..POSITION };
         start(&reads, POSITION, 1).unwrap();
         let second = start(&reads, other, 2).unwrap();

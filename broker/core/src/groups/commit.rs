@@ -15,9 +15,6 @@ use crate::{
     limits::MAX_GROUP_PARTITIONS,
 };
 
-/// The metadata that a response repeats may take this fraction of the broker's memory. At the default, every request fits.
-const REPEATED_DIVISOR: u64 = 16;
-
 /// The bytes of metadata in a response for `wanted`, without those of each partition's first occurrence.
 fn repeated_bytes(offsets: &BTreeMap<PartitionId, Committed>, wanted: &[PartitionId]) -> u64 {
     let mut seen = BTreeSet::new();
@@ -158,7 +155,8 @@ impl Groups {
             c.group(name).map_or(0, |g| repeated_bytes(&g.offsets, &wanted))
         });
         let bytes = bytes.await?;
-        if bytes <= self.node.config().memory_bytes / REPEATED_DIVISOR {
+        // It must fit half of a connection's part of the memory. At the default, every request does.
+        if bytes <= self.node.pools().responses.spec().per_holder / 2 {
             return Ok(());
         }
         let why = format!(

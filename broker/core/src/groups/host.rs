@@ -35,7 +35,7 @@ pub(crate) async fn run(groups: Arc<Groups>) {
         mirror: groups.metadata.mirror().clone(),
         logs: groups.ownership.logs().clone(),
         metrics: groups.node.metrics().clone(),
-        memory: GroupMemory::new(groups.node.config().memory_bytes),
+        memory: GroupMemory::new(groups.node.pools().groups.clone()),
         offsets_retention: Duration::from_millis(groups.node.config().offsets_retention_ms),
     };
     let empty = |topic: &Topic, id| GroupMachine::new(env.clone(), id, topic.count);

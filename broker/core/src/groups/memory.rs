@@ -13,15 +13,15 @@ use tidemill_group::{Coordinator, Effects, GroupError, GroupState, Outcome, log:
 use tidemill_types::GroupName;
 
 use super::footprint::{Growth, group_bytes};
-use crate::access::{Permission, RequestContext, Resource, permits};
+use crate::{
+    access::{Permission, RequestContext, Resource, permits},
+    memory::{Pool, Share},
+};
 
-/// Groups get this fraction of the broker's memory, and at least [`MIN_CAPACITY`].
-const MEMORY_DIVISOR: u64 = 4;
-const MIN_CAPACITY: usize = 32 << 20;
 /// What a user may hold however little is left, so that others cannot lock it out: about 6,000 offsets or 300 members.
 const MIN_USER_BYTES: usize = 1 << 20;
 
-/// The user that is charged for a request. Administrators, roles and callers without authentication have no limit.
+/// The user that is charged for a request. Administrators, roles and callers without authentication are limited only by the pool.
 #[derive(Clone)]
 pub(super) struct Payer(Option<Arc<str>>);
 
@@ -39,28 +39,39 @@ struct Holder {
     warned: bool,
 }
 
-#[derive(Default)]
 struct Usage {
-    total: usize,
+    total: Share,
     users: BTreeMap<Arc<str>, Holder>,
 }
 
 /// The memory of all group coordinators of a broker.
 pub(super) struct GroupMemory {
-    capacity: usize,
+    pool: Pool,
     usage: Mutex<Usage>,
 }
 
 impl GroupMemory {
-    pub(super) fn new(memory_bytes: u64) -> Arc<Self> {
-        let capacity = usize::try_from(memory_bytes / MEMORY_DIVISOR).unwrap_or(usize::MAX).max(MIN_CAPACITY);
-        Arc::new(Self { capacity, usage: Mutex::default() })
+    pub(super) fn new(pool: Pool) -> Arc<Self> {
+        let usage = Usage { total: Share::new(pool.clone()), users: BTreeMap::new() };
+        Arc::new(Self { pool, usage: Mutex::new(usage) })
+    }
+
+    /// Refuses a new group if the pool is full. Groups that exist keep working.
+    fn check_new_group(&self) -> Result<(), GroupError> {
+        if self.pool.room() > 0 {
+            return Ok(());
+        }
+        let what = "bytes of offsets and members on this broker: delete unused groups, or raise memory-bytes";
+        Err(GroupError::TooMany { what, max: usize::try_from(self.pool.used()).unwrap_or(usize::MAX) })
     }
 
     fn check(&self, user: &str, growth: usize) -> Result<(), GroupError> {
         let mut usage = self.usage.lock();
         let own = usage.users.get(user).map_or(0, |holder| holder.bytes);
-        let max = (self.capacity.saturating_sub(usage.total - own) / 2).max(MIN_USER_BYTES);
+        let half_of_others = (usage.total.bytes() - own as u64) / 2;
+        let max =
+            self.pool.spec().per_holder.saturating_sub(half_of_others).min(own as u64 + self.pool.room());
+        let max = usize::try_from(max).unwrap_or(usize::MAX).max(MIN_USER_BYTES);
         if own + growth <= max {
             return Ok(());
         }
@@ -85,7 +96,7 @@ impl Account {
     /// Charges growth to `user`. A group that shrinks relieves its users in proportion.
     fn resize(&mut self, bytes: usize, user: Option<&Arc<str>>, usage: &mut Usage) {
         let old = std::mem::replace(&mut self.bytes, bytes);
-        usage.total = usage.total - old + bytes;
+        usage.total.set(usage.total.bytes() - old as u64 + bytes as u64);
         if bytes < old {
             self.charges.retain_mut(|(name, charge)| {
                 let kept = usize::try_from(*charge as u128 * bytes as u128 / old as u128).unwrap_or(*charge);
@@ -129,7 +140,14 @@ impl Accounts {
         request: R,
         operation: impl FnOnce(&mut Coordinator, R) -> Outcome<T>,
     ) -> Outcome<T> {
-        let Some(user) = &payer.0 else { return operation(coordinator, request) };
+        let Some(user) = &payer.0 else {
+            if coordinator.group(request.group()).is_none()
+                && let Err(refused) = self.memory.check_new_group()
+            {
+                return Outcome { effects: Effects::default(), answer: Err(refused) };
+            }
+            return operation(coordinator, request);
+        };
         let name = request.group().clone();
         let growth = coordinator.group(&name).map_or_else(
             || {
@@ -189,6 +207,7 @@ mod tests {
     use tidemill_types::{PartitionId, TopicId};
 
     use super::*;
+    use crate::{config::BrokerConfig, memory::Memory};
 
     struct Fixture {
         accounts: Accounts,
@@ -199,10 +218,15 @@ mod tests {
         GroupName::new(group).unwrap()
     }
 
+    /// With 32 MiB for groups.
+    fn memory() -> Arc<GroupMemory> {
+        let config = BrokerConfig { memory_bytes: 64 << 20, ..BrokerConfig::default() };
+        GroupMemory::new(Memory::new(&config).pools().groups.clone())
+    }
+
     impl Fixture {
-        /// With 32 MiB for groups.
         fn new() -> Self {
-            Self { accounts: Accounts::new(GroupMemory::new(64 << 20)), coordinator: Coordinator::default() }
+            Self { accounts: Accounts::new(memory()), coordinator: Coordinator::default() }
         }
 
         /// Commits 100 offsets, each with `metadata` bytes.
@@ -233,6 +257,17 @@ mod tests {
     }
 
     #[test]
+    fn a_caller_without_a_limit_creates_no_group_once_the_pool_is_full() {
+        let mut f = Fixture::new();
+        let mut create = |n: &usize| {
+            f.accounts.refresh(&f.coordinator);
+            f.commit(None, &n.to_string(), 4_096).is_ok()
+        };
+        assert_eq!((0..100).take_while(&mut create).count(), 79);
+        assert!(create(&0), "a group that exists can still commit");
+    }
+
+    #[test]
     fn a_user_at_its_limit_can_replace_offsets_and_make_room() {
         let mut f = Fixture::new();
         f.fill("a");
@@ -248,14 +283,14 @@ mod tests {
         let memory = f.accounts.memory.clone();
         drop(f);
         let usage = memory.usage.lock();
-        assert_eq!((usage.total, usage.users.len()), (0, 0));
+        assert_eq!((usage.total.bytes(), usage.users.len()), (0, 0));
     }
 
     #[test]
     fn loaded_groups_count_against_the_memory() {
         let mut f = Fixture::new();
         f.fill("a");
-        f.accounts = Accounts::new(GroupMemory::new(64 << 20));
+        f.accounts = Accounts::new(memory());
         for (group, _) in f.coordinator.states() {
             f.accounts.touch(group);
         }

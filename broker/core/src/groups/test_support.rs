@@ -21,7 +21,6 @@ use crate::{
     error::RequestError,
     fetch::Reads,
     listeners::Directory,
-    memory::Memory,
     metadata::Metadata,
     node::{
         Node,
@@ -49,13 +48,11 @@ pub(crate) fn parts() -> Parts {
     let session = Arc::new(CurrentSession(client.clone()));
     let logs = LogContext::new(ledgers, quorum, client.clock(), session, PartitionLogConfig::default());
 
-    let memory = Arc::new(Memory::new(node.clone()));
     let metadata = Arc::new(Metadata::new(node.clone(), client));
     let directory = Arc::new(Directory::new(node.clone(), metadata.clone()));
     let ownership = Arc::new(Ownership::new(node.clone(), metadata.clone(), logs));
     let router = Arc::new(Router::new(node.clone(), metadata.clone(), Arc::new(NoPeers)));
-    let reads =
-        Arc::new(Reads::new(node.clone(), memory, metadata.clone(), ownership.clone(), router.clone()));
+    let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
     let groups = Arc::new(Groups::new(
         node.clone(),
         metadata.clone(),

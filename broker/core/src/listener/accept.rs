@@ -4,7 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures::{FutureExt, Stream, StreamExt, future::BoxFuture};
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
-use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket};
+use tidemill_runtime::net::{self, ConnectionInfo, Restricted, Socket, tls::Peer};
 use tokio::{
     task::{JoinError, JoinSet},
     time::Instant,
@@ -12,10 +12,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Authentication, OnAbort, Operation, Policy, QuotaPolicy, Session, Transport, operation::Operations,
+    Authentication, ClientSocket, OnAbort, Operation, Policy, QuotaPolicy, Session, Tracked, Transport,
+    operation::Operations,
 };
 use crate::{
     access::ListenerName, broker::BrokerSlot, deadline::Deadline, error::RequestError, fronts::FrontContext,
+    memory::Holder,
 };
 
 /// Pause after a failed accept, which usually means that the process has no file descriptors left.
@@ -23,8 +25,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum time between two warnings about the connection limit.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The memory of an open connection: its task, its session and the buffers that it has without a charge.
+const CONNECTION_BYTES: usize = 48 << 10;
+
 /// Serves one connection in a front's protocol.
-type Handler = dyn Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync;
+type Handler = dyn Fn(Arc<Session>, ClientSocket) -> BoxFuture<'static, ()> + Send + Sync;
 
 /// One port of a front.
 pub struct Listener {
@@ -34,6 +39,8 @@ pub struct Listener {
     pub(super) operations: Operations,
     pub(super) slot: BrokerSlot,
     max_connections: usize,
+    /// Holds the memory of its connections, so that one listener cannot take it all.
+    holder: Holder,
     connections: Gauge,
     refused_connections: Counter,
     /// Cancelled when the broker closes its servers, or stops waiting for this one.
@@ -52,6 +59,7 @@ impl Listener {
             operations: Operations::new(name, operations, context.listener_metrics.clone()),
             slot: context.slot.clone(),
             max_connections,
+            holder: Holder::default(),
             connections: context.listener_metrics.connections(name.0),
             refused_connections: context.listener_metrics.refused_connections(name.0),
             draining: context.tokens.close_server.child_token(),
@@ -75,16 +83,24 @@ impl Listener {
     /// # Errors
     /// `OVERLOADED` if the listener has as many sessions as its policy allows.
     pub fn attach(self: &Arc<Self>, info: ConnectionInfo) -> Result<Session, RequestError> {
-        let session = self.open(info);
-        if usize::try_from(self.connections.get()).is_ok_and(|open| open > self.max_connections) {
+        let is_full = |_: &Session| {
+            usize::try_from(self.connections.get()).is_ok_and(|open| open > self.max_connections)
+        };
+        self.open(info).filter(|session| !is_full(session)).ok_or_else(|| {
             self.refused_connections.inc();
-            return Err(RequestError::overloaded("the listener has reached its connection limit"));
-        }
-        Ok(session)
+            RequestError::overloaded("the listener has reached its connection limit")
+        })
     }
 
-    fn open(self: &Arc<Self>, info: ConnectionInfo) -> Session {
-        Session::new(self.clone(), info, self.draining.child_token())
+    /// `None` if there is no memory for another connection. A member of the cluster that proves its role always gets one.
+    fn open(self: &Arc<Self>, info: ConnectionInfo) -> Option<Session> {
+        let mut charge = self.slot.memory().pools().connections.empty(Some(&self.holder));
+        if matches!(info.peer, Peer::Internal(_)) {
+            charge.set(CONNECTION_BYTES);
+        }
+        charge
+            .try_resize(CONNECTION_BYTES)
+            .then(|| Session::new(self.clone(), info, self.draining.child_token(), charge))
     }
 
     /// Runs `handler` for each connection to `socket`. At the connection limit, further ones are closed at once.
@@ -95,7 +111,7 @@ impl Listener {
         self: Arc<Self>,
         socket: net::Listener,
         transport: Transport,
-        handler: impl Fn(Arc<Session>, Restricted<Socket>) -> BoxFuture<'static, ()> + Send + Sync + 'static,
+        handler: impl Fn(Arc<Session>, ClientSocket) -> BoxFuture<'static, ()> + Send + Sync + 'static,
     ) -> BoxFuture<'static, ()> {
         let incoming =
             socket.with_tls(transport.tls).incoming().counting_refusals(self.refused_connections.clone());
@@ -120,10 +136,10 @@ impl Listener {
                     Some(ended) = open.tasks.join_next() => self.report(ended),
                     accepted = incoming.next() => match accepted {
                         Some(Ok(socket)) if open.tasks.len() >= self.max_connections => self.refuse(&socket, &mut warned),
-                        Some(Ok(socket)) => {
-                            let session = Arc::new(self.open(socket.info()));
-                            open.tasks.spawn(connection(session, socket, transport, handler.clone()));
-                        }
+                        Some(Ok(socket)) => match self.open(socket.info()) {
+                            Some(session) => drop(open.tasks.spawn(connection(Arc::new(session), socket, transport, handler.clone()))),
+                            None => self.refuse(&socket, &mut warned),
+                        },
                         Some(Err(error)) => self.accept_failed(error).await,
                         None => break,
                     },
@@ -145,8 +161,14 @@ impl Listener {
             return tracing::debug!(listener, ?remote, "closing a connection at the connection limit");
         }
         *warned = Some(Instant::now());
-        let limit = self.max_connections;
-        tracing::warn!(listener, ?remote, limit, "refusing connections at the listener's limit");
+        let (open, limit) = (self.connections.get(), self.max_connections);
+        tracing::warn!(
+            listener,
+            ?remote,
+            open,
+            limit,
+            "refusing connections at the listener's limit, or for lack of memory-bytes"
+        );
     }
 
     async fn accept_failed(&self, error: io::Error) {
@@ -181,11 +203,13 @@ async fn connection(session: Arc<Session>, socket: Socket, transport: Transport,
         let (listener, remote) = (session.listener().name.0, session.info().remote_addr);
         return tracing::debug!(listener, ?remote, %error, "closing a connection");
     }
+    let holder = session.memory().holder();
+    let socket = Tracked::new(socket, holder.clone(), transport.max_unsent_bytes);
     let socket = Restricted::new(socket, transport.unauthenticated_bytes, &session.admission);
     let expiry = session.drain_when_certificate_expires().then(|()| std::future::pending::<()>());
     tokio::select! {
         biased;
-        _ = session.disconnect.run_until_cancelled(handler(session.clone(), socket)) => {}
+        _ = holder.disconnected().run_until_cancelled(handler(session.clone(), socket)) => {}
         () = expiry => {}
     }
 }

@@ -1,77 +1,123 @@
-//! Charges a connection's requests and responses to the broker's memory.
+//! Charges what a connection sends, receives and keeps open to the broker's memory.
+
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tokio::time::Instant;
 
 use crate::{
-    access::RequestContext,
-    broker::BrokerSlot,
     deadline::Deadline,
     error::RequestError,
-    memory::{Memory, RequestCharge},
-    response_memory::ResponseCharge,
+    memory::{Charge, Direction, Holder, Memory},
 };
 
-/// Reserves memory for one connection. If its client stalls while others wait for that memory, the connection is closed.
+/// Reserves memory for one connection, which gets only a part of each pool. If its client stalls while others wait for that
+/// memory, the connection is closed.
 ///
 /// It does not keep the session open, so a request body may hold it.
 pub struct SessionMemory {
-    slot: BrokerSlot,
-    /// Names the connection to close.
-    owner: RequestContext,
+    memory: Arc<Memory>,
+    holder: Holder,
 }
 
 impl SessionMemory {
-    pub(super) fn new(slot: BrokerSlot, owner: RequestContext) -> Self {
-        Self { slot, owner }
+    pub(super) fn new(memory: Arc<Memory>) -> Self {
+        Self { memory, holder: Holder::default() }
     }
 
-    /// Reserves memory for a request that the front is about to read. Drop the charge before a long wait, and do not hold two.
+    pub(super) fn holder(&self) -> &Holder {
+        &self.holder
+    }
+
+    /// Reserves memory for a request that the front is about to read. Drop the charge before a long wait.
     ///
     /// # Errors
-    /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline, or `NOT_READY`.
-    pub async fn reserve_request(
-        &self,
-        bytes: usize,
-        deadline: Deadline,
-    ) -> Result<RequestCharge, RequestError> {
-        self.budgets()?.reserve_request(&self.owner.with_deadline(deadline), bytes).await
+    /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline.
+    pub async fn reserve_request(&self, bytes: usize, deadline: Deadline) -> Result<Charge, RequestError> {
+        self.memory.reserve(&self.memory.pools().requests, Some(&self.holder), bytes, deadline).await
+    }
+
+    /// An empty charge for requests whose total size is not known in advance, such as interleaved messages.
+    #[must_use]
+    pub fn for_requests(&self) -> Charge {
+        self.memory.pools().requests.empty(Some(&self.holder))
+    }
+
+    /// An empty charge for the messages of an open transaction.
+    #[must_use]
+    pub fn for_staged(&self) -> Charge {
+        self.memory.pools().staged.empty(Some(&self.holder))
+    }
+
+    /// What the open transactions of this connection have, and the most that they may have.
+    #[must_use]
+    pub fn staged_bytes(&self) -> (u64, u64) {
+        let pool = &self.memory.pools().staged;
+        (pool.leased(&self.holder), pool.spec().per_holder)
+    }
+
+    /// Reserves memory for a channel, a consumer or a stream that the client keeps open. `what` names them in the error.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if the connection has its part of the memory for these.
+    pub fn keep_open(&self, what: &str, bytes: usize) -> Result<Charge, RequestError> {
+        self.memory.pools().channels.try_charge_spare(Some(&self.holder), bytes).ok_or_else(|| {
+            RequestError::overloaded(format!(
+                "the broker has no memory for more {what} on this connection: close unused ones, or raise memory-bytes"
+            ))
+        })
     }
 
     /// The most memory that the items of one request may take once they are decoded.
-    ///
-    /// # Errors
-    /// `NOT_READY`.
-    pub fn max_decoded_bytes(&self) -> Result<usize, RequestError> {
-        Ok(self.budgets()?.max_decoded_bytes())
+    #[must_use]
+    pub fn max_decoded_bytes(&self) -> usize {
+        self.memory.max_decoded_bytes()
     }
 
     /// Reserves memory for the items of a request that has very many. The caller may hold the charge for its body.
     ///
     /// # Errors
-    /// `OVERLOADED` if there is no room within `produce-wait-ms`, or `NOT_READY`.
-    pub fn reserve_decoded(&self, bytes: usize) -> BoxFuture<'_, Result<RequestCharge, RequestError>> {
-        Box::pin(async move { self.budgets()?.reserve_decoded(&self.owner, bytes).await })
+    /// `OVERLOADED` if there is no room within `produce-wait-ms`.
+    pub fn reserve_decoded(&self, bytes: usize) -> BoxFuture<'_, Result<Charge, RequestError>> {
+        Box::pin(self.memory.reserve(&self.memory.pools().decoded, Some(&self.holder), bytes, Deadline::NONE))
     }
 
     /// [`Self::reserve_decoded`] for a caller that cannot wait.
     ///
     /// # Errors
-    /// `OVERLOADED` if there is no room now, or `NOT_READY`.
-    pub fn try_reserve_decoded(&self, bytes: usize) -> Result<RequestCharge, RequestError> {
-        self.budgets()?.try_reserve_decoded(bytes)
+    /// `OVERLOADED` if there is no room now.
+    pub fn try_reserve_decoded(&self, bytes: usize) -> Result<Charge, RequestError> {
+        let charge = self.memory.pools().decoded.try_charge(Some(&self.holder), bytes);
+        charge.ok_or_else(|| {
+            RequestError::overloaded("other requests with very many items use the broker's memory")
+        })
     }
 
-    /// Reserves memory for a response until it is sent. The caller must hold no other [`ResponseCharge`].
+    /// Reserves memory for a response until it is sent.
     ///
     /// # Errors
-    /// `OVERLOADED` if there is no room within `produce-wait-ms`, or `NOT_READY`.
-    pub async fn reserve_response(&self, bytes: usize) -> Result<ResponseCharge, RequestError> {
-        self.budgets()?.reserve_response(&self.owner, bytes).await
+    /// `OVERLOADED` if there is no room within `produce-wait-ms`.
+    pub async fn reserve_response(&self, bytes: usize) -> Result<Charge, RequestError> {
+        self.memory.reserve(&self.memory.pools().responses, Some(&self.holder), bytes, Deadline::NONE).await
     }
 
-    /// A stopping broker still has them, because it sends the responses that it owes.
-    fn budgets(&self) -> Result<&Memory, RequestError> {
-        let broker = self.slot.peek().ok_or_else(|| RequestError::not_ready("it is starting"))?;
-        Ok(broker.memory().as_ref())
+    /// Counts a response that exists already and cannot wait, because the connection's other responses are queued behind it.
+    #[must_use]
+    pub fn count_response(&self, bytes: usize) -> Charge {
+        let mut charge = self.memory.pools().responses.empty(Some(&self.holder));
+        charge.watch();
+        charge.set(bytes);
+        charge
+    }
+
+    /// Records that the client has processed something that it was sent, for example because it has acknowledged it.
+    pub fn client_progressed(&self) {
+        self.holder.progressed(Direction::Outbound);
+    }
+
+    /// When the client last read or processed something, if it ever has.
+    #[must_use]
+    pub fn last_progress(&self) -> Option<Instant> {
+        self.holder.last_progress(Direction::Outbound)
     }
 }

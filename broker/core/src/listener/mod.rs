@@ -19,6 +19,7 @@ mod operation;
 mod policy;
 mod request;
 mod session;
+mod socket;
 #[cfg(test)]
 mod tests;
 mod window;
@@ -32,4 +33,5 @@ pub use self::{
     policy::{Authentication, OnAbort, Policy, QuotaPolicy, Transport},
     request::{Admitted, Request},
     session::Session,
+    socket::{ClientSocket, Tracked},
 };

@@ -60,6 +60,9 @@ pub struct Transport {
     /// If set, a new connection waits this long for the broker to advertise its addresses. It is closed if the broker is not
     /// ready.
     pub await_advertised: Option<Duration>,
+    /// If set, the kernel buffers about this much that it has not sent. Its default is megabytes, which hides the progress of a
+    /// slow reader.
+    pub max_unsent_bytes: Option<u32>,
     /// What happens to open connections if the broker stops without waiting for them.
     pub on_abort: OnAbort,
 }

@@ -13,6 +13,7 @@ use crate::{
     access::{Access, Client, ConnectionPermit, Principal, RequestContext},
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
 };
 
 /// One connection of a [`Listener`].
@@ -31,15 +32,20 @@ pub struct Session {
     users: Mutex<HashMap<String, (Principal, ConnectionPermit)>>,
     /// Lifts the bounds on a connection that has not authenticated.
     pub(super) admission: Admission,
-    /// Closes the connection when cancelled.
-    pub(super) disconnect: CancellationToken,
     draining: CancellationToken,
     memory: Arc<SessionMemory>,
+    /// The memory of the connection itself.
+    _charge: Charge,
     pub(super) window: Window,
 }
 
 impl Session {
-    pub(super) fn new(listener: Arc<Listener>, info: ConnectionInfo, draining: CancellationToken) -> Self {
+    pub(super) fn new(
+        listener: Arc<Listener>,
+        info: ConnectionInfo,
+        draining: CancellationToken,
+        charge: Charge,
+    ) -> Self {
         listener.connections().inc();
         let (open, admission) =
             (listener.slot.access().without_credentials(&info.peer), Admission::default());
@@ -48,13 +54,9 @@ impl Session {
             client.add_user(principal.name());
             admission.grant();
         }
-        let disconnect = CancellationToken::new();
-        let owner = RequestContext {
-            disconnect: Some(disconnect.clone()),
-            ..RequestContext::anonymous(listener.name, Deadline::NONE)
-        };
         Self {
-            memory: Arc::new(SessionMemory::new(listener.slot.clone(), owner)),
+            memory: Arc::new(SessionMemory::new(listener.slot.memory().clone())),
+            _charge: charge,
             login: watch::Sender::new(open.clone().unwrap_or_default()),
             certificate_expiry: watch::Sender::new(None),
             users: Mutex::default(),
@@ -64,7 +66,6 @@ impl Session {
             client,
             open,
             admission,
-            disconnect,
             draining,
         }
     }
@@ -132,7 +133,7 @@ impl Session {
             operation,
             remote: self.info.remote_addr,
             client: Some(self.client.clone()),
-            disconnect: Some(self.disconnect.clone()),
+            holder: Some(self.memory.holder().clone()),
             ..RequestContext::anonymous(self.listener.name, Deadline::NONE)
         }
     }

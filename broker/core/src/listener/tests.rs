@@ -32,7 +32,11 @@ const PER_REQUEST: Authentication = Authentication::PerRequest { recount_after_e
 fn listener(authentication: Authentication, quota: QuotaPolicy) -> (Arc<Listener>, FrontContext) {
     let tokens = StopTokens::default();
     let access = Access::new(&BrokerConfig::default(), &AccessMetrics::default()).unwrap();
-    let slot = BrokerSlot::new(access, tokens.stopping.clone());
+    let slot = BrokerSlot::new(
+        access,
+        crate::memory::Memory::new(&BrokerConfig::default()),
+        tokens.stopping.clone(),
+    );
     let context = FrontContext::new("b", slot, tokens, Metrics::new());
     let operations = vec![
         ("Write".to_owned(), Traffic { writes: true, ..Traffic::default() }),
@@ -73,8 +77,13 @@ impl Server {
     fn start(on_abort: OnAbort) -> Self {
         let (listener, context) = listener(PER_REQUEST, QuotaPolicy::Refuse);
         let ((clients, incoming), (report, accepted)) = (mpsc::unbounded(), mpsc::unbounded());
-        let transport =
-            Transport { tls: Protocol::Http, unauthenticated_bytes: 1, await_advertised: None, on_abort };
+        let transport = Transport {
+            tls: Protocol::Http,
+            unauthenticated_bytes: 1,
+            await_advertised: None,
+            max_unsent_bytes: None,
+            on_abort,
+        };
         let handler = move |session, _| {
             // Cancelling it ends the handler, and it is cancelled when the handler is dropped.
             let end = CancellationToken::new();
@@ -143,7 +152,7 @@ async fn the_core_can_close_the_connection_of_a_request() {
     let mut server = Server::start(OnAbort::Close);
     let (session, end) = server.connect().await.unwrap();
     let admitted = session.request(Operation::OTHER).admit(0, Deadline::NONE).await.unwrap();
-    admitted.ctx.disconnect.unwrap().cancel();
+    admitted.ctx.holder.unwrap().disconnected().cancel();
     assert!(is_cancelled_soon(&end).await);
 }
 

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 
 use self::{publish::AtomicProducers, submission::Submission};
 use crate::{
-    budget::Budget, fetch::Reads, groups::Groups, metadata::Metadata, node::Node, produce::Writes,
+    fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node, produce::Writes,
     routing::Router, transactions::Transactions,
 };
 
@@ -35,8 +35,8 @@ pub struct Messages {
     writes: Arc<Writes>,
     /// Separate budgets, so that stalled consumers cannot block publishers. Neither is shared with the partition logs: a
     /// publish holds its memory while it waits for theirs.
-    publish_budget: Budget,
-    consume_budget: Budget,
+    publish_budget: Pool,
+    consume_budget: Pool,
     /// The queues of all running senders. The publish budget bounds them.
     senders: Mutex<HashMap<PartitionId, mpsc::UnboundedSender<Arc<Submission>>>>,
     /// Selects the partition for records without a key.
@@ -54,10 +54,9 @@ impl Messages {
         transactions: Arc<Transactions>,
         writes: Arc<Writes>,
     ) -> Self {
-        let half = node.config().messages_bytes() / 2;
         Self {
-            publish_budget: Budget::new(half),
-            consume_budget: Budget::new(half),
+            publish_budget: node.pools().publishing.clone(),
+            consume_budget: node.pools().consuming.clone(),
             senders: Mutex::default(),
             turn: AtomicU32::new(0),
             atomic: AtomicProducers::default(),

@@ -10,7 +10,7 @@ use tidemill_record::{
 use tidemill_types::{ErrorCode, Offset};
 use tokio::sync::Notify;
 
-use crate::{api::Record, budget::Charge, error::RequestError};
+use crate::{api::Record, error::RequestError, memory::Charge};
 
 /// What became of one record.
 type Outcome = Result<Option<Offset>, RequestError>;

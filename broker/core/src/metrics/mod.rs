@@ -5,6 +5,7 @@ mod compaction;
 pub(crate) mod exchanges;
 pub(crate) mod lag;
 pub(crate) mod listeners;
+mod memory;
 pub(crate) mod mirrors;
 mod queues;
 pub(crate) mod rates;
@@ -26,8 +27,8 @@ use prometheus_client::{
 };
 use tidemill_runtime::Metrics;
 
-use self::{compaction::CompactionMetrics, lag::LagMetrics};
-use crate::access::metrics::AccessMetrics;
+use self::{compaction::CompactionMetrics, lag::LagMetrics, memory::MemoryMetrics};
+use crate::{access::metrics::AccessMetrics, memory::Memory};
 
 /// A broker's metrics. Clones share the values.
 #[derive(Clone, Debug)]
@@ -145,8 +146,11 @@ impl BrokerMetrics {
         self.group_members.set(gauge(counts.values().map(|c| c.1).sum()));
     }
 
-    pub(crate) fn register(&self, metrics: &Metrics, member: &str) {
-        metrics.register("broker", &[("member", member)], |r| self.fill(r));
+    pub(crate) fn register(&self, metrics: &Metrics, member: &str, memory: &Memory) {
+        metrics.register("broker", &[("member", member)], |r| {
+            self.fill(r);
+            r.register_collector(Box::new(MemoryMetrics(memory.pools().all())));
+        });
     }
 
     fn fill(&self, r: &mut Registry) {
@@ -254,7 +258,11 @@ mod tests {
     #[test]
     fn every_metric_is_documented() {
         let metrics = Metrics::new();
-        BrokerMetrics::new().register(&metrics, "broker-0");
+        BrokerMetrics::new().register(
+            &metrics,
+            "broker-0",
+            &Memory::new(&crate::config::BrokerConfig::default()),
+        );
         let page = include_str!("../../../../docs/reference/metrics.md");
         let text = metrics.encode();
         let names: Vec<&str> =

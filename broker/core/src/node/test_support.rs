@@ -12,6 +12,7 @@ use crate::{
     access::{Method, RequestContext, test_users},
     config::BrokerConfig,
     deadline::Deadline,
+    memory::Memory,
     metrics::BrokerMetrics,
 };
 
@@ -22,7 +23,8 @@ pub(crate) const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn node(config: BrokerConfig) -> Arc<Node> {
     let (cluster, stopping) = (CLUSTER.parse().unwrap(), CancellationToken::new());
-    Arc::new(Node::new(config, cluster, Arc::new(SystemClock), BrokerMetrics::new(), stopping))
+    let memory = Arc::new(Memory::new(&config));
+    Arc::new(Node::new(config, cluster, Arc::new(SystemClock), BrokerMetrics::new(), memory, stopping))
 }
 
 /// A real client without any address: its reads time out, it has no session, and its mirror stays empty.

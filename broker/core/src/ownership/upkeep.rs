@@ -35,6 +35,7 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     ownership.degraded.store(degraded, Ordering::Relaxed);
     let m = ownership.node.metrics();
     m.degraded_ledgers.set(degraded.into());
+    ownership.logs.fit_tail_cache();
     m.tail_cache_bytes.set(ownership.logs.tail_cache_bytes());
     let (hits, misses) = ownership.logs.tail_cache_reads();
     m.tail_cache_hits.inc_by(hits.saturating_sub(m.tail_cache_hits.get()));

@@ -19,8 +19,6 @@ use crate::{
     metadata::{Topic, name_of},
 };
 
-/// Memory that a record or a header takes besides its bytes.
-const ITEM_OVERHEAD: usize = 112;
 /// How long the other reads of a queue wait for one that may bring their records too. It may be waiting for the bucket.
 const SHARED_READ: Duration = Duration::from_millis(100);
 
@@ -44,9 +42,8 @@ pub(super) fn signed(offset: u64) -> Offset {
 
 /// The bytes of a record's key, value and headers, with an allowance for each item.
 pub(super) fn size(record: &Record) -> usize {
-    let len = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    let headers: usize = record.headers.iter().map(|h| ITEM_OVERHEAD + h.key.len() + len(&h.value)).sum();
-    ITEM_OVERHEAD + len(&record.key) + len(&record.value) + headers
+    let headers = record.headers.iter().map(|header| (header.key.len(), header.value.as_ref()));
+    crate::memory::record_bytes(record.key.as_ref(), record.value.as_ref(), headers)
 }
 
 /// Decodes batches until they take `max_bytes`. Returns the offset of the first that is left over.

@@ -14,6 +14,7 @@ use tidemill_record::{Header, Record};
 use tidemill_types::PartitionId;
 
 use super::{bodies::size, chunk::Chunk};
+use crate::memory::Pool;
 
 /// The memory of an entry besides its records.
 const ENTRY_BYTES: usize = 384;
@@ -47,6 +48,7 @@ impl Entry {
 
 pub(super) struct BodyCache {
     capacity: usize,
+    pool: Pool,
     state: Mutex<Cached>,
 }
 
@@ -107,8 +109,12 @@ fn excerpt(chunk: &Chunk, from: u64, max_bytes: usize) -> Option<(Entry, u64, us
 }
 
 impl BodyCache {
-    pub(super) fn new(bytes: u64) -> Self {
-        Self { capacity: usize::try_from(bytes).unwrap_or(usize::MAX), state: Mutex::default() }
+    pub(super) fn new(pool: Pool) -> Self {
+        Self {
+            capacity: usize::try_from(pool.capacity()).unwrap_or(usize::MAX),
+            pool,
+            state: Mutex::default(),
+        }
     }
 
     pub(super) fn get(&self, id: PartitionId, offset: u64) -> Option<Record> {
@@ -153,7 +159,8 @@ impl BodyCache {
         if matches!(state.entries.get(&(id, end)), Some(Entry::Whole(_))) {
             return;
         }
-        while state.bytes + bytes > self.capacity
+        let limit = self.pool.fit_cache((state.bytes + bytes) as u64);
+        while (state.bytes + bytes) as u64 > limit
             && let Some((key, freed)) = state.order.pop_front()
         {
             state.entries.remove(&key);
@@ -204,13 +211,13 @@ mod tests {
     fn small_records_are_cached_in_their_encoded_size() {
         let chunk = chunk(20_000);
         assert!(chunk.bytes < 20_000 * 18, "{}", chunk.bytes);
-        assert_eq!(reads(&BodyCache::new(2 << 20), 1, &chunk), 1);
+        assert_eq!(reads(&BodyCache::new(Pool::fixed(2 << 20)), 1, &chunk), 1);
         assert_eq!((chunk.get(19_999).unwrap().value.unwrap(), chunk.get(20_000)), ("19999".into(), None));
     }
 
     #[test]
     fn partitions_whose_batches_exceed_the_cache_are_not_read_for_each_message() {
-        let reads = reads(&BodyCache::new(2 << 20), 16, &chunk(20_000));
+        let reads = reads(&BodyCache::new(Pool::fixed(2 << 20)), 16, &chunk(20_000));
         assert!(reads < 160, "{reads} reads for 16,000 messages");
     }
 }

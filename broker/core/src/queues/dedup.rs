@@ -13,16 +13,15 @@ use tokio::sync::{mpsc, oneshot};
 use super::{
     Queues,
     bodies::unsigned,
-    pool::Share,
     send::{append, encoded_size},
     window::{Window, parse_key},
 };
 use crate::{
     access::RequestContext,
     api::Record,
-    budget::{Budget, Charge},
     error::RequestError,
     limits,
+    memory::{Charge, Pool, Share},
     metadata::Topic,
 };
 
@@ -48,12 +47,12 @@ struct Job {
 /// The running tasks, each with the epoch of its log.
 pub(super) struct Appenders {
     running: Mutex<BTreeMap<PartitionId, (Epoch, mpsc::Sender<Job>)>>,
-    budget: Budget,
+    budget: Pool,
 }
 
 impl Appenders {
-    pub(super) fn new(bytes: u64) -> Self {
-        Self { running: Mutex::default(), budget: Budget::new(bytes) }
+    pub(super) fn new(budget: Pool) -> Self {
+        Self { running: Mutex::default(), budget }
     }
 
     pub(super) fn sweep(&self) {
@@ -89,7 +88,7 @@ impl Queues {
         let charge = ctx
             .deadline
             .at_most(self.node.config().produce_wait())
-            .bound(self.appenders.budget.charge(bytes));
+            .bound(self.appenders.budget.charge(None, bytes));
         let (reply, outcome) = oneshot::channel();
         let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
         let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };

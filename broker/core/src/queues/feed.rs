@@ -20,7 +20,7 @@ use super::{
     start,
 };
 use crate::{
-    access::RequestContext, api::Isolation, budget::Charge, deadline::Deadline, error::RequestError,
+    access::RequestContext, api::Isolation, deadline::Deadline, error::RequestError, memory::Charge,
     routing::BACKOFF,
 };
 
@@ -425,11 +425,8 @@ impl Feed {
         let (budget, bytes) = (&self.queues.large_reads, LARGE_READ_BYTES as usize);
         match after {
             // The holders may be waiting for a broker that does not respond.
-            Next::Read => tokio::time::timeout(POLL, budget.charge(bytes)).await.ok(),
-            Next::Wait if wait.is_zero() => {
-                let mut charge = Charge::default();
-                budget.try_resize(&mut charge, bytes).then_some(charge)
-            }
+            Next::Read => tokio::time::timeout(POLL, budget.charge(None, bytes)).await.ok(),
+            Next::Wait if wait.is_zero() => budget.try_charge(None, bytes),
             Next::Wait | Next::Pause | Next::Retry => None,
         }
     }

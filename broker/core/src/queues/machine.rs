@@ -15,16 +15,21 @@ use super::{
     Queues,
     consume::Sessions,
     definition::{is_queue, topic_names},
-    pool::Share,
 };
 use crate::{
     coordinator::machine::{Effects, Pieces, StateMachine},
     limits,
+    memory::{Pool, Share},
 };
 
 const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
 /// A batch takes no further record once it has this many bytes.
 const BATCH_BYTES: usize = 2 << 20;
+
+/// The limits of a partition's queue that uses `own`.
+fn limits(pool: &Pool, own: tidemill_queue::Footprint) -> tidemill_queue::Footprint {
+    tidemill_queue::Footprint { index: pool.limit(own.index), deliveries: pool.limit(own.deliveries) }
+}
 
 /// Records to append, and the queues whose waiting requests must be checked.
 #[derive(Default)]
@@ -141,7 +146,7 @@ impl QueueMachine {
     ) -> Option<T> {
         let partition = self.store.partition_mut(name, id)?;
         let before = partition.memory();
-        partition.limit_memory(self.queues.pool.limits(before));
+        partition.limit_memory(limits(&self.queues.pool, before));
         let value = add(partition);
         self.share.add(partition.memory().index.saturating_sub(before.index));
         Some(value)
@@ -389,7 +394,7 @@ impl StateMachine for QueueMachine {
             for partition in queue.partitions.values_mut().filter(|p| !p.is_empty()) {
                 let used = partition.memory();
                 memory += used.index + used.deliveries;
-                partition.limit_memory(queues.pool.limits(used));
+                partition.limit_memory(limits(&queues.pool, used));
                 if partition.admission() != Admission::All {
                     queues.admissions.restrict(name);
                 }

@@ -50,7 +50,6 @@ mod move_wait;
 mod mover;
 mod offloaded;
 mod pause;
-mod pool;
 mod position;
 mod reach;
 mod read_only;
@@ -93,22 +92,15 @@ use tokio::sync::Notify;
 pub(crate) use self::headers::{PREFIX as RESERVED_PREFIX, PRIORITY as PRIORITY_HEADER};
 use self::{
     activity::Activity, admission::Admissions, body_cache::BodyCache, command::QueueChanges,
-    consume::Consuming, dedup::Appenders, ends::KnownEnds, machine::QueueMachine, pool::Pool, start::Started,
+    consume::Consuming, dedup::Appenders, ends::KnownEnds, machine::QueueMachine, start::Started,
     stuck::StuckMoves, temporary::Temporary,
 };
 pub use self::{consume::QueueChannel, temporary::QueueOwner};
 use crate::{
-    admin::Admin, budget::Budget, control::Control, coordinator::handle::Coordinators, fetch::Reads,
-    groups::Groups, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership,
-    produce::Writes, quorum::Batches, routing::Router,
+    admin::Admin, control::Control, coordinator::handle::Coordinators, fetch::Reads, groups::Groups,
+    memory::Pool, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
+    quorum::Batches, routing::Router,
 };
-
-/// The cache of message bodies, large reads and the deduplicated writes each get this fraction of the broker's memory.
-const MEMORY_DIVISOR: u64 = 32;
-/// The cache of message bodies holds several batches of the default size whatever the broker's memory is.
-const MIN_CACHE_BYTES: u64 = 8 << 20;
-/// The state that grows with backlogs gets this fraction of the broker's memory.
-const STATE_DIVISOR: u64 = 4;
 
 /// Queues and share groups, and their coordinators on this broker.
 pub struct Queues {
@@ -135,11 +127,11 @@ pub struct Queues {
     stuck_moves: StuckMoves,
     bodies: BodyCache,
     /// The memory of indexes and deliveries.
-    pool: Arc<Pool>,
+    pool: Pool,
     /// The memory of deduplication windows. It is separate, so that one queue's backlog cannot stop the sends to others.
-    window_pool: Arc<Pool>,
+    window_pool: Pool,
     /// The memory of the feeds that read much at once.
-    large_reads: Budget,
+    large_reads: Pool,
     admissions: Admissions,
     consuming: Opaque<Consuming>,
     appenders: Appenders,
@@ -167,24 +159,24 @@ impl Queues {
         admin: Arc<Admin>,
         control: Arc<Control>,
     ) -> Self {
-        let bytes = node.config().memory_bytes / MEMORY_DIVISOR;
+        let pools = node.pools();
         let (changes, changes_task) = Batches::new(metadata.client().clone());
         Self {
             coordinators: Coordinators::default(),
-            temporary: Opaque::new(Temporary::new(node.config().memory_bytes)),
+            temporary: Opaque::new(Temporary::new(pools.temporary_queues.clone())),
             changes,
             changes_task: Mutex::new(Some(changes_task)),
             active: Mutex::default(),
             moves_due: Mutex::default(),
             moves_signal: Notify::new(),
             stuck_moves: StuckMoves::default(),
-            bodies: BodyCache::new(bytes.max(MIN_CACHE_BYTES)),
-            pool: Pool::new(node.config().memory_bytes / STATE_DIVISOR),
-            window_pool: Pool::new(window::capacity(node.config().memory_bytes)),
-            large_reads: Budget::new(bytes),
+            bodies: BodyCache::new(pools.body_cache.clone()),
+            pool: pools.queue_state.clone(),
+            window_pool: pools.deduplication.clone(),
+            large_reads: pools.queue_reads.clone(),
             admissions: Admissions::default(),
             consuming: Opaque::new(Consuming::default()),
-            appenders: Appenders::new(bytes),
+            appenders: Appenders::new(pools.deduplicated_writes.clone()),
             share_members: Mutex::default(),
             started: Started::default(),
             ends: KnownEnds::default(),

@@ -86,7 +86,7 @@ impl Queues {
             self.configure_queue(ctx, &source.name, &changes).await?;
             // The task outlives the request's connection.
             let mut ctx = ctx.clone();
-            ctx.disconnect = None;
+            ctx.holder = None;
             let job = Job { queues: self.clone(), ctx, source, destination, tokens };
             tokio::spawn(job.run(task.clone()));
             Ok(task)

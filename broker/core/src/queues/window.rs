@@ -6,11 +6,10 @@ use std::{
 };
 
 use tidemill_partition_log::{FetchError, PartitionLog, ReadResult};
-use tidemill_runtime::defaults;
 use tidemill_types::Offset;
 
-use super::{bodies::unsigned, chunk::Chunk, headers, pool::Share};
-use crate::api::Isolation;
+use super::{bodies::unsigned, chunk::Chunk, headers};
+use crate::{api::Isolation, memory::Share};
 
 /// Bytes in one read while the window is rebuilt.
 const READ_BYTES: usize = 1 << 20;
@@ -18,14 +17,6 @@ const READ_BYTES: usize = 1 << 20;
 const KEY_BYTES: u64 = 64;
 /// The window's length is divided into this many generations.
 const GENERATIONS: u64 = 8;
-
-/// The memory of all windows of a broker with this budget.
-///
-/// A window cannot continue in the log, so its size limits the rate of sends. Version 0.2.0 allowed 3 million keys in each
-/// partition, and the default budget must not refuse them until the keys of all partitions exceed what it could hold then.
-pub(super) fn capacity(memory_bytes: u64) -> u64 {
-    if memory_bytes >= defaults::BROKER_MEMORY { memory_bytes } else { memory_bytes / 4 }
-}
 
 /// The deduplication keys that were appended within some time.
 pub(super) struct Window {
@@ -167,11 +158,14 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::queues::pool::Pool;
+    use crate::{
+        config::BrokerConfig,
+        memory::{Memory, Pool},
+    };
 
     #[test]
     fn a_key_is_forgotten_after_the_window_unless_it_was_appended_again() {
-        let mut window = Window::new(100, Share::new(Pool::new(1 << 20)));
+        let mut window = Window::new(100, Share::new(Pool::fixed(1 << 20)));
         window.insert(1, 10, 1_000);
         window.insert(2, 11, 1_000);
         window.insert(2, 12, 1_060);
@@ -182,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_full_window_takes_no_new_key_until_old_ones_expire() {
-        let pool = Pool::new(1 << 20);
+        let pool = Pool::fixed(1 << 20);
         let mut window = Window::new(100, Share::new(pool.clone()));
         while window.accepts(1, 900) {
             window.insert(window.len().into(), window.len(), 1_000);
@@ -194,19 +188,18 @@ mod tests {
 
     #[test]
     fn the_default_budget_has_room_for_three_million_keys_in_each_of_three_partitions() {
-        let pool = Pool::new(capacity(defaults::BROKER_MEMORY));
+        let pool = Memory::new(&BrokerConfig::default()).pools().deduplication.clone();
         let mut windows: Vec<_> = (0..4).map(|_| Window::new(100, Share::new(pool.clone()))).collect();
         windows[..3].iter_mut().for_each(|window| window.share.set(KEY_BYTES * 3_000_000));
         windows[3].share.set(KEY_BYTES * 2_000_000);
         assert!(windows.iter().all(|window| window.accepts(1, 0)));
         windows[3].share.set(KEY_BYTES * 3_000_000);
         assert!(!windows[3].accepts(1, 0));
-        assert_eq!(capacity(64 << 20), 16 << 20);
     }
 
     #[test]
     fn a_window_that_was_not_loaded_whole_takes_no_key_that_it_might_have_had() {
-        let mut window = Window::new(100, Share::new(Pool::new(16 << 10)));
+        let mut window = Window::new(100, Share::new(Pool::fixed(16 << 10)));
         (0..600).for_each(|key| window.insert(key, 0, 1_000));
         window.insert(600, 7, 1_050);
         window.shed();

@@ -113,8 +113,8 @@ impl<'a> Local<'a> {
                     let error = rejected(&id, &e);
                     tracing::info!(remote = ?self.ctx.remote, %error, "closing a producer's connection");
                     // A producer that still uses this connection would otherwise retry on it for ever.
-                    if let Some(disconnect) = &self.ctx.disconnect {
-                        disconnect.cancel();
+                    if let Some(holder) = &self.ctx.holder {
+                        holder.disconnected().cancel();
                     }
                     return Err(error);
                 }

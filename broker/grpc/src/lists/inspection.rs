@@ -93,7 +93,7 @@ impl Inspection {
         });
         found.map_err(|e| RequestError::internal("read the topic of a request", &e.to_string()))?;
         self.ctx.require(Permission::Write, ResourceKind::Topic, &String::from_utf8_lossy(topic))?;
-        let max = self.memory.max_decoded_bytes()? / HEADER_BYTES;
+        let max = self.memory.max_decoded_bytes() / HEADER_BYTES;
         if headers > max {
             return Err(too_long(
                 "records.headers",

@@ -10,7 +10,7 @@ use crate::harness::{Broker, Cluster, eventually, within};
 
 const MIB: usize = 1 << 20;
 
-/// A broker with 16 MiB for fetch responses.
+/// A broker with 32 MiB each for requests and responses, of which one connection can have half.
 async fn small_broker(c: &Cluster) -> Broker {
     let b = c.start_broker(BrokerConfig { memory_bytes: 128 << 20, ..c.config("a") }).await;
     within("a broker", b.sup.health().ready()).await;
@@ -40,24 +40,32 @@ async fn a_client_that_reads_no_responses_is_disconnected_and_others_are_served(
     b.create("t", 1, &[]).await;
     write(&b, 0, 1, MIB - 1_000, Compression::None).await;
     let endpoint = Endpoint::from_shared(format!("http://{}", b.address)).unwrap();
-    let channel = endpoint.initial_stream_window_size(1_000).connect().await.unwrap();
+    let endpoint = endpoint.initial_stream_window_size(1_000);
 
     // Each stream takes one response of 1 MiB, of which its window admits 1 000 bytes.
     let mut unread = Vec::new();
-    for _ in 0..16 {
-        let request = v1::FetchStreamRequest { fetch: Some(fetch(1, false)), credit_bytes: 1 << 30 };
-        let stream =
-            ConsumerClient::new(channel.clone()).fetch_stream(futures::stream::iter([request])).await;
-        unread.push(stream.unwrap().into_inner());
+    for connections in [1.0, 2.0] {
+        // One such connection leaves room for the others.
+        within("another client", b.consumer().fetch(fetch(1, false))).await.unwrap();
+        let channel = endpoint.connect().await.unwrap();
+        for _ in 0..16 {
+            let request = v1::FetchStreamRequest { fetch: Some(fetch(1, false)), credit_bytes: 1 << 30 };
+            let stream =
+                ConsumerClient::new(channel.clone()).fetch_stream(futures::stream::iter([request])).await;
+            unread.push(stream.unwrap().into_inner());
+        }
+        let is_read = || b.metric("tidemill_broker_fetch_calls_total") >= 17.0 * connections;
+        eventually("the unread responses", async || is_read().then_some(())).await;
     }
-    eventually("a full budget", async || {
-        (b.metric("tidemill_broker_fetch_calls_total") >= 16.0).then_some(())
-    })
-    .await;
 
     let served = within("another client", b.consumer().fetch(fetch(1, false))).await.unwrap().into_inner();
     assert_eq!(served.partitions[0].batches.len(), 1);
-    assert!(unread[0].message().await.is_err(), "the memory came from closing this connection");
+    let first = within(
+        "the disconnect",
+        futures::future::select_all(unread.iter_mut().step_by(16).map(|s| Box::pin(s.message()))),
+    )
+    .await;
+    assert!(first.0.is_err(), "the memory came from closing a connection");
     b.stop().await;
     c.stop().await;
 }
@@ -102,13 +110,14 @@ async fn a_client_that_stalls_in_its_requests_is_disconnected_and_others_are_ser
     let large = ["x".repeat(MIB / 2)];
     // If the machine pauses for seconds, the client is disconnected before any request is refused. It then connects again.
     let mut rounds = 0;
-    let (refused, mut stalled, _connection) = 'full: loop {
+    let (refused, stalled, _connections) = 'full: loop {
         rounds += 1;
         assert!(rounds <= 10, "the budget was never full");
-        let (mut connection, origin) = crate::raw::connect(&b).await;
-        // Four requests announce 4 MiB each, which is all the memory for requests, and then send nothing.
+        let mut connections = [crate::raw::connect(&b).await, crate::raw::connect(&b).await];
+        // Eight requests announce 4 MiB each, which is all the memory for requests, and then send nothing.
         let mut stalled = Vec::new();
-        for _ in 0..4 {
+        for n in 0..8 {
+            let (connection, origin) = &mut connections[n % 2];
             let prefix = http_body::Frame::data(bytes::Bytes::from_static(&[0, 0, 0x40, 0, 0]));
             let frames = futures::StreamExt::chain(
                 futures::stream::iter([Ok::<_, tonic::Status>(prefix)]),
@@ -122,7 +131,7 @@ async fn a_client_that_stalls_in_its_requests_is_disconnected_and_others_are_ser
         }
         for _ in 0..20 {
             if let Err(refused) = b.produce("t", 0, &large).await {
-                break 'full (refused, stalled, connection);
+                break 'full (refused, stalled, connections);
             }
         }
     };
@@ -130,7 +139,12 @@ async fn a_client_that_stalls_in_its_requests_is_disconnected_and_others_are_ser
     b.produce("t", 0, &["small".into()]).await.unwrap();
 
     eventually("room", async || b.produce("t", 0, &large).await.ok()).await;
-    assert!(within("the disconnect", stalled.remove(0)).await.is_err());
+    assert!(
+        within("the disconnect", futures::future::select_all(stalled.into_iter().map(Box::pin)))
+            .await
+            .0
+            .is_err()
+    );
     b.stop().await;
     c.stop().await;
 }

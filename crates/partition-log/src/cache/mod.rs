@@ -23,7 +23,8 @@ pub(crate) trait Tail: Send + Sync {
 /// Locks: the queue's lock is never held while a partition's tail is locked, so that partitions may evict from each
 /// other.
 pub(crate) struct TailCache {
-    budget: u64,
+    /// Given the bytes in use, returns how many it may have.
+    limit: Box<dyn Fn(u64) -> u64 + Send + Sync>,
     used: AtomicU64,
     hits: AtomicU64,
     misses: AtomicU64,
@@ -31,9 +32,15 @@ pub(crate) struct TailCache {
 }
 
 impl TailCache {
-    pub(crate) fn new(budget: u64) -> Arc<Self> {
+    pub(crate) fn new(limit: impl Fn(u64) -> u64 + Send + Sync + 'static) -> Arc<Self> {
         let zero = || AtomicU64::new(0);
-        Arc::new(Self { budget, used: zero(), hits: zero(), misses: zero(), queue: Mutex::default() })
+        Arc::new(Self {
+            limit: Box::new(limit),
+            used: zero(),
+            hits: zero(),
+            misses: zero(),
+            queue: Mutex::default(),
+        })
     }
 
     /// Counts a read that was, or was not, answered from it.
@@ -56,9 +63,15 @@ impl TailCache {
     pub(crate) fn admit(&self, tail: &Weak<dyn Tail>, sizes: &[u64]) {
         let added: u64 = sizes.iter().sum();
         // Counted before another thread can find and evict them: the count never falls below what is queued.
-        let mut used = self.used.fetch_add(added, Ordering::SeqCst) + added;
+        let used = self.used.fetch_add(added, Ordering::SeqCst) + added;
         self.queue.lock().extend(sizes.iter().map(|s| (tail.clone(), *s)));
-        while used > self.budget {
+        self.evict(used);
+    }
+
+    /// Evicts until `used` is within the limit. The caller holds no tail's lock.
+    pub(crate) fn evict(&self, mut used: u64) {
+        let limit = (self.limit)(used);
+        while used > limit {
             let Some((tail, size)) = self.queue.lock().pop_front() else { return };
             if let Some(tail) = tail.upgrade() {
                 tail.evict_oldest();
@@ -82,7 +95,7 @@ mod tests {
 
     #[test]
     fn the_oldest_of_all_partitions_leaves_first() {
-        let cache = TailCache::new(100);
+        let cache = TailCache::new(|_| 100);
         let tails = [Arc::new(Count(AtomicU64::new(0))), Arc::new(Count(AtomicU64::new(0)))];
         let weak: Vec<Weak<dyn Tail>> = tails.iter().map(|t| Arc::downgrade(t) as Weak<dyn Tail>).collect();
         cache.admit(&weak[0], &[40, 40]);

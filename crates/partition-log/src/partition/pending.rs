@@ -7,9 +7,10 @@ use std::{
 };
 
 use bytes::Bytes;
+use tidemill_memory::Charge;
 use tidemill_record::BatchHeader;
 use tidemill_types::{EntryId, Offset};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 use crate::{
     ProduceError, ProduceOutcome,
@@ -20,7 +21,7 @@ use crate::{
 /// A share of the in-flight budget. It is returned when the batches are acknowledged or rejected.
 #[derive(Debug)]
 pub struct Reservation {
-    pub(super) _permit: OwnedSemaphorePermit,
+    pub(super) _memory: Charge,
     pub(super) _timer: Option<WriteTimer>,
     pub(super) allows_new: bool,
 }

@@ -30,6 +30,9 @@ use crate::{
 /// How many entries without batches a read passes in order to return at least one batch.
 const MAX_SKIPPED_ENTRIES: usize = 1_024;
 
+/// The memory of a cached entry besides its batches: its header and envelope, their allocation, and its places in two queues.
+const ENTRY_OVERHEAD: usize = 352;
+
 /// An acknowledged entry in the cache.
 struct CachedEntry {
     content: Content,
@@ -178,7 +181,10 @@ impl Tail {
                 t.acked_records = t.acked_records.wrapping_add(entry.records());
                 t.acked_bytes += entry.bytes as u64;
                 waiters.append(&mut entry.waiters);
-                sizes.push(entry.bytes as u64);
+                sizes.push(
+                    (entry.bytes + ENTRY_OVERHEAD + entry.batches.capacity() * size_of::<(u32, Bytes)>())
+                        as u64,
+                );
                 t.cached_bytes += entry.bytes;
                 t.cached.push_back(CachedEntry {
                     content: entry.content,

@@ -76,7 +76,7 @@ impl Cluster {
             quorum.own(Command::OpenSession(spec(b.id, MemberRole::Bookie)));
         }
         quorum.own(Command::Tick { wall_ms: NOW_MS, jump: true });
-        let mut config = PartitionLogConfig::with_memory(64 << 20);
+        let mut config = PartitionLogConfig::default();
         f(&mut config);
         let mut cluster = Self {
             quorum,

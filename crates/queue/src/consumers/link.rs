@@ -46,6 +46,8 @@ struct Flow<T> {
     /// Messages that wait for its client, each with its size.
     buffer: VecDeque<(Held, usize, T)>,
     buffered_bytes: usize,
+    /// How many messages the broker has memory for, on their way or in the buffer.
+    affordable: u32,
 }
 
 impl<T> Flow<T> {
@@ -58,7 +60,10 @@ impl<T> Flow<T> {
         if self.phase != Phase::Flowing {
             return 0;
         }
-        self.room().min(window).saturating_sub(u32::try_from(self.buffer.len()).unwrap_or(u32::MAX))
+        self.room()
+            .min(window)
+            .min(self.affordable)
+            .saturating_sub(u32::try_from(self.buffer.len()).unwrap_or(u32::MAX))
     }
 
     fn recall(&mut self) {
@@ -162,6 +167,7 @@ impl<T> Link<T> {
             outstanding: 0,
             buffer: VecDeque::new(),
             buffered_bytes: 0,
+            affordable: WINDOW,
         };
         self.flows.insert(id, flow);
         self.changes += 1;
@@ -212,6 +218,20 @@ impl<T> Link<T> {
         if flow.credit(window) > flow.outstanding {
             self.changes += 1;
         }
+    }
+
+    /// Limits a consumer's credit to what waits for it and about `bytes` more. It can always have one message.
+    pub fn limit_memory(&mut self, id: u64, bytes: usize) {
+        if let Some(flow) = self.flows.get_mut(&id) {
+            let messages = flow.buffer.len().saturating_add(bytes / self.message_bytes.max(1));
+            flow.affordable = u32::try_from(messages).unwrap_or(WINDOW).clamp(1, WINDOW);
+        }
+    }
+
+    /// Whether a consumer takes messages, and none waits for it.
+    #[must_use]
+    pub fn is_starved(&self, id: u64) -> bool {
+        self.flows.get(&id).is_some_and(|flow| flow.phase == Phase::Flowing && flow.buffer.is_empty())
     }
 
     /// The consumer's next message. If it may not have another, those that wait for it return to the queue.

@@ -193,6 +193,20 @@ fn a_client_that_does_not_read_gets_a_few_megabytes() {
 }
 
 #[test]
+fn a_consumer_gets_only_what_its_broker_has_memory_for_but_always_one_message() {
+    let (mut w, mut a) = (World::new(false, &[]), Broker::new(1));
+    a.link.add(1, PLAIN, ANY, ANY);
+    a.link.limit_memory(1, 0);
+    send(&mut w, 50);
+    assert!(a.link.is_starved(1));
+    assert_eq!((a.offsets(&mut w, 1), a.offsets(&mut w, 1)), (vec![0], vec![1]));
+    a.sync(&mut w);
+    assert!(!a.link.is_starved(1));
+    a.link.limit_memory(1, 2 * a.message_bytes);
+    assert_eq!((a.offsets(&mut w, 1), a.offsets(&mut w, 1)), (vec![2], vec![3, 4, 5]));
+}
+
+#[test]
 fn a_purged_message_gives_its_credit_back() {
     let (mut w, mut a) = (World::new(false, &[]), Broker::new(1));
     a.consume(&mut w, 1, PLAIN, 1);

@@ -31,7 +31,7 @@ pub mod schedules {
     pub fn evictions_from_each_other(schedules: usize) {
         check_random(
             || {
-                let cache = TailCache::new(100);
+                let cache = TailCache::new(|_| 100);
                 let tails: Vec<Arc<Entries>> = (0..3).map(|_| Arc::new(Entries(Mutex::default()))).collect();
                 let threads: Vec<_> = tails
                     .iter()

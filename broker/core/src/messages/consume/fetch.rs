@@ -10,9 +10,9 @@ use super::chunk::{Chunk, is_compressed};
 use crate::{
     access::{Patience, ReadTurn, RequestContext},
     api::{FetchPartition, FetchRequest, FetchedPartition, Isolation},
-    budget::Charge,
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
     messages::Messages,
     routing::Target,
 };
@@ -47,8 +47,7 @@ pub(super) async fn fetch(
     filter: Option<Arc<RecordFilter>>,
 ) -> Result<Fetched, RequestError> {
     let mut turn = ReadTurn::wait(ctx, Patience::Unlimited).await?;
-    let budget = &messages.consume_budget;
-    let mut charge = Charge::default();
+    let mut charge = messages.consume_budget.empty(None);
     let mut allowance = DECOMPRESS_BYTES;
     // A long poll holds no memory. If there is no room for what it returns, the data is dropped and fetched again.
     loop {
@@ -61,9 +60,10 @@ pub(super) async fn fetch(
         let raw = 2 * batches().map(|b| b.bytes.len()).sum::<usize>();
         let compressed = batches().any(is_compressed);
         let needed = if compressed { raw + 2 * allowance } else { raw };
-        if !budget.try_resize(&mut charge, needed) {
-            drop((parts, charge));
-            charge = budget.charge(needed).await;
+        if !charge.try_resize(needed) {
+            drop(parts);
+            charge.set(0);
+            charge.grow(needed).await;
             continue;
         }
         let (chunks, used) = if compressed || (filter.is_some() && raw > 0) {
@@ -78,7 +78,7 @@ pub(super) async fn fetch(
             allowance = Limits::DEFAULT.inflated;
             continue;
         };
-        budget.try_resize(&mut charge, raw + 2 * used);
+        charge.set(raw + 2 * used);
         ctx.principal.charge_read(used.max(raw / 2));
         return Ok(Fetched { chunks, charge: Arc::new(charge), failed });
     }

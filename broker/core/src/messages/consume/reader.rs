@@ -26,9 +26,9 @@ use super::{
 use crate::{
     access::RequestContext,
     api::Consumed,
-    budget::Charge,
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
     messages::{Messages, forward, token::Token},
     routing::Target,
 };

@@ -113,7 +113,7 @@ impl Messages {
             }
             LengthCheck::Done => Vec::new(),
         };
-        let charge = self.publish_budget.charge(memory);
+        let charge = self.publish_budget.charge(ctx.holder.as_ref(), memory);
         let charge =
             ctx.deadline.at_most(self.node.config().produce_wait()).bound(charge).await.map_err(|_| {
                 RequestError::overloaded(

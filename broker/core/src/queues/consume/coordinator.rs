@@ -27,9 +27,6 @@ const POLL_WAIT: Duration = Duration::from_secs(10);
 const POLL_MESSAGES: usize = 2_048;
 /// It takes no further message once it has this many bytes.
 const POLL_BYTES: usize = 2 << 20;
-/// The memory of a message that waits for its client, besides its bytes, and that of each header.
-const MESSAGE_OVERHEAD: usize = 256;
-const HEADER_OVERHEAD: usize = 96;
 
 /// The response to a poll. The order of the fields is the format.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -39,12 +36,6 @@ pub(in crate::queues) struct Leased {
     pub(super) timeout_ms: Option<u64>,
     /// A message has no record if it has left the queue, or waits for the bucket.
     pub(super) messages: Vec<(Granted, Option<Record>)>,
-}
-
-pub(super) fn size(record: &Record) -> usize {
-    let len = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
-    let headers: usize = record.headers.iter().map(|h| HEADER_OVERHEAD + h.key.len() + len(&h.value)).sum();
-    MESSAGE_OVERHEAD + len(&record.key) + len(&record.value) + headers
 }
 
 /// A record that shares no buffer with its batch, which a slow client would otherwise keep in memory.
@@ -163,7 +154,7 @@ impl Queues {
                 Err(error) if messages.is_empty() => return Err(error),
                 Err(_) => break,
             };
-            bytes += message.1.as_ref().map_or(0, size);
+            bytes += message.1.as_ref().map_or(0, Record::memory);
             messages.push(message);
             if bytes >= POLL_BYTES {
                 break;

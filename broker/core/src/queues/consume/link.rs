@@ -19,11 +19,11 @@ use crate::{
     api::Record,
     deadline::Deadline,
     error::RequestError,
+    memory::ResponseCharge,
     queues::{
         Queues,
         definition::{Definition, unknown_queue},
     },
-    response_memory::ResponseCharge,
 };
 
 /// A message that waits for its client.
@@ -32,7 +32,7 @@ pub(super) struct Content {
     pub(super) deliveries: u32,
     /// The queue's consumer timeout.
     pub(super) timeout: Option<Duration>,
-    pub(super) charge: Arc<ResponseCharge>,
+    pub(super) charge: ResponseCharge,
 }
 
 /// Whom a consumer's messages are for.

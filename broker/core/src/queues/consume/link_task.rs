@@ -14,7 +14,6 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     Leased,
-    coordinator::size,
     link::{Content, QueueLink, Recipient},
 };
 use crate::{
@@ -22,11 +21,11 @@ use crate::{
     api::Record,
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
     queues::{
         Queues,
         requests::{PollLink, UpdateLink},
     },
-    response_memory::ResponseCharge,
 };
 
 /// An idle link ends after this long. It stays meanwhile, because a client that gets single messages comes back soon.
@@ -194,28 +193,34 @@ impl Task<'_> {
             let count = rest.iter().take_while(|(granted, _)| granted.consumer == consumer).count();
             let run: Vec<(Granted, Option<Record>)> = rest.drain(..count).collect();
             let recipient = self.link.state.lock().recipients.get(&consumer).cloned();
-            let mut charge = ResponseCharge::default();
+            let (pool, holder) =
+                (&self.queues.node.pools().responses, recipient.as_ref().and_then(|r| r.ctx.holder.as_ref()));
+            let mut memory = Charge::default();
             if let Some(recipient) = &recipient {
                 if !run.iter().all(|(granted, _)| self.may_read(recipient, granted.lease.partition.topic)) {
                     self.link.change(|link| link.refuse(consumer, Refusal::Denied));
                 }
-                let bytes = run.iter().filter_map(|(_, record)| record.as_ref()).map(size).sum();
-                match self.queues.reads.memory().reserve_response(&recipient.ctx, bytes).await {
-                    Ok(reserved) => charge = reserved,
+                match self.reserve(consumer, recipient, &run).await {
+                    Ok(reserved) => memory = reserved,
                     Err(error) => {
-                        tracing::debug!(queue = %self.link.name(), %error, "deliveries wait for memory");
-                        return;
+                        return tracing::debug!(queue = %self.link.name(), %error, "deliveries wait for memory");
                     }
                 }
             }
-            let charge = Arc::new(charge);
+            // Half, because other consumers take memory before the next messages arrive.
+            let spare = pool.fair_room(holder) / 2;
             let (is_current, _) = self.link.change(|link| {
-                run.into_iter().all(|(granted, record)| {
-                    let content = record.zip(granted.deliveries).map(|(record, deliveries)| {
-                        (size(&record), Content { record, deliveries, timeout, charge: charge.clone() })
+                let is_current = run.into_iter().all(|(granted, record)| {
+                    // A message without memory returns to its queue.
+                    let content = record.zip(granted.deliveries).and_then(|(record, deliveries)| {
+                        let bytes = record.memory();
+                        let charge = (bytes <= memory.bytes()).then(|| memory.split(bytes))?;
+                        Some((bytes, Content { record, deliveries, timeout, charge }))
                     });
                     link.accept(poll, granted, content)
-                })
+                });
+                link.limit_memory(consumer, spare);
+                is_current
             });
             if let Some(recipient) = recipient {
                 recipient.inbox.signal(consumer);
@@ -224,6 +229,31 @@ impl Task<'_> {
                 return;
             }
         }
+    }
+
+    /// Reserves memory for as much of `run` as the consumer's connection may have. Waiting would delay the other consumers of
+    /// the link, so it waits only for the first message of a consumer that has none.
+    async fn reserve(
+        &self,
+        consumer: u64,
+        recipient: &Recipient,
+        run: &[(Granted, Option<Record>)],
+    ) -> Result<Charge, RequestError> {
+        let (node, holder) = (&self.queues.node, recipient.ctx.holder.as_ref());
+        let (mut first, mut total) = (None, 0);
+        for (_, record) in run {
+            let bytes = record.as_ref().map(Record::memory);
+            (first, total) = (first.or(bytes), total + bytes.unwrap_or(0));
+        }
+        let first = first.unwrap_or(0);
+        let wanted = total.min(node.pools().responses.fair_room(holder)).max(first);
+        if let Some(charge) = node.pools().responses.try_charge_spare(holder, wanted) {
+            return Ok(charge);
+        }
+        if !self.link.state.lock().link.is_starved(consumer) {
+            return Ok(Charge::default());
+        }
+        node.memory().reserve_response(&recipient.ctx, first).await
     }
 
     /// The queue may have got another topic since the consumer was authorized.

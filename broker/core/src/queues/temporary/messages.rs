@@ -1,6 +1,6 @@
 //! The messages of a temporary queue, and the memory that they take.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tidemill_queue::PartitionQueue;
@@ -8,16 +8,14 @@ use tidemill_record::{Header, Record};
 
 use crate::{
     api,
-    queues::{
-        bodies,
-        pool::{Pool, Share},
-    },
+    memory::{Pool, Share},
+    queues::bodies,
 };
 
 /// The memory of a queue without messages, besides its name and settings.
 const QUEUE_BYTES: u64 = 3 << 10;
 /// The memory of a message in the queue's map and index.
-const MESSAGE_BYTES: u64 = 192;
+const MESSAGE_BYTES: u64 = 112;
 /// A queue that holds this fraction of the pool takes no further message.
 const QUEUE_DIVISOR: u64 = 4;
 /// The last quarter of the pool is for queues that hold at most this fraction of it. A few queues that nobody reads then do
@@ -47,17 +45,17 @@ pub(in crate::queues) struct Messages {
     end: u64,
     /// The memory of the queue and its records.
     bytes: u64,
-    pool: Arc<Pool>,
+    pool: Pool,
     /// `None` once the queue has ended.
     share: Option<Share>,
 }
 
 impl Messages {
     /// For a queue whose name and settings take `definition_bytes`. `None` if the pool has no room for it.
-    pub(super) fn new(pool: &Arc<Pool>, definition_bytes: usize) -> Option<Self> {
+    pub(super) fn new(pool: &Pool, definition_bytes: usize) -> Option<Self> {
         // The queue, its record in the mirror, and its options each have a copy.
         let bytes = QUEUE_BYTES + 3 * definition_bytes as u64;
-        if pool.used() + bytes > pool.capacity() {
+        if bytes > pool.room() {
             return None;
         }
         let mut share = Share::new(pool.clone());
@@ -85,7 +83,7 @@ impl Messages {
 
     /// Adds a message at [`Self::end`], unless there is no room for it.
     pub(super) fn push(&mut self, record: Record) -> bool {
-        let (size, capacity, used) = (size(&record), self.pool.capacity(), self.pool.used());
+        let (size, capacity, used) = (size(&record), self.pool.used() + self.pool.room(), self.pool.used());
         let is_small = self.bytes + size <= capacity / SMALL_QUEUE_DIVISOR;
         let limit = if is_small { capacity } else { capacity - capacity / 4 };
         if self.is_closed() || self.bytes >= capacity / QUEUE_DIVISOR || used + size > limit {
@@ -145,7 +143,7 @@ mod tests {
 
     #[test]
     fn full_queues_leave_room_for_small_ones() {
-        let pool = Pool::new(1 << 20);
+        let pool = Pool::fixed(1 << 20);
         let mut queues: Vec<Messages> = (0..5).map(|_| Messages::new(&pool, 0).unwrap()).collect();
         let held: Vec<u64> = queues[..4].iter_mut().map(|queue| fill(queue, 32 << 10)).collect();
         assert_eq!(held, [8, 8, 7, 0]);
@@ -160,7 +158,7 @@ mod tests {
     #[test]
     fn messages_are_freed_however_they_leave() {
         let (name, id) = (GroupName::new("q").unwrap(), PartitionId { topic: TopicId(1), index: 0 });
-        let (pool, mut store, now) = (Pool::new(1 << 20), Store::default(), Now::default());
+        let (pool, mut store, now) = (Pool::fixed(1 << 20), Store::default(), Now::default());
         let mut messages = Messages::new(&pool, 0).unwrap();
         store.open(&name, id, false, (0, 0), now);
         let partition = store.partition_mut(&name, id).unwrap();

@@ -36,18 +36,15 @@ use super::{
     activity::Activity,
     definition::{Definition, unknown_queue},
     machine::QueueMachine,
-    pool::Pool,
 };
 use crate::{
     access::RequestContext,
     coordinator::{handle::Handle, volatile::Volatile},
     error::{RequestError, quoted},
     limits,
+    memory::Pool,
     metadata::Topic,
 };
-
-/// Temporary queues share this fraction of the broker's memory.
-const MEMORY_DIVISOR: u64 = 8;
 
 /// The temporary queues of this broker.
 pub(super) struct Temporary {
@@ -56,7 +53,7 @@ pub(super) struct Temporary {
     coordinator: Mutex<Option<Volatile<QueueMachine>>>,
     table: Mutex<Table>,
     /// The memory of the queues and their messages.
-    pub(super) pool: Arc<Pool>,
+    pub(super) pool: Pool,
     /// Signals that a queue has ended, and that its record is left in the metadata.
     orphaned: Notify,
 }
@@ -71,13 +68,13 @@ struct Table {
 }
 
 impl Temporary {
-    pub(super) fn new(memory_bytes: u64) -> Self {
+    pub(super) fn new(pool: Pool) -> Self {
         let (coordinator, handle) = Volatile::new();
         Self {
             handle,
             coordinator: Mutex::new(Some(coordinator)),
             table: Mutex::default(),
-            pool: Pool::new(memory_bytes / MEMORY_DIVISOR),
+            pool,
             orphaned: Notify::new(),
         }
     }

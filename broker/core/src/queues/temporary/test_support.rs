@@ -19,7 +19,6 @@ use crate::{
     coordinator::test_support::{NOW, Stepped},
     fetch::Reads,
     groups::test_support::{Parts, parts},
-    memory::Memory,
     messages::Messages,
     names::group_name,
     produce::Writes,
@@ -45,7 +44,8 @@ pub(in crate::queues) struct SteppedQueue {
 impl SteppedQueue {
     pub(in crate::queues) fn open() -> Self {
         let (coordinator, handle) = Stepped::<QueueMachine>::new();
-        let temporary = Opaque::new(Temporary { handle, ..Temporary::new(64 << 20) });
+        let temporary =
+            Opaque::new(Temporary { handle, ..Temporary::new(crate::memory::Pool::fixed(64 << 20)) });
         let queues = Arc::new(Queues { temporary, ..queues() });
 
         let (session, sharing) = (SessionId(1), Sharing::Shared);
@@ -81,11 +81,9 @@ impl SteppedQueue {
 /// [`Queues`] on a broker that owns no partition and cannot reach the quorum.
 fn queues() -> Queues {
     let Parts { node, metadata, ownership, router, groups } = parts();
-    let memory = Arc::new(Memory::new(node.clone()));
     let producer_ids = Arc::new(ProducerIds::new(metadata.clone()));
     let tenants = Arc::new(Tenants::new(node.clone(), metadata.clone(), ownership.clone()));
-    let reads =
-        Arc::new(Reads::new(node.clone(), memory, metadata.clone(), ownership.clone(), router.clone()));
+    let reads = Arc::new(Reads::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
     let transactions = Arc::new(Transactions::new(
         node.clone(),
         metadata.clone(),

@@ -60,7 +60,7 @@ impl Appender {
         pieces: Vec<Piece>,
     ) -> Result<Durable, MirrorError> {
         self.wait_for_phase(|phase| phase != LogState::Recovering).await;
-        let bytes = pieces.iter().map(size).sum::<usize>().min(self.owner.ctx.config.in_flight_bytes);
+        let bytes = pieces.iter().map(size).sum::<usize>();
         let reserved = self.take_budget(u32::try_from(bytes).unwrap_or(u32::MAX), false).await;
         let mut state = self.state.lock();
         state.check_continues_at(expected)?;

@@ -35,7 +35,8 @@ impl Appender {
         bytes: usize,
         is_marker: bool,
     ) -> Result<Reservation, ProduceError> {
-        let max = self.owner.ctx.config.max_entry_bytes.min(self.owner.ctx.config.in_flight_bytes);
+        let budget = usize::try_from(self.owner.ctx.in_flight.capacity()).unwrap_or(usize::MAX);
+        let max = self.owner.ctx.config.max_entry_bytes.min(budget);
         if bytes > max {
             return Err(ProduceError::TooLarge { bytes, max });
         }
@@ -52,13 +53,12 @@ impl Appender {
         let wait = self.owner.ctx.config.produce_wait;
         // Records that were in flight when the disks filled up keep their share of the budget, which may be all of it.
         let permits = if self.wait_for_disks(wait, is_marker).await? == Room::Headroom { 0 } else { permits };
-        match timeout(wait, self.owner.ctx.in_flight.clone().acquire_many_owned(permits)).await {
-            Ok(Ok(permit)) => {
-                let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
-                Ok(Reservation { _permit: permit, _timer: timer, allows_new: true })
-            }
-            _ => Err(ProduceError::Overloaded { retry_after: wait }),
+        let mut memory = self.owner.ctx.in_flight.empty(None);
+        if !memory.try_grow(permits as usize) && timeout(wait, memory.grow(permits as usize)).await.is_err() {
+            return Err(ProduceError::Overloaded { retry_after: wait });
         }
+        let timer = (!self.is_internal()).then(|| self.owner.ctx.write_priority.time_write(permits));
+        Ok(Reservation { _memory: memory, _timer: timer, allows_new: true })
     }
 
     pub(in crate::partition) fn submit(

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use tidemill_ledger::ReadError;
+use tidemill_memory::Charge;
 use tidemill_types::{Entry, EntryId, Offset};
-use tokio::{sync::OwnedSemaphorePermit, task::JoinHandle};
+use tokio::task::JoinHandle;
 
 use super::{Reader, runs::Run};
 use crate::{
@@ -27,7 +28,7 @@ fn affordable(max_bytes: usize, free: usize) -> usize {
 /// A background read of the entries after a run.
 pub(super) struct Prefetch {
     task: JoinHandle<Result<Vec<Entry>, ReadError>>,
-    _memory: OwnedSemaphorePermit,
+    _memory: Charge,
 }
 
 impl Drop for Prefetch {
@@ -57,7 +58,7 @@ impl Reader<'_> {
             read
         } else {
             let ahead = self.ctx.config.read_ahead_bytes.min(self.free_share());
-            let free = self.ctx.catch_up.available_permits();
+            let free = self.free();
             let want = affordable(max_bytes, free).max(ahead);
             let _reading = self.try_reserve(want.min(free));
             handle.read_range(from, last, want).await.map_err(|e| fetch_error(&e, offset))?
@@ -103,12 +104,17 @@ impl Reader<'_> {
         Some(Prefetch { task, _memory: memory })
     }
 
-    fn free_share(&self) -> usize {
-        self.ctx.catch_up.available_permits() / FREE_SHARE
+    fn free(&self) -> usize {
+        usize::try_from(self.ctx.catch_up.room()).unwrap_or(usize::MAX)
     }
 
-    fn try_reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        u32::try_from(bytes).ok().and_then(|n| self.ctx.catch_up.clone().try_acquire_many_owned(n).ok())
+    fn free_share(&self) -> usize {
+        self.free() / FREE_SHARE
+    }
+
+    fn try_reserve(&self, bytes: usize) -> Option<Charge> {
+        // An empty pool would accept any size, and a run keeps its memory while it is idle.
+        (bytes <= self.free()).then(|| self.ctx.catch_up.try_charge(None, bytes)).flatten()
     }
 }
 

@@ -3,8 +3,8 @@
 
 use std::{collections::VecDeque, time::Duration};
 
+use tidemill_memory::Charge;
 use tidemill_types::{Entry, EntryId, LedgerId, Offset};
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::read_ahead::Prefetch;
 use crate::envelope::{Envelope, Kind};
@@ -31,7 +31,7 @@ pub(super) struct Run {
     /// How many of the entries were returned.
     consumed: usize,
     /// The budget for all entries. Without it, returned entries are dropped at once.
-    permit: Option<OwnedSemaphorePermit>,
+    permit: Option<Charge>,
     used: Duration,
     /// The read of the entries from `next` on.
     pub(super) prefetch: Option<Prefetch>,
@@ -58,7 +58,7 @@ impl Run {
         &self,
         entries: VecDeque<(Envelope, Entry)>,
         last: EntryId,
-        permit: Option<OwnedSemaphorePermit>,
+        permit: Option<Charge>,
     ) -> Self {
         let next = entries.back().map_or(self.next, |(_, e)| e.header().entry.next());
         Self { next, last, entries, permit, ..Self::at(self.position(), self.ledger, next) }

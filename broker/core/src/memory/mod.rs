@@ -1,0 +1,137 @@
+//! The owner of a broker's memory. It creates every pool, and the other parts only use them.
+
+mod records;
+mod table;
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+pub use tidemill_memory::Charge;
+pub(crate) use tidemill_memory::{Direction, Holder, Pool, Share};
+use tidemill_partition_log::LogMemory;
+
+pub use self::table::{budget_within, max_resident_bytes};
+pub(crate) use self::{records::record_bytes, table::Pools};
+use crate::{access::RequestContext, config::BrokerConfig, deadline::Deadline, error::RequestError};
+
+/// The memory of a request. A client that stalls before [`Charge::unwatch`] is disconnected when others need the memory.
+pub type RequestCharge = Charge;
+/// The memory of a response. A front keeps it until the last byte of the response has been sent.
+pub type ResponseCharge = Charge;
+
+/// The pools that share `memory-bytes`.
+#[derive(Debug)]
+pub struct Memory {
+    pools: Pools,
+    /// How long a request waits for memory.
+    wait: Duration,
+    /// Held for the cache of blocks from the bucket.
+    bucket_cache: Mutex<Share>,
+}
+
+impl Memory {
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
+        let pools = Pools::new(config);
+        let bucket_cache = Mutex::new(Share::new(pools.bucket_cache.clone()));
+        Self { pools, wait: config.produce_wait(), bucket_cache }
+    }
+
+    pub(crate) fn pools(&self) -> &Pools {
+        &self.pools
+    }
+
+    pub(crate) fn for_logs(&self) -> LogMemory {
+        let Pools { writes, catch_up, tail_cache, .. } = &self.pools;
+        LogMemory { in_flight: writes.clone(), catch_up: catch_up.clone(), tail_cache: tail_cache.clone() }
+    }
+
+    /// Returns the size of the cache of blocks from the bucket, and takes it from the budget unless it has memory of its own.
+    pub(crate) fn take_bucket_cache(&self, config: &BrokerConfig) -> u64 {
+        if config.offload_cache_bytes > 0 {
+            return config.offload_cache_bytes;
+        }
+        self.bucket_cache.lock().set(self.pools.bucket_cache.capacity());
+        self.pools.bucket_cache.capacity()
+    }
+
+    /// The most memory that the items of one request may take. Beyond the capacity of their pool, the request runs alone.
+    pub(crate) fn max_decoded_bytes(&self) -> usize {
+        usize::try_from(4 * self.pools.decoded.capacity()).unwrap_or(usize::MAX)
+    }
+
+    /// Reserves memory for a response that a front builds.
+    ///
+    /// # Errors
+    /// `OVERLOADED` if there is no room within `produce-wait-ms` or before the deadline.
+    pub async fn reserve_response(&self, ctx: &RequestContext, bytes: usize) -> Result<Charge, RequestError> {
+        self.reserve(&self.pools.responses, ctx.holder.as_ref(), bytes, ctx.deadline).await
+    }
+
+    /// Waits for the memory of a response that a mirror is about to read from its source. The caller must hold no other such charge.
+    pub fn reserve_source_response(&self, bytes: usize) -> BoxFuture<'_, Charge> {
+        Box::pin(self.pools.mirror_sources.charge(None, bytes))
+    }
+
+    /// Reserves memory that stays in use until the client has sent or read it.
+    pub(crate) async fn reserve(
+        &self,
+        pool: &Pool,
+        holder: Option<&Holder>,
+        bytes: usize,
+        deadline: Deadline,
+    ) -> Result<Charge, RequestError> {
+        let mut charge = pool.empty(holder);
+        charge.watch();
+        if !charge.try_grow(bytes) && deadline.at_most(self.wait).bound(charge.grow(bytes)).await.is_err() {
+            return Err(RequestError::overloaded("the broker's memory budget is exhausted"));
+        }
+        Ok(charge)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::ErrorCode;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::node::test_support::system;
+
+    /// Waits for at most 10 seconds.
+    fn memory() -> Memory {
+        Memory::new(&BrokerConfig { memory_bytes: 1_280, produce_wait_ms: 10_000, ..BrokerConfig::default() })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_responses_of_sources_wait_for_each_other_but_keep_no_client_waiting() {
+        let memory = memory();
+        let first = memory.reserve_source_response(100).await;
+        let mut second = memory.reserve_source_response(61);
+        assert!(futures::poll!(&mut second).is_pending());
+        assert!(memory.reserve_response(&system(), 320).await.is_ok());
+        drop(first);
+        assert!(futures::poll!(&mut second).is_ready());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_reservation_waits_until_the_configured_limit_or_an_earlier_deadline() {
+        let memory = memory();
+        let _all = memory.reserve_response(&system(), 320).await.unwrap();
+        for (deadline_secs, waited_secs) in [(60, 10), (2, 2)] {
+            let ctx = RequestContext::system(Deadline::within(Duration::from_secs(deadline_secs)));
+            let start = Instant::now();
+            assert_eq!(memory.reserve_response(&ctx, 10).await.unwrap_err().code(), ErrorCode::Overloaded);
+            assert_eq!(start.elapsed().as_secs(), waited_secs);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_does_not_read_its_response_is_disconnected_when_memory_runs_out() {
+        let (memory, stalled) = (memory(), Holder::default());
+        let ctx = RequestContext { holder: Some(stalled.clone()), ..system() };
+        let _unread = memory.reserve_response(&ctx, 320).await.unwrap();
+        assert_eq!(memory.reserve_response(&system(), 10).await.unwrap_err().code(), ErrorCode::Overloaded);
+        assert!(stalled.disconnected().is_cancelled());
+    }
+}

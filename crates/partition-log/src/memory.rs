@@ -1,0 +1,27 @@
+//! The memory that all partitions of a broker share.
+
+use tidemill_memory::Pool;
+
+use crate::PartitionLogConfig;
+
+/// The pools that partition logs use.
+#[derive(Clone, Debug)]
+pub struct LogMemory {
+    /// Produced data that is not acknowledged yet.
+    pub in_flight: Pool,
+    /// The read-ahead of catch-up reads.
+    pub catch_up: Pool,
+    /// The newest entries.
+    pub tail_cache: Pool,
+}
+
+impl LogMemory {
+    /// Pools of the sizes in `config`, for logs outside a broker.
+    pub(crate) fn fixed(config: &PartitionLogConfig) -> Self {
+        Self {
+            in_flight: Pool::fixed(config.in_flight_bytes as u64),
+            catch_up: Pool::fixed(config.catch_up_bytes as u64),
+            tail_cache: Pool::fixed(config.tail_cache_bytes),
+        }
+    }
+}
