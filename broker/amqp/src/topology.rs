@@ -89,11 +89,11 @@ impl<'a> Topology<'a> {
             // Nobody can create a reply queue, so as in RabbitMQ its declaration is always passive.
             let declared = if method.passive || name.starts_with(REPLY_TO) {
                 let stored = self.vhost.queue(name);
-                queues.declare_passively(self.ctx, &stored).await
+                queues.admin().declare_passively(self.ctx, &stored).await
             } else {
                 check_unreserved("queue", name)?;
                 let declaration = queue_declaration(self.vhost, method, defaults)?;
-                queues.declare_queue(self.ctx, declaration).await
+                queues.admin().declare_queue(self.ctx, declaration).await
             };
             let state = declared.map_err(|error| queue_exception(&error, self.vhost, name))?;
             if name.is_empty() {
@@ -111,7 +111,7 @@ impl<'a> Topology<'a> {
         Box::pin(async move {
             let stored = self.vhost.queue(&method.queue);
             let conditions = DeleteConditions { if_unused: method.if_unused, if_empty: method.if_empty };
-            match self.broker.queues().delete_queue_if(self.ctx, &stored, conditions).await {
+            match self.broker.queues().admin().delete_queue_if(self.ctx, &stored, conditions).await {
                 Err(error) if error.code() == ErrorCode::UnknownQueue => Ok(0),
                 deleted => deleted.map_err(|error| queue_exception(&error, self.vhost, &method.queue)),
             }
@@ -125,7 +125,7 @@ impl<'a> Topology<'a> {
     pub fn purge_queue(self, name: &'a str) -> BoxFuture<'a, Result<u64, Exception>> {
         Box::pin(async move {
             let stored = self.vhost.queue(name);
-            let purged = self.broker.queues().purge_waiting(self.ctx, &stored).await;
+            let purged = self.broker.queues().consumers().purge_waiting(self.ctx, &stored).await;
             purged.map_err(|error| queue_exception(&error, self.vhost, name))
         })
     }
@@ -296,6 +296,8 @@ impl ClientNames for Topology<'_> {
     }
 
     fn queue(&self, stored: &str) -> String {
-        self.vhost.client_name_with(stored, &|| self.broker.queues().find_setting(self.ctx, stored, NAME_KEY))
+        self.vhost.client_name_with(stored, &|| {
+            self.broker.queues().catalog().find_setting(self.ctx, stored, NAME_KEY)
+        })
     }
 }

@@ -27,7 +27,7 @@ use crate::{
     peers::Peers,
     produce::Writes,
     producer_ids::ProducerIds,
-    queues::Queues,
+    queues::{Catalog, QueueCalls, Queues},
     routing::Router,
     statistics::Statistics,
     tenants::Tenants,
@@ -98,6 +98,14 @@ impl Broker {
             router.clone(),
             groups.clone(),
         ));
+        let catalog = Arc::new(Catalog::new(node.clone(), metadata.clone(), router.clone()));
+        let queue_calls = Arc::new(QueueCalls::new(
+            node.clone(),
+            metadata.clone(),
+            router.clone(),
+            groups.clone(),
+            catalog.clone(),
+        ));
         let writes = Arc::new(Writes::new(
             node.clone(),
             metadata.clone(),
@@ -106,6 +114,7 @@ impl Broker {
             router.clone(),
             transactions.clone(),
             tenants.clone(),
+            queue_calls.clone(),
         ));
         let messages = Arc::new(Messages::new(
             node.clone(),
@@ -118,19 +127,23 @@ impl Broker {
         ));
         let admin = Arc::new(Admin::new(node.clone(), metadata.clone(), ownership.clone(), router.clone()));
         let control = Arc::new(Control::new(node.clone(), metadata.clone(), admin.clone()));
-        let queues = Arc::new(Queues::new(
-            node.clone(),
-            metadata.clone(),
-            ownership.clone(),
-            router.clone(),
-            reads.clone(),
-            groups.clone(),
-            writes.clone(),
-            messages.clone(),
-            admin.clone(),
-            control.clone(),
-        ));
-        let exchanges = Arc::new(Exchanges::new(node.clone(), metadata.clone(), queues.clone()));
+        let queues = Queues::assemble(
+            &node,
+            &metadata,
+            &ownership,
+            &tenants,
+            &router,
+            &reads,
+            &groups,
+            &writes,
+            &messages,
+            &admin,
+            &control,
+            catalog.clone(),
+            queue_calls.clone(),
+        );
+        let exchanges =
+            Arc::new(Exchanges::new(node.clone(), metadata.clone(), queue_calls, queues.sends().clone()));
         let mirrors = Arc::new(Mirrors::new(
             node.clone(),
             metadata.clone(),
@@ -139,7 +152,7 @@ impl Broker {
             router.clone(),
             reads.clone(),
             groups.clone(),
-            queues.clone(),
+            queues.admin().clone(),
         ));
         let offload = Arc::new(Offload::new(
             node.clone(),
@@ -149,7 +162,8 @@ impl Broker {
             groups.clone(),
             bucket,
         ));
-        let recovery = Arc::new(Recovery::new(offload.clone(), transactions.clone(), queues.clone()));
+        let recovery =
+            Arc::new(Recovery::new(offload.clone(), transactions.clone(), queues.machines().clone()));
         let statistics = Arc::new(Statistics::new(
             node.clone(),
             access.clone(),
@@ -157,7 +171,8 @@ impl Broker {
             ownership.clone(),
             router.clone(),
             groups.clone(),
-            queues.clone(),
+            catalog,
+            queues.coordinator().clone(),
         ));
         let diagnostics = Arc::new(Diagnostics::new(
             node.clone(),
@@ -168,7 +183,8 @@ impl Broker {
             router.clone(),
             groups.clone(),
             transactions.clone(),
-            queues.clone(),
+            queues.machines().clone(),
+            queues.mover().clone(),
             offload.clone(),
         ));
         Self(Opaque::new(Parts {

@@ -94,7 +94,10 @@ pub use mirrors::Mirrors;
 pub use node::Node;
 pub use peers::{Forwarded, Peers};
 pub use produce::{PendingWrite, Writes};
-pub use queues::{QueueChannel, QueueOwner, Queues};
+pub use queues::{
+    Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,
+    ShareGroups, TemporaryQueues,
+};
 pub use quorum::CurrentSession;
 pub use statistics::Statistics;
 pub use stop::StopTokens;

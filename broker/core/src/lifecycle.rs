@@ -156,7 +156,10 @@ impl Lifecycle {
         self.slot.set(broker.clone());
         self.tasks.spawn_until_stop("consumer groups", groups::host::run(broker.groups().clone()));
         self.tasks.spawn_until_stop("transactions", crate::transactions::run(broker.transactions().clone()));
-        self.tasks.spawn_until_stop("queues", crate::queues::host::run(broker.queues().clone()));
+        self.tasks.spawn_until_stop(
+            "queues",
+            crate::queues::host::run(broker.node().clone(), broker.queues().clone()),
+        );
         self.tasks.spawn_until_stop("tenants", crate::tenants::run(broker.tenants().clone()));
         self.tasks.spawn_until_stop("exchanges", crate::exchanges::run(broker.exchanges().clone()));
         self.tasks.spawn_until_stop("state of mirrors", crate::mirrors::run(broker.mirrors().clone()));

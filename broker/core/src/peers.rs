@@ -91,7 +91,7 @@ pub trait Peers: Send + Sync + 'static {
         batches: Bytes,
     ) -> Forwarded<'a, ProduceOutcome>;
 
-    /// [`Queues::serve_queue_request`](crate::Queues::serve_queue_request) on another broker. A transport failure is
+    /// [`QueueCalls::serve_queue_request`](crate::QueueCalls::serve_queue_request) on another broker. A transport failure is
     /// `OUTCOME_UNKNOWN`.
     fn queue<'a>(&'a self, ctx: &'a RequestContext, address: &'a str, request: Bytes)
     -> Forwarded<'a, Bytes>;

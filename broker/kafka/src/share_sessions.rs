@@ -90,7 +90,7 @@ impl Sessions {
             }
             Entry::Vacant(entry) => entry.insert(Session {
                 group: group.clone(),
-                holder: call.broker.queues().new_share_holder(member),
+                holder: call.broker.queues().share_groups().new_share_holder(member),
                 partitions: BTreeSet::new(),
                 requests: 0,
                 next_epoch: OPEN,
@@ -159,7 +159,7 @@ impl Session {
 
 async fn release(broker: &Arc<Broker>, ctx: &RequestContext, group: &GroupName, holder: ShareHolder) {
     let ctx = ctx.with_deadline(Deadline::within(RELEASE_TIMEOUT));
-    if let Err(error) = broker.queues().release_acquired(&ctx, group, holder).await {
+    if let Err(error) = broker.queues().share_groups().release_acquired(&ctx, group, holder).await {
         tracing::debug!(%group, %error, "cannot release the records of a share session; their leases will run out");
     }
 }

@@ -40,7 +40,7 @@ fn consume_exception(error: &RequestError, vhost: &VirtualHost, queue: &str) -> 
 
 /// Whether a queue behaves like a quorum queue, which tells its consumers how often a message was delivered before.
 fn counts_deliveries(connection: &Connection, ctx: &RequestContext, stored: &str) -> bool {
-    let setting = |key: &str| connection.broker.queues().find_setting(ctx, stored, key);
+    let setting = |key: &str| connection.broker.queues().catalog().find_setting(ctx, stored, key);
     setting(queue_keys::MAX_DELIVERIES).is_some()
         || setting(&format!("{}x-queue-type", queue_keys::DECLARED_ARGUMENT))
             .is_some_and(|kind| kind == "quorum")
@@ -56,7 +56,7 @@ async fn declare_reply_queue(connection: &Connection, ctx: &RequestContext) -> R
         settings: connection.client.vhost.settings_for(""),
         arguments: Settings::default(),
     };
-    let declared = connection.broker.queues().declare_queue(ctx, declaration).await;
+    let declared = connection.broker.queues().admin().declare_queue(ctx, declaration).await;
     declared.map(|queue| queue.info.name).map_err(|error| exception(&error))
 }
 

@@ -69,7 +69,9 @@ impl Deliveries {
         number: u16,
         caller: &super::Caller,
     ) -> Result<Self, Exception> {
-        let queues = Arc::new(connection.broker.queues().open_channel().map_err(|error| exception(&error))?);
+        let queues = Arc::new(
+            connection.broker.queues().consumers().open_channel().map_err(|error| exception(&error))?,
+        );
         Ok(Self {
             connection,
             number,

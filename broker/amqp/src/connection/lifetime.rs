@@ -94,7 +94,7 @@ async fn run(
     (input, sink): (&mut Input, &mut Sink),
 ) -> End {
     let Opened { broker, client, session_end } = opened;
-    let owner = broker.queues().new_owner();
+    let owner = broker.queues().temporary().new_owner();
     let connection = &Arc::new(Connection {
         owner: owner.connection(),
         output: Output::new(client.limits.frame_max),

@@ -76,7 +76,7 @@ fn count_queue<'a>(
     name: &'a str,
 ) -> BoxFuture<'a, Result<Counted, RequestError>> {
     Box::pin(async move {
-        let state = call.broker.queues().queue_state(call.ctx, name).await?;
+        let state = call.broker.queues().admin().queue_state(call.ctx, name).await?;
         let (stats, totals) = (&state.accounts.stats, totals(&state));
         let rates = call.rates.record((name, state.info.options.id), totals, Instant::now());
         let counts = Counts {

@@ -51,7 +51,7 @@ impl Listed {
 
 /// The queues that the caller may describe, in order of virtual host and name.
 async fn visible(call: Call<'_>, vhost: Option<&VirtualHost>) -> Result<Vec<Listed>> {
-    let all = call.broker.queues().list_all_queues(call.ctx).await?;
+    let all = call.broker.queues().catalog().list_all_queues(call.ctx).await?;
     let mut queues: Vec<Listed> =
         all.into_iter().map(Listed::of).filter(|queue| covers(vhost, &queue.vhost)).collect();
     queues.sort_by(|a, b| (a.vhost.name(), a.name()).cmp(&(b.vhost.name(), b.name())));
@@ -76,7 +76,7 @@ pub(super) async fn list(call: Call<'_>, vhost: Option<&VirtualHost>, query: &st
 pub(super) async fn one(call: Call<'_>, vhost: &VirtualHost, name: &str) -> Result<String> {
     let stored = vhost.queue(name);
     // Only the coordinator has the settings of every temporary queue.
-    let found = call.broker.queues().queue_state(call.ctx, &stored).await;
+    let found = call.broker.queues().admin().queue_state(call.ctx, &stored).await;
     let queue = Listed::of(found.map_err(|error| queue_exception(&error, vhost, name))?.info);
     let counted = count(call, &[stored.as_str()]).await?.pop();
     let deleted = || Exception::new(ReplyCode::NotFound, format!("no {}", vhost.label("queue", name)));

@@ -45,7 +45,7 @@ fn a_declaration_must_repeat_the_known_arguments() {
 
     // A queue that another protocol has created matches every declaration, and keeps its settings.
     let spec = QueueSpec { name: "managed".to_owned(), ..QueueSpec::default() };
-    cluster.run(node.core.queues().create_queue(&node.ctx, spec)).unwrap();
+    cluster.run(node.core.queues().admin().create_queue(&node.ctx, spec)).unwrap();
     client.ok(QueueDeclare { auto_delete: true, ..queue_with("managed", ttl(Value::U8(0))) });
     client.fill("managed", &["kept"]);
     assert_eq!(client.drain("managed"), "kept");
@@ -120,7 +120,7 @@ fn virtual_hosts_keep_equal_names_apart() {
     assert!(generated.starts_with("amq.gen-"), "{generated}");
     shop.fill(&generated, &["m"]);
     assert_eq!(shop.drain(&generated), "m");
-    let stored = cluster.run(node.core.queues().list_all_queues(&node.ctx)).unwrap();
+    let stored = cluster.run(node.core.queues().catalog().list_all_queues(&node.ctx)).unwrap();
     let names: Vec<String> = stored.into_iter().map(|queue| queue.name).collect();
     assert_eq!(names, ["jobs".to_owned(), format!("shop--{generated}"), "shop--jobs".to_owned()]);
 }

@@ -41,7 +41,8 @@ fn a_full_tenant_refuses_declarations_and_publishes_and_can_still_be_drained() {
 #[test]
 fn a_paused_queue_confirms_publishes_and_delivers_once_it_is_resumed() {
     let (cluster, node) = start();
-    let set_paused = |paused| cluster.run(node.core.queues().set_paused(&node.ctx, "q", paused)).unwrap();
+    let set_paused =
+        |paused| cluster.run(node.core.queues().admin().set_paused(&node.ctx, "q", paused)).unwrap();
     let mut client = node.connect();
     client.ok(queue("q"));
     set_paused(true);

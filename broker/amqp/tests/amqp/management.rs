@@ -203,7 +203,7 @@ fn an_import_applies_policies_once_and_reports_all_that_it_skips() {
     assert_eq!(rows(&report["changed"], &["name"])[2..], ["all", "work", "spill"]);
 
     let settings = |name: &str| {
-        let info = cluster.run(node.core.queues().queue_info(&node.ctx, name)).unwrap();
+        let info = cluster.run(node.core.queues().catalog().queue_info(&node.ctx, name)).unwrap();
         ["queue.ttl.ms", "queue.dead.letter.exchange", "queue.max.length"]
             .map(|key| info.settings.get(key).unwrap_or("-"))
             .join(" ")

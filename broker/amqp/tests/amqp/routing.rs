@@ -233,7 +233,7 @@ fn other_protocols_read_what_is_published_and_write_what_is_consumed() {
     );
 
     let sent = vec![OutgoingMessage { body: "job".into(), ..OutgoingMessage::default() }];
-    cluster.run(core.queues().send_messages(ctx, "shop--jobs", sent)).unwrap().remove(0).unwrap();
+    cluster.run(core.queues().sends().send_messages(ctx, "shop--jobs", sent)).unwrap().remove(0).unwrap();
     client.ok(consumer("jobs"));
     let (method, content) = client.next_content();
     let deliver = BasicDeliver {

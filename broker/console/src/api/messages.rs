@@ -42,7 +42,7 @@ fn listed_row(listed: &ListedMessage) -> Value {
 async fn read(call: &Call<'_>, max_messages: u32) -> Result<MessagePage, RequestError> {
     let (queue, from) = (call.text("name").to_owned(), optional(call.text("from")).map(str::to_owned));
     let request = BrowseQueueRequest { queue, from, max_messages, max_bytes: 0 };
-    let page = call.broker.queues().browse_queue(&call.ctx, request).await?;
+    let page = call.broker.queues().consumers().browse_queue(&call.ctx, request).await?;
     call.ctx.principal().charge_work(Work::Read(page.messages.iter().map(|m| m.message.body.len()).sum()));
     Ok(page)
 }
@@ -55,8 +55,12 @@ pub(super) async fn page(call: &Call<'_>) -> Reply {
             Ok(json!({ "rows": rows, "next": page.next }))
         }
         Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => {
-            let oldest =
-                call.broker.queues().peek_messages(&call.ctx, call.text("name"), PAGE_MESSAGES).await?;
+            let oldest = call
+                .broker
+                .queues()
+                .consumers()
+                .peek_messages(&call.ctx, call.text("name"), PAGE_MESSAGES)
+                .await?;
             call.ctx.principal().charge_work(Work::Read(oldest.iter().map(|m| m.body.len()).sum()));
             let rows: Vec<Value> = oldest.iter().map(row).collect();
             Ok(json!({ "rows": rows, "onlyOldest": true }))
@@ -87,10 +91,14 @@ fn outcome(results: &[Result<(), SkipReason>]) -> Value {
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
     let (name, positions, destination) =
         (call.text("name"), positions(call), optional(call.text("destination")));
-    Ok(outcome(&call.broker.queues().redrive_messages(&call.ctx, name, &positions, destination).await?))
+    Ok(outcome(
+        &call.broker.queues().admin().redrive_messages(&call.ctx, name, &positions, destination).await?,
+    ))
 }
 
 pub(super) async fn delete(call: &Call<'_>) -> Reply {
     let positions = positions(call);
-    Ok(outcome(&call.broker.queues().delete_messages(&call.ctx, call.text("name"), &positions).await?))
+    Ok(outcome(
+        &call.broker.queues().admin().delete_messages(&call.ctx, call.text("name"), &positions).await?,
+    ))
 }

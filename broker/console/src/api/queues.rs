@@ -45,16 +45,17 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let (queue, accounts) = call.broker.queues().queue_accounts(&call.ctx, call.text("name")).await?;
+    let (queue, accounts) = call.broker.queues().admin().queue_accounts(&call.ctx, call.text("name")).await?;
     let mut reply = row(&queue, Some(accounts.stats));
     reply["overflowed"] = json!(accounts.overflowed);
     reply["maxLength"] = json!(queue.options.max_length);
     reply["maxLengthBytes"] = json!(queue.options.max_length_bytes);
     reply["deadLetterExchange"] = json!(queue.options.dead_letter_exchange);
-    let (consumers, is_temporary) = match call.broker.queues().queue_state(&call.ctx, &queue.name).await {
-        Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => (0, false),
-        state => state.map(|state| (state.consumers, state.temporary))?,
-    };
+    let (consumers, is_temporary) =
+        match call.broker.queues().admin().queue_state(&call.ctx, &queue.name).await {
+            Err(e) if e.code() == ErrorCode::FeatureLevelTooLow => (0, false),
+            state => state.map(|state| (state.consumers, state.temporary))?,
+        };
     reply["consumers"] = json!(consumers);
     reply["temporary"] = json!(is_temporary);
     // No manifest manages a temporary queue, and the coordinators of groups do not know it.
@@ -70,29 +71,33 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
         && call.ctx.permits(Permission::Describe, ResourceKind::Group, topic.as_str())
     {
         reply["deadLetterIsQueue"] =
-            json!(call.broker.queues().queue_info(&call.ctx, topic.as_str()).await.is_ok());
+            json!(call.broker.queues().catalog().queue_info(&call.ctx, topic.as_str()).await.is_ok());
     }
     Ok(reply)
 }
 
 pub(super) async fn set_paused(call: &Call<'_>, paused: bool) -> Reply {
-    let queue = call.broker.queues().set_paused(&call.ctx, call.text("name"), paused).await?;
+    let queue = call.broker.queues().admin().set_paused(&call.ctx, call.text("name"), paused).await?;
     Ok(json!({ "paused": queue.paused }))
 }
 
 pub(super) async fn purge(call: &Call<'_>) -> Reply {
-    Ok(json!({ "messages": call.broker.queues().purge_queue(&call.ctx, call.text("name")).await? }))
+    Ok(json!({ "messages": call.broker.queues().admin().purge_queue(&call.ctx, call.text("name")).await? }))
 }
 
 /// Moves at most the messages that are there now, because they may fail again and come back.
 pub(super) async fn redrive(call: &Call<'_>) -> Reply {
-    let described = call.broker.queues().describe_queue(&call.ctx, call.text("name")).await;
+    let described = call.broker.queues().admin().describe_queue(&call.ctx, call.text("name")).await;
     let (_, stats) =
         described.map_err(|e| call.ctx.queue_denial(Permission::Manage, call.text("name"), e))?;
     let moved = match stats.available + stats.unread + stats.delayed {
         0 => 0,
         waiting => {
-            call.broker.queues().redrive_queue(&call.ctx, call.text("name"), None, Some(waiting)).await?
+            call.broker
+                .queues()
+                .admin()
+                .redrive_queue(&call.ctx, call.text("name"), None, Some(waiting))
+                .await?
         }
     };
     Ok(json!({ "messages": moved }))

@@ -122,7 +122,7 @@ impl Admin {
         })
     }
 
-    /// Deletes a topic and its data permanently. Fronts call `Queues::delete_topic`, which first lets queues count it.
+    /// Deletes a topic and its data permanently. Fronts call `QueueAdmin::delete_topic`, which first lets queues count it.
     ///
     /// # Errors
     /// `UNKNOWN_TOPIC`, or the topic is internal, claimed or a queue's own.

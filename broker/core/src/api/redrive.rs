@@ -8,7 +8,7 @@ use crate::error::RequestError;
 /// How many redrive tasks are kept for each queue.
 pub const MAX_REDRIVE_TASKS: u32 = 10;
 
-/// A queue that `Queues::redrive_source` has accepted as the source of a redrive task.
+/// A queue that `QueueAdmin::redrive_source` has accepted as the source of a redrive task.
 #[derive(Clone, Copy, Debug)]
 pub struct RedriveSource<'a>(pub(crate) &'a QueueInfo);
 

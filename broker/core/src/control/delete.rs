@@ -24,7 +24,7 @@ const ACTION: &str = "delete topics";
 
 impl Control {
     /// Deletes topics, keeping their data until they are purged. Returns one result for each spec. Fronts call
-    /// `Queues::delete_topics`, which first lets queues count them.
+    /// `QueueAdmin::delete_topics`, which first lets queues count them.
     ///
     /// # Errors
     /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.

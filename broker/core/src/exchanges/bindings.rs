@@ -31,7 +31,7 @@ impl Exchanges {
         adds: bool,
     ) -> Result<Option<String>, RequestError> {
         match destination {
-            Destination::Queue(name) => self.queues.admit_binding(ctx, name, adds).await,
+            Destination::Queue(name) => self.sends.admit_binding(ctx, name, adds).await,
             Destination::Topic(name) => {
                 authorize_or_manage(ctx, Permission::Write, Resource::Topic(name.as_str())).map(|()| None)
             }

@@ -169,7 +169,7 @@ impl Exchanges {
         let mut settled = self.settled.lock().await;
         if *settled < revision {
             let latest = self.metadata.mirror().table().routing_revision().max(revision);
-            self.queues.wait_for_brokers(ctx.deadline).await?;
+            self.queue_calls.wait_for_brokers(ctx.deadline).await?;
             *settled = latest;
         }
         Ok(())

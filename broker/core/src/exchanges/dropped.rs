@@ -7,7 +7,7 @@ use tidemill_types::exchange::Destination;
 use tokio::time::Instant;
 
 use super::Exchanges;
-use crate::{error::RequestError, queues::copies::Target};
+use crate::{error::RequestError, queues::sends::copies::Target};
 
 /// A destination is logged at most once in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

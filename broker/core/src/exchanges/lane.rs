@@ -21,7 +21,7 @@ use crate::{
     error::RequestError,
     names::{is_generated_queue_name, without_secret},
     produce::trace,
-    queues::copies::{Sink, Target, Writer},
+    queues::sends::copies::{Sink, Target, Writer},
     routing::leaves_doubt,
 };
 
@@ -186,8 +186,8 @@ impl Lanes {
         batch: &[Waiting],
         has_refreshed: bool,
     ) -> Vec<CopyResult> {
-        let queues = &self.exchanges.queues;
-        let sink = match queues.find_sink(ctx, destination).await {
+        let sends = &self.exchanges.sends;
+        let sink = match sends.find_sink(ctx, destination).await {
             Ok(Some(sink)) => sink,
             Ok(None) => return vec![Ok(false); batch.len()],
             Err(error) => return vec![Err(error); batch.len()],
@@ -206,14 +206,14 @@ impl Lanes {
         if records.is_empty() {
             return results;
         }
-        let stored = queues.store_copies(ctx, &sink, records, true).await;
+        let stored = sends.store_copies(ctx, &sink, records, true).await;
         // Only its broker knows that a temporary queue has ended, because its record is removed later. Nobody can declare a
         // generated name again, and for other names a refresh shows a successor.
         let has_no_successor =
             is_generated_queue_name(destination.name()) || (has_refreshed && sink.is_temporary());
         // It does not matter whether a copy was written to a destination that has been deleted since.
         let is_moot = stored.iter().any(|result| result.as_ref().is_err_and(leaves_doubt))
-            && queues.has_ended(&RequestContext::system(Deadline::within(WRITE_TIMEOUT)), &sink).await;
+            && sends.has_ended(&RequestContext::system(Deadline::within(WRITE_TIMEOUT)), &sink).await;
         let written = results.iter_mut().filter(|result| matches!(result, Ok(true)));
         for (result, stored) in written.zip(stored) {
             match stored {
@@ -235,7 +235,7 @@ impl Lanes {
             hook(&route.binding.arguments, &mut record);
         }
         let writer = message.sender.as_ref().map_or(Writer::Binding, Writer::Sender);
-        let mut record = self.exchanges.queues.complete_copy(
+        let mut record = self.exchanges.sends.complete_copy(
             (sink, target),
             writer,
             record,

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! declare, bind, delete ──batched command──> quorum ──watch──> every broker's routing table
-//! Publisher ──routes──> one lane for each destination ──Queues::store_copies──> a topic or a temporary queue
+//! Publisher ──routes──> one lane for each destination ──Sends::store_copies──> a topic or a temporary queue
 //! ```
 //!
 //! `docs/protocol/exchanges.md` describes the protocol.
@@ -31,7 +31,7 @@ use crate::{
     memory::Pool,
     metadata::Metadata,
     node::Node,
-    queues::Queues,
+    queues::{QueueCalls, Sends},
     quorum::Batches,
 };
 
@@ -42,7 +42,8 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 pub struct Exchanges {
     node: Arc<Node>,
     metadata: Arc<Metadata>,
-    queues: Arc<Queues>,
+    queue_calls: Arc<QueueCalls>,
+    sends: Arc<Sends>,
     /// Changes on their way to the quorum, and the task that sends them until it is started.
     changes: Batches<RoutingChanges>,
     changes_task: Mutex<Option<BoxFuture<'static, ()>>>,
@@ -53,13 +54,19 @@ pub struct Exchanges {
 }
 
 impl Exchanges {
-    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, queues: Arc<Queues>) -> Self {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        queue_calls: Arc<QueueCalls>,
+        sends: Arc<Sends>,
+    ) -> Self {
         let unfinished = node.pools().exchanges.clone();
         let (changes, task) = Batches::new(metadata.client().clone());
         Self {
             node,
             metadata,
-            queues,
+            queue_calls,
+            sends,
             changes,
             changes_task: Mutex::new(Some(task)),
             settled: tokio::sync::Mutex::default(),

@@ -20,7 +20,7 @@ use crate::{
     error::{RequestError, quoted},
     memory::{Charge, Pool},
     produce::trace,
-    queues::copies::Target,
+    queues::sends::copies::Target,
 };
 
 /// One publisher gets at most this much of the memory for unfinished messages, and at most half.
@@ -173,7 +173,7 @@ impl Publisher {
         let targets = Target::named(names.iter().map(String::as_str));
         for target in &targets {
             if let Destination::Queue(name) = target.destination() {
-                self.lanes.exchanges.queues.authorize_named(ctx, name)?;
+                self.lanes.exchanges.sends.authorize_named(ctx, name)?;
             }
         }
         Ok(targets)

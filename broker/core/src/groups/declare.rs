@@ -1,4 +1,4 @@
-//! Claims, releases and deletes groups at their coordinator. `queues/group_config.rs` has the operations that use these steps.
+//! Claims, releases and deletes groups at their coordinator. `queues/configs/groups.rs` has the operations that use these steps.
 //!
 //! A group's claim and its applied resets are stored at its coordinator, and its configuration in the quorum. The claim is taken
 //! first and released last, so its holder can repeat whatever fails in between.

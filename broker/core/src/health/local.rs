@@ -15,7 +15,7 @@ impl Diagnostics {
         let mut findings = self.bucket_findings();
         findings.extend(self.log_findings());
         findings.extend(self.lasting(self.local_suspects()));
-        findings.extend(self.queues.stuck_dead_letters().into_iter().map(of_dead_letters));
+        findings.extend(self.mover.stuck_dead_letters().into_iter().map(of_dead_letters));
         findings
     }
 

@@ -15,8 +15,16 @@ use parking_lot::Mutex;
 pub(crate) use self::watch::run;
 use self::{known_bucket::Remembered, watch::Suspects};
 use crate::{
-    access::Access, bucket::Offload, groups::Groups, listeners::Directory, metadata::Metadata, node::Node,
-    ownership::Ownership, queues::Queues, routing::Router, transactions::Transactions,
+    access::Access,
+    bucket::Offload,
+    groups::Groups,
+    listeners::Directory,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
+    queues::{Machines, Mover},
+    routing::Router,
+    transactions::Transactions,
 };
 
 /// Collects the failures of this broker's parts and of the other brokers.
@@ -29,7 +37,8 @@ pub struct Diagnostics {
     router: Arc<Router>,
     groups: Arc<Groups>,
     transactions: Arc<Transactions>,
-    queues: Arc<Queues>,
+    queues: Arc<Machines>,
+    mover: Arc<Mover>,
     offload: Arc<Offload>,
     suspects: Mutex<Suspects>,
     bucket: Mutex<Remembered>,
@@ -46,7 +55,8 @@ impl Diagnostics {
         router: Arc<Router>,
         groups: Arc<Groups>,
         transactions: Arc<Transactions>,
-        queues: Arc<Queues>,
+        queues: Arc<Machines>,
+        mover: Arc<Mover>,
         offload: Arc<Offload>,
     ) -> Self {
         Self {
@@ -61,6 +71,7 @@ impl Diagnostics {
             groups,
             transactions,
             queues,
+            mover,
             offload,
         }
     }

@@ -42,7 +42,7 @@ use crate::{
     metadata::Metadata,
     node::Node,
     ownership::Ownership,
-    queues::Queues,
+    queues::QueueAdmin,
     routing::Router,
     tenants::Tenants,
 };
@@ -59,7 +59,7 @@ pub struct Mirrors {
     router: Arc<Router>,
     reads: Arc<Reads>,
     groups: Arc<Groups>,
-    queues: Arc<Queues>,
+    queues: Arc<QueueAdmin>,
     /// The result of the last read from the quorum.
     table: Mutex<Arc<Table>>,
     /// Held during that read, so that an older result never replaces a newer one.
@@ -83,7 +83,7 @@ impl Mirrors {
         router: Arc<Router>,
         reads: Arc<Reads>,
         groups: Arc<Groups>,
-        queues: Arc<Queues>,
+        queues: Arc<QueueAdmin>,
     ) -> Self {
         Self {
             table: Mutex::default(),

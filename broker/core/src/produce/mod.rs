@@ -40,6 +40,7 @@ pub struct Writes {
 }
 
 impl Writes {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
         node: Arc<Node>,
         metadata: Arc<Metadata>,
@@ -48,6 +49,7 @@ impl Writes {
         router: Arc<Router>,
         transactions: Arc<Transactions>,
         tenants: Arc<Tenants>,
+        queues: Arc<dyn QueueCoordinators>,
     ) -> Self {
         Self {
             node,
@@ -57,7 +59,7 @@ impl Writes {
             router,
             transactions,
             tenants,
-            rooms: room::Rooms::default(),
+            rooms: room::Rooms::new(queues),
         }
     }
 

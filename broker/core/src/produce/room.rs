@@ -3,11 +3,7 @@
 //! The broker that accepts a write from a client asks the queue's coordinator for its length. Far from the limit it admits some
 //! more writes without asking. Brokers do not know of each other's writes, so each can exceed the limit by one request.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, OnceLock, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -29,7 +25,7 @@ const PAUSE: Duration = Duration::from_secs(5);
 /// A queue is woken this often while it gets writes. It keeps reading for longer than that.
 const WAKE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How writes reach the coordinators of queues, which are a later part of the broker.
+/// How writes reach the coordinators of queues, on this broker or another.
 pub(crate) trait QueueCoordinators: Send + Sync {
     /// What counts against the queue's limits, including every write that had finished before the call.
     fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Length, RequestError>>;
@@ -47,9 +43,8 @@ pub(crate) fn queue_full(queue: &GroupName) -> RequestError {
 }
 
 /// What this broker knows about the room in each queue with a limit.
-#[derive(Default)]
 pub(crate) struct Rooms {
-    coordinators: OnceLock<Weak<dyn QueueCoordinators>>,
+    coordinators: Arc<dyn QueueCoordinators>,
     /// By name and ID.
     rooms: Mutex<BTreeMap<(GroupName, u64), Arc<Room>>>,
     woken: Mutex<BTreeMap<GroupName, Instant>>,
@@ -128,9 +123,8 @@ fn decide(demand: &Demand, fit: Fit, room: Length) -> (Vec<bool>, Length) {
 }
 
 impl Rooms {
-    /// Only the first call has an effect.
-    pub(crate) fn connect(&self, coordinators: Weak<dyn QueueCoordinators>) {
-        self.coordinators.get_or_init(|| coordinators);
+    pub(super) fn new(coordinators: Arc<dyn QueueCoordinators>) -> Self {
+        Self { coordinators, rooms: Mutex::default(), woken: Mutex::default() }
     }
 
     /// Forgets the queues that get no writes.
@@ -149,9 +143,7 @@ impl Rooms {
         }
         woken.insert(queue.clone(), now);
         drop(woken);
-        if let Some(coordinators) = self.coordinators() {
-            coordinators.wake_queue(queue.clone());
-        }
+        self.coordinators.clone().wake_queue(queue.clone());
     }
 
     /// Admits a write whole, or fails with `QUEUE_FULL` if one of the queues is full.
@@ -231,17 +223,13 @@ impl Rooms {
     }
 
     async fn ask(&self, demand: &Demand) -> Option<Length> {
-        match self.coordinators()?.queue_length(demand.queue.clone()).await {
+        match self.coordinators.clone().queue_length(demand.queue.clone()).await {
             Ok(length) => Some(demand.limit.minus(length)),
             Err(error) => {
                 tracing::debug!(queue = %demand.queue, %error, "cannot ask for the length of a queue");
                 None
             }
         }
-    }
-
-    fn coordinators(&self) -> Option<Arc<dyn QueueCoordinators>> {
-        self.coordinators.get()?.upgrade()
     }
 
     fn room(&self, demand: &Demand) -> Arc<Room> {
@@ -289,10 +277,8 @@ mod tests {
     }
 
     fn rooms(length: u64) -> (Rooms, Arc<Reported>) {
-        let (rooms, reported) = (Rooms::default(), Arc::new(Reported(Mutex::new((Some(length), 0)))));
-        let coordinators: Arc<dyn QueueCoordinators> = reported.clone();
-        rooms.connect(Arc::downgrade(&coordinators));
-        (rooms, reported)
+        let reported = Arc::new(Reported(Mutex::new((Some(length), 0))));
+        (Rooms::new(reported.clone()), reported)
     }
 
     fn demand(max_length: u64, messages: usize) -> Demand {

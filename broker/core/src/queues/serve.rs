@@ -1,347 +1,362 @@
-//! Which broker runs each request about queues, and what the request does there.
-
-use std::{sync::Arc, time::Duration};
+//! Passes each request about queues to the part that runs it on this broker.
 
 use tidemill_queue::PartitionQueue;
-use tidemill_types::{GroupName, PartitionId, SessionId};
 
 use super::{
-    Queues,
-    browse::Browse,
-    requests::{
-        Account, Admit, Append, CatchUp, CopyStarts, DeleteChosen, DeleteTemporary, Describe, Forget,
-        GroupUsage, Inspect, Measure, Needed, OpenShare, Peek, PollLink, Purge, PurgeWaiting, Put, ReadShare,
-        Redrive, RedriveChosen, ReleaseShare, ResetShare, Settle, SettleShare, StoreRecord, ToQueue,
-        UpdateLink, WireForm,
+    abandoned::discard_if_abandoned,
+    calls::{
+        requests::{
+            Account, Admit, Append, CatchUp, CopyStarts, DeleteChosen, DeleteTemporary, Describe, Forget,
+            GroupUsage, Handles, Inspect, LocalHandler, Measure, Needed, OpenShare, Peek, PollLink, Purge,
+            PurgeWaiting, Put, ReadShare, Redrive, RedriveChosen, ReleaseShare, Reply, ResetShare, Settle,
+            SettleShare, StoreRecord, ToQueue, UpdateLink,
+        },
+        wire::{Browse, Receive},
     },
-    wire::Receive,
+    parts::Queues,
 };
-use crate::{access::RequestContext, api::AcquireRequest, peers::Forwarded};
+use crate::{access::RequestContext, api::AcquireRequest};
 
-/// The broker that runs a request.
-pub(super) enum Responsible<'a> {
-    QueueCoordinator(&'a GroupName),
-    GroupCoordinator(&'a GroupName),
-    Owner(PartitionId),
-    /// The broker that has this session.
-    Broker(SessionId),
-}
+impl LocalHandler for Queues {}
 
-/// A request that knows where it has to go.
-pub(super) trait Addressed {
-    fn responsible(&self) -> Responsible<'_>;
-}
-
-impl<R> Addressed for ToQueue<R> {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::QueueCoordinator(&self.0)
-    }
-}
-
-impl Addressed for Append {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::Owner(self.partition)
-    }
-}
-
-impl Addressed for CatchUp {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::Broker(self.0)
-    }
-}
-
-impl Addressed for GroupUsage {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::GroupCoordinator(&self.0)
-    }
-}
-
-/// A request about queues that any broker can make.
-pub(super) trait QueueRequest: WireForm + Addressed + Sync {
-    /// Whether it may be sent again after an attempt that may have taken effect.
-    const REPEATABLE: bool = true;
-
-    /// The time that an attempt gets for waiting, beyond its usual timeout.
-    fn wait(&self) -> Duration {
-        Duration::ZERO
-    }
-
-    /// Runs it on this broker.
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response>;
-}
-
-impl QueueRequest for ToQueue<Receive> {
-    fn wait(&self) -> Duration {
-        Duration::from_millis(self.1.wait_ms)
-    }
-
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, receive) = self;
+impl Handles<ToQueue<Receive>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Receive>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Receive>> {
+        let ToQueue(queue, receive) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.deliver(ctx, &activity, receive).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().deliver(ctx, &activity, receive).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<Settle> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Settle { items, visibility_rules }) = self;
+impl Handles<ToQueue<Settle>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Settle>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Settle>> {
+        let ToQueue(queue, Settle { items, visibility_rules }) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.settle(ctx, &activity, items, visibility_rules).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().settle(ctx, &activity, items, visibility_rules).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<Describe> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Describe) = self;
+impl Handles<ToQueue<Describe>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<Describe>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<Describe>> {
+        let ToQueue(queue, Describe) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            Ok(queues.count_messages(ctx, &activity, false).await?.stats)
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            Ok(self.coordinator().count_messages(ctx, &activity, false).await?.stats)
         })
     }
 }
 
-impl QueueRequest for ToQueue<Account> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Account) = self;
+impl Handles<ToQueue<Account>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Account>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Account>> {
+        let ToQueue(queue, Account) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.count_messages(ctx, &activity, true).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().count_messages(ctx, &activity, true).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<Admit> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Admit(topic)) = self;
-        Box::pin(async move { queues.admission(ctx, &queue, topic).await })
+impl Handles<ToQueue<Admit>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Admit>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Admit>> {
+        let ToQueue(queue, Admit(topic)) = request;
+        Box::pin(async move { self.coordinator().admission(ctx, &queue, topic).await })
     }
 }
 
-impl QueueRequest for ToQueue<Purge> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Purge) = self;
+impl Handles<ToQueue<Purge>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Purge>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Purge>> {
+        let ToQueue(queue, Purge) = request;
         Box::pin(async move {
-            queues.wait_for_transactions(ctx, &queue, "purge").await?;
-            if queues.needs_truncation(ctx, &queue).await? {
-                return queues.purge_by_truncation(ctx, &queue).await;
+            self.coordinator().wait_for_transactions(ctx, &queue, "purge").await?;
+            if self.coordinator().needs_truncation(ctx, &queue).await? {
+                return self.coordinator().purge_by_truncation(ctx, &queue).await;
             }
-            queues.purge(ctx, &queues.activity(&queue, ctx.deadline).await?, PartitionQueue::purge).await
-        })
-    }
-}
-
-impl QueueRequest for ToQueue<Redrive> {
-    // A second attempt would move up to `max` more messages.
-    const REPEATABLE: bool = false;
-
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Redrive { destination, max }) = self;
-        Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.redrive(ctx, &activity, destination, max).await
-        })
-    }
-}
-
-impl QueueRequest for ToQueue<Needed> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Needed(id)) = self;
-        Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            activity.needed(ctx, id).await
-        })
-    }
-}
-
-impl QueueRequest for ToQueue<Forget> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Forget) = self;
-        Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            activity.handle.apply(ctx.deadline, |machine, _| (machine.reconcile(), ())).await
-        })
-    }
-}
-
-impl QueueRequest for ToQueue<Peek> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Peek(max)) = self;
-        Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.peek(ctx, &activity, max as usize).await
-        })
-    }
-}
-
-impl QueueRequest for ToQueue<Put> {
-    const REPEATABLE: bool = false;
-
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.put_here(ctx, &self.0, self.1).await })
-    }
-}
-
-impl QueueRequest for ToQueue<StoreRecord> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.record_here(ctx, &self.0).await })
-    }
-}
-
-impl QueueRequest for ToQueue<Inspect> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.inspect_here(ctx, &self.0, self.1.renew).await })
-    }
-}
-
-impl QueueRequest for ToQueue<DeleteTemporary> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.delete_here(ctx, &self.0, self.1).await })
-    }
-}
-
-impl QueueRequest for ToQueue<UpdateLink> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, UpdateLink { id, update }) = self;
-        Box::pin(async move { queues.update_link(ctx, (&queue, id), update).await })
-    }
-}
-
-impl QueueRequest for ToQueue<PollLink> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, PollLink { id, poll }) = self;
-        Box::pin(async move { queues.poll_link(ctx, (&queue, id), poll).await })
-    }
-}
-
-impl QueueRequest for ToQueue<Measure> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, Measure) = self;
-        Box::pin(async move { queues.measure(ctx, &queues.activity(&queue, ctx.deadline).await?).await })
-    }
-}
-
-impl QueueRequest for ToQueue<PurgeWaiting> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, PurgeWaiting) = self;
-        Box::pin(async move {
-            queues.wait_for_transactions(ctx, &queue, "purge").await?;
-            if queues.needs_truncation(ctx, &queue).await? {
-                queues.check_may_purge_held(ctx, &queue).await?;
-                return queues.purge_by_truncation(ctx, &queue).await;
-            }
-            queues
-                .purge(ctx, &queues.activity(&queue, ctx.deadline).await?, PartitionQueue::purge_waiting)
+            self.coordinator()
+                .purge(ctx, &self.machines().activity(&queue, ctx.deadline).await?, PartitionQueue::purge)
                 .await
         })
     }
 }
 
-impl QueueRequest for ToQueue<Browse> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.browse_here(ctx, &self.0, self.1).await })
-    }
-}
-
-impl QueueRequest for ToQueue<RedriveChosen> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.redrive_chosen(ctx, &self.0, self.1).await })
-    }
-}
-
-impl QueueRequest for ToQueue<DeleteChosen> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.delete_chosen(ctx, &self.0, self.1.0).await })
-    }
-}
-
-impl QueueRequest for ToQueue<CopyStarts> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, CopyStarts(starts)) = self;
+impl Handles<ToQueue<Redrive>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Redrive>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Redrive>> {
+        let ToQueue(queue, Redrive { destination, max }) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.store_starts(ctx, &activity, starts).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().redrive(ctx, &activity, destination, max).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<OpenShare> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, OpenShare) = self;
+impl Handles<ToQueue<Needed>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Needed>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Needed>> {
+        let ToQueue(queue, Needed(id)) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.open_partitions(ctx, &activity).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            activity.needed(ctx, id).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<AcquireRequest> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, request) = self;
+impl Handles<ToQueue<Forget>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Forget>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Forget>> {
+        let ToQueue(queue, Forget) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.lease_records(ctx, &activity, request).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            activity.handle.apply(ctx.deadline, |machine, _| (machine.reconcile(), ())).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<SettleShare> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, SettleShare(holder, items)) = self;
+impl Handles<ToQueue<Peek>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Peek>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Peek>> {
+        let ToQueue(queue, Peek(max)) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.settle_records(ctx, &activity, holder, items).await
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().peek(ctx, &activity, max as usize).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<ReleaseShare> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, ReleaseShare(holder)) = self;
+impl Handles<ToQueue<Put>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Put>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Put>> {
+        Box::pin(async move { self.temporary().put_here(ctx, &request.0, request.1).await })
+    }
+}
+
+impl Handles<ToQueue<StoreRecord>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<StoreRecord>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<StoreRecord>> {
+        Box::pin(async move { self.temporary().record_here(ctx, &request.0).await })
+    }
+}
+
+impl Handles<ToQueue<Inspect>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Inspect>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Inspect>> {
+        Box::pin(async move { self.coordinator().inspect_here(ctx, &request.0, request.1.renew).await })
+    }
+}
+
+impl Handles<ToQueue<DeleteTemporary>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<DeleteTemporary>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<DeleteTemporary>> {
+        Box::pin(async move { self.temporary().delete_here(ctx, &request.0, request.1).await })
+    }
+}
+
+impl Handles<ToQueue<UpdateLink>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<UpdateLink>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<UpdateLink>> {
+        let ToQueue(queue, UpdateLink { id, update }) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.release_records(ctx, &activity, holder).await
+            let updated = self.coordinator().update_link(ctx, (&queue, id), update).await?;
+            if updated.abandoned {
+                // The client whose consumer was the last expects the queue to be gone when it gets its response.
+                discard_if_abandoned(self, &queue).await;
+            }
+            Ok(updated)
         })
     }
 }
 
-impl QueueRequest for ToQueue<ReadShare> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, ReadShare) = self;
+impl Handles<ToQueue<PollLink>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<PollLink>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<PollLink>> {
+        let ToQueue(queue, PollLink { id, poll }) = request;
+        Box::pin(async move { self.coordinator().poll_link(ctx, (&queue, id), poll).await })
+    }
+}
+
+impl Handles<ToQueue<Measure>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Measure>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Measure>> {
+        let ToQueue(queue, Measure) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.read_progress(ctx, &activity).await
+            self.coordinator().measure(ctx, &self.machines().activity(&queue, ctx.deadline).await?).await
         })
     }
 }
 
-impl QueueRequest for ToQueue<ResetShare> {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        let Self(queue, ResetShare(starts)) = self;
+impl Handles<ToQueue<PurgeWaiting>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<PurgeWaiting>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<PurgeWaiting>> {
+        let ToQueue(queue, PurgeWaiting) = request;
         Box::pin(async move {
-            let activity = queues.activity(&queue, ctx.deadline).await?;
-            queues.reopen_partitions(ctx, &activity, starts).await
+            self.coordinator().wait_for_transactions(ctx, &queue, "purge").await?;
+            if self.coordinator().needs_truncation(ctx, &queue).await? {
+                self.coordinator().check_may_purge_held(ctx, &queue).await?;
+                return self.coordinator().purge_by_truncation(ctx, &queue).await;
+            }
+            self.coordinator()
+                .purge(
+                    ctx,
+                    &self.machines().activity(&queue, ctx.deadline).await?,
+                    PartitionQueue::purge_waiting,
+                )
+                .await
         })
     }
 }
 
-impl QueueRequest for Append {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(queues.append_new(ctx, self.partition, self.window_ms, self.records))
+impl Handles<ToQueue<Browse>> for Queues {
+    fn run<'a>(&'a self, request: ToQueue<Browse>, ctx: &'a RequestContext) -> Reply<'a, ToQueue<Browse>> {
+        Box::pin(async move { self.coordinator().browse_here(ctx, &request.0, request.1).await })
     }
 }
 
-impl QueueRequest for CatchUp {
-    fn run<'a>(self, queues: &'a Arc<Queues>, _: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(std::future::ready(queues.check_session(self.0)))
+impl Handles<ToQueue<RedriveChosen>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<RedriveChosen>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<RedriveChosen>> {
+        Box::pin(async move { self.coordinator().redrive_chosen(ctx, &request.0, request.1).await })
     }
 }
 
-impl QueueRequest for GroupUsage {
-    fn run<'a>(self, queues: &'a Arc<Queues>, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { queues.groups.group_usage(ctx, &self.0).await })
+impl Handles<ToQueue<DeleteChosen>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<DeleteChosen>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<DeleteChosen>> {
+        Box::pin(async move { self.coordinator().delete_chosen(ctx, &request.0, request.1.0).await })
+    }
+}
+
+impl Handles<ToQueue<CopyStarts>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<CopyStarts>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<CopyStarts>> {
+        let ToQueue(queue, CopyStarts(starts)) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().store_starts(ctx, &activity, starts).await
+        })
+    }
+}
+
+impl Handles<ToQueue<OpenShare>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<OpenShare>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<OpenShare>> {
+        let ToQueue(queue, OpenShare) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().open_partitions(ctx, &activity).await
+        })
+    }
+}
+
+impl Handles<ToQueue<AcquireRequest>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<AcquireRequest>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<AcquireRequest>> {
+        let ToQueue(queue, request) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().lease_records(ctx, &activity, request).await
+        })
+    }
+}
+
+impl Handles<ToQueue<SettleShare>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<SettleShare>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<SettleShare>> {
+        let ToQueue(queue, SettleShare(holder, items)) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().settle_records(ctx, &activity, holder, items).await
+        })
+    }
+}
+
+impl Handles<ToQueue<ReleaseShare>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<ReleaseShare>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<ReleaseShare>> {
+        let ToQueue(queue, ReleaseShare(holder)) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().release_records(ctx, &activity, holder).await
+        })
+    }
+}
+
+impl Handles<ToQueue<ReadShare>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<ReadShare>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<ReadShare>> {
+        let ToQueue(queue, ReadShare) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().read_progress(ctx, &activity).await
+        })
+    }
+}
+
+impl Handles<ToQueue<ResetShare>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<ResetShare>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<ResetShare>> {
+        let ToQueue(queue, ResetShare(starts)) = request;
+        Box::pin(async move {
+            let activity = self.machines().activity(&queue, ctx.deadline).await?;
+            self.coordinator().reopen_partitions(ctx, &activity, starts).await
+        })
+    }
+}
+
+impl Handles<Append> for Queues {
+    fn run<'a>(&'a self, request: Append, ctx: &'a RequestContext) -> Reply<'a, Append> {
+        Box::pin(self.sends().append_new(ctx, request.partition, request.window_ms, request.records))
+    }
+}
+
+impl Handles<CatchUp> for Queues {
+    fn run<'a>(&'a self, request: CatchUp, _: &'a RequestContext) -> Reply<'a, CatchUp> {
+        Box::pin(std::future::ready(self.calls().check_session(request.0)))
+    }
+}
+
+impl Handles<GroupUsage> for Queues {
+    fn run<'a>(&'a self, request: GroupUsage, ctx: &'a RequestContext) -> Reply<'a, GroupUsage> {
+        Box::pin(async move { self.configs().group_usage(ctx, &request.0).await })
     }
 }

@@ -3,11 +3,10 @@
 use tidemill_record::partition_for_key;
 use tidemill_types::{CleanupPolicy, GroupName, PartitionId};
 
-use super::Queues;
 use crate::{
     access::RequestContext,
     error::RequestError,
-    metadata::{InternalTopic, Topic},
+    metadata::{InternalTopic, Metadata, Topic},
 };
 
 pub(super) const NAME: &str = tidemill_types::QUEUE_STATE_TOPIC;
@@ -28,8 +27,8 @@ pub(super) fn partition_of(topic: &Topic, queue: &GroupName) -> PartitionId {
 }
 
 /// The topic. Call it only for an existing queue, which proves that the feature level allows the topic's records.
-pub(super) async fn get(queues: &Queues, ctx: &RequestContext) -> Result<Topic, RequestError> {
-    let found = queues.metadata.get_or_create(&STATE, ctx.deadline).await;
+pub(super) async fn get(metadata: &Metadata, ctx: &RequestContext) -> Result<Topic, RequestError> {
+    let found = metadata.get_or_create(&STATE, ctx.deadline).await;
     // An unknown outcome of the creation must not look like one of the request that needs the topic.
     found.map_err(|e| if e.code().retryable() { STATE.being_created() } else { e })
 }

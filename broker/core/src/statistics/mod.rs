@@ -25,8 +25,14 @@ use tokio::time::Instant;
 pub(crate) use self::sampling::run;
 use self::{gather::Latest, history::History};
 use crate::{
-    access::Access, groups::Groups, metadata::Metadata, metrics::rates::Rates, node::Node,
-    ownership::Ownership, queues::Queues, routing::Router,
+    access::Access,
+    groups::Groups,
+    metadata::Metadata,
+    metrics::rates::Rates,
+    node::Node,
+    ownership::Ownership,
+    queues::{Catalog, Coordinator},
+    routing::Router,
 };
 
 /// Gathers figures from all brokers, and remembers this broker's traffic.
@@ -37,7 +43,8 @@ pub struct Statistics {
     ownership: Arc<Ownership>,
     router: Arc<Router>,
     groups: Arc<Groups>,
-    queues: Arc<Queues>,
+    queues: Arc<Catalog>,
+    queue_coordinator: Arc<Coordinator>,
     history: Mutex<History>,
     /// The records and the bytes that were written to the partitions here.
     writes: Mutex<Rates<TopicId, 2>>,
@@ -49,6 +56,7 @@ pub struct Statistics {
 }
 
 impl Statistics {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
     pub(crate) fn new(
         node: Arc<Node>,
         access: Arc<Access>,
@@ -56,7 +64,8 @@ impl Statistics {
         ownership: Arc<Ownership>,
         router: Arc<Router>,
         groups: Arc<Groups>,
-        queues: Arc<Queues>,
+        queues: Arc<Catalog>,
+        queue_coordinator: Arc<Coordinator>,
     ) -> Self {
         Self {
             history: Mutex::default(),
@@ -71,6 +80,7 @@ impl Statistics {
             router,
             groups,
             queues,
+            queue_coordinator,
         }
     }
 }

@@ -88,7 +88,7 @@ impl Statistics {
                 report.commits =
                     rates.into_iter().map(|((group, topic), [rate])| (group, topic, rate)).collect();
             }
-            Question::Queues => report.queues = self.queues.figures(),
+            Question::Queues => report.queues = self.queue_coordinator.figures(),
             Question::Connections => report.clients = self.access.clients().connections(),
             Question::Workers { queue, queue_id } => {
                 report.clients = self.access.clients().workers(queue, *queue_id);

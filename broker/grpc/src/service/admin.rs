@@ -33,7 +33,7 @@ impl Admin for AdminService {
 
     async fn delete_topic(&self, request: Request<v1::DeleteTopicRequest>) -> Reply<v1::DeleteTopicResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.queues().delete_topic(&ctx, &r.name).await?;
+            broker.queues().admin().delete_topic(&ctx, &r.name).await?;
             Ok(v1::DeleteTopicResponse {})
         })
         .await

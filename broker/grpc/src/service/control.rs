@@ -60,7 +60,7 @@ impl Control for ControlService {
         request: Request<v1::DeleteTopicsRequest>,
     ) -> Reply<v1::DeleteTopicsResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            let delete = |specs| broker.queues().delete_topics(&ctx, specs, r.dry_run);
+            let delete = |specs| broker.queues().admin().delete_topics(&ctx, specs, r.dry_run);
             let results = for_each_decoded(TOPICS, &r.topics, control::deletion_spec, delete).await?;
             Ok(v1::DeleteTopicsResponse {
                 results: results.into_iter().map(control::deletion_result).collect(),

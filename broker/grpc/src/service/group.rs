@@ -176,7 +176,7 @@ impl Groups for GroupService {
 
     async fn delete_group(&self, request: Request<v1::DeleteGroupRequest>) -> Reply<v1::DeleteGroupResponse> {
         call_admin(&self.0, request, |broker, ctx, r| async move {
-            broker.queues().delete_group(&ctx, &group_name(&r.group)?).await?;
+            broker.queues().configs().delete_group(&ctx, &group_name(&r.group)?).await?;
             Ok(v1::DeleteGroupResponse {})
         })
         .await
@@ -198,10 +198,11 @@ impl Groups for GroupService {
                         "true",
                     ));
                 }
-                let version = broker.queues().validate_group(&ctx, &name, config).await?;
+                let version = broker.queues().configs().validate_group(&ctx, &name, config).await?;
                 return Ok(v1::ConfigureGroupResponse { version: version.0 });
             }
-            let version = broker.queues().configure_group(&ctx, name, r.version.map(Version), config).await?;
+            let version =
+                broker.queues().configs().configure_group(&ctx, name, r.version.map(Version), config).await?;
             Ok(v1::ConfigureGroupResponse { version: version.0 })
         })
         .await
@@ -212,7 +213,7 @@ impl Groups for GroupService {
         request: Request<v1::GetGroupConfigRequest>,
     ) -> Reply<v1::GetGroupConfigResponse> {
         call(&self.0, request, |broker, ctx, r| async move {
-            Ok(match broker.queues().describe_group_config(&ctx, &group_name(&r.group)?).await? {
+            Ok(match broker.queues().configs().describe_group_config(&ctx, &group_name(&r.group)?).await? {
                 Some(g) => v1::GetGroupConfigResponse {
                     config: Some(group_config::to_proto(g.config)),
                     version: g.version.0,
@@ -238,7 +239,7 @@ impl Groups for GroupService {
                 config: group_config::from_proto(r.config.unwrap_or_default())?,
                 topics: r.topics.iter().map(|t| topic_name(t)).collect::<Result<_, _>>()?,
             };
-            let (version, changed) = broker.queues().declare_group(&ctx, spec).await?;
+            let (version, changed) = broker.queues().configs().declare_group(&ctx, spec).await?;
             Ok(v1::DeclareGroupResponse { changed, version: version.0 })
         })
         .await

@@ -73,7 +73,12 @@ impl Messages for MessagesService {
         let results = if r.atomic {
             broker.messages().publish_atomically(&ctx, &r.topic, records).await.map_err(status)?
         } else if !r.idempotency_key.is_empty() {
-            broker.queues().publish_once(&ctx, &r.topic, &r.idempotency_key, records).await.map_err(status)?
+            broker
+                .queues()
+                .sends()
+                .publish_once(&ctx, &r.topic, &r.idempotency_key, records)
+                .await
+                .map_err(status)?
         } else {
             broker.messages().publish(&ctx, &r.topic, records).await.map_err(status)?
         };

@@ -76,8 +76,11 @@ async fn settle(
 ) -> Reply<v1::SettleResponse> {
     RequestError::check_count("receipts", receipts.len(), 1, MAX_ITEMS).map_err(status)?;
     let items = receipts.into_iter().map(|receipt| (receipt, settlement.clone())).collect();
-    let results =
-        broker.queues().settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false }).await;
+    let results = broker
+        .queues()
+        .consumers()
+        .settle_messages(ctx, SettleRequest { queue, items, visibility_rules: false })
+        .await;
     reply(results.and_then(|results| queue::settled(&results)))
 }
 
@@ -130,8 +133,12 @@ impl Subscription {
             }
             let request =
                 ReceiveRequest { max_messages: self.credit.min(count(MAX_ITEMS)), ..self.request.clone() };
-            let received =
-                self.broker.queues().receive_paced(&self.ctx, request, Patience::Unlimited).await?;
+            let received = self
+                .broker
+                .queues()
+                .consumers()
+                .receive_paced(&self.ctx, request, Patience::Unlimited)
+                .await?;
             if !received.messages.is_empty() {
                 self.credit = self.credit.saturating_sub(count(received.messages.len()));
                 self.pauses = received.messages.iter().any(|m| self.options.is_last_retry(m.deliveries));
@@ -165,14 +172,18 @@ impl Queues for QueuesService {
         ctx.trace = trace;
         let messages = r.messages.into_iter().enumerate().map(|(i, m)| queue::outgoing(i, m));
         let messages = messages.collect::<Result<_, _>>().map_err(status)?;
-        reply(broker.queues().send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
+        reply(broker.queues().sends().send_messages(&ctx, &r.queue, messages).await.and_then(queue::sent))
     }
 
     async fn receive(&self, request: Request<v1::ReceiveRequest>) -> Reply<v1::ReceiveResponse> {
         let (broker, ctx, r) = self.begin(request)?;
         let patience = Patience::Until(ctx.deadline);
-        let received =
-            broker.queues().receive_paced(&ctx, queue::receive_request(r), patience).await.map_err(status)?;
+        let received = broker
+            .queues()
+            .consumers()
+            .receive_paced(&ctx, queue::receive_request(r), patience)
+            .await
+            .map_err(status)?;
         let charges = Charges::default();
         let mut response = reply(respond(broker, &ctx, received, &charges).await)?;
         response.extensions_mut().insert(charges);
@@ -188,7 +199,7 @@ impl Queues for QueuesService {
         let (broker, ctx, mut requests) = self.begin(request)?;
         let first = requests.message().await.map_err(|e| status(broken_stream(&e)))?.unwrap_or_default();
         ctx.require_queue(Permission::Read, &first.queue).map_err(status)?;
-        let options = broker.queues().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
+        let options = broker.queues().catalog().queue_info(&ctx, &first.queue).await.map_err(status)?.options;
         let request = ReceiveRequest {
             queue: first.queue,
             wait: STREAM_WAIT,
@@ -240,18 +251,25 @@ impl Queues for QueuesService {
     async fn create_queue(&self, request: Request<v1::CreateQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
         let spec = queue::spec(r).map_err(status)?;
-        reply(broker.queues().create_queue(&ctx, spec).await.map(|q| queue::queue(q, None)))
+        reply(broker.queues().admin().create_queue(&ctx, spec).await.map(|q| queue::queue(q, None)))
     }
 
     async fn alter_queue(&self, request: Request<v1::AlterQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
         let changes: Vec<_> = r.settings.into_iter().map(|(key, value)| (key, optional(value))).collect();
-        reply(broker.queues().configure_queue(&ctx, &r.name, &changes).await.map(|q| queue::queue(q, None)))
+        reply(
+            broker
+                .queues()
+                .admin()
+                .configure_queue(&ctx, &r.name, &changes)
+                .await
+                .map(|q| queue::queue(q, None)),
+        )
     }
 
     async fn list_queues(&self, request: Request<v1::ListQueuesRequest>) -> Reply<v1::ListQueuesResponse> {
         let (broker, ctx, _) = self.begin(request)?;
-        let queues = broker.queues().list_queues(&ctx).await.map_err(status)?;
+        let queues = broker.queues().catalog().list_queues(&ctx).await.map_err(status)?;
         reply(Ok(v1::ListQueuesResponse {
             queues: queues.into_iter().map(|q| queue::queue(q, None)).collect(),
         }))
@@ -262,6 +280,7 @@ impl Queues for QueuesService {
         reply(
             broker
                 .queues()
+                .admin()
                 .queue_accounts(&ctx, &r.name)
                 .await
                 .map(|(q, accounts)| queue::queue(q, Some(accounts))),
@@ -273,14 +292,19 @@ impl Queues for QueuesService {
         request: Request<v1::CountConsumersRequest>,
     ) -> Reply<v1::CountConsumersResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let state = broker.queues().queue_state(&ctx, &r.name).await;
+        let state = broker.queues().admin().queue_state(&ctx, &r.name).await;
         reply(state.map(|state| v1::CountConsumersResponse { consumers: state.consumers }))
     }
 
     async fn purge_queue(&self, request: Request<v1::PurgeQueueRequest>) -> Reply<v1::PurgeQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
         reply(
-            broker.queues().purge_queue(&ctx, &r.name).await.map(|purged| v1::PurgeQueueResponse { purged }),
+            broker
+                .queues()
+                .admin()
+                .purge_queue(&ctx, &r.name)
+                .await
+                .map(|purged| v1::PurgeQueueResponse { purged }),
         )
     }
 
@@ -289,7 +313,7 @@ impl Queues for QueuesService {
         request: Request<v1::RedriveQueueRequest>,
     ) -> Reply<v1::RedriveQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let moved = broker.queues().redrive_queue(
+        let moved = broker.queues().admin().redrive_queue(
             &ctx,
             &r.name,
             optional(r.destination.as_str()),
@@ -305,7 +329,7 @@ impl Queues for QueuesService {
         let (broker, ctx, r) = self.begin(request)?;
         let (from, max_messages, max_bytes) = (optional(r.from), r.max_messages, r.max_bytes);
         let request = BrowseQueueRequest { queue: r.queue, from, max_messages, max_bytes };
-        let page = broker.queues().browse_queue(&ctx, request).await.map_err(status)?;
+        let page = broker.queues().consumers().browse_queue(&ctx, request).await.map_err(status)?;
         let bytes = page.messages.iter().map(|m| m.message.body.len()).sum();
         let charges = Charges::default();
         charges.add(broker.memory().reserve_response(&ctx, bytes).await.map_err(status)?);
@@ -320,7 +344,8 @@ impl Queues for QueuesService {
     ) -> Reply<v1::ChosenMessagesResponse> {
         let (broker, ctx, r) = self.begin(request)?;
         let destination = optional(r.destination.as_str());
-        let results = broker.queues().redrive_messages(&ctx, &r.queue, &r.positions, destination).await;
+        let results =
+            broker.queues().admin().redrive_messages(&ctx, &r.queue, &r.positions, destination).await;
         reply(results.map(|results| queue::chosen(&r.positions, &results)))
     }
 
@@ -329,23 +354,23 @@ impl Queues for QueuesService {
         request: Request<v1::DeleteMessagesRequest>,
     ) -> Reply<v1::ChosenMessagesResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        let results = broker.queues().delete_messages(&ctx, &r.queue, &r.positions).await;
+        let results = broker.queues().admin().delete_messages(&ctx, &r.queue, &r.positions).await;
         reply(results.map(|results| queue::chosen(&r.positions, &results)))
     }
 
     async fn pause_queue(&self, request: Request<v1::PauseQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.queues().set_paused(&ctx, &r.name, true).await.map(|q| queue::queue(q, None)))
+        reply(broker.queues().admin().set_paused(&ctx, &r.name, true).await.map(|q| queue::queue(q, None)))
     }
 
     async fn resume_queue(&self, request: Request<v1::ResumeQueueRequest>) -> Reply<v1::Queue> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.queues().set_paused(&ctx, &r.name, false).await.map(|q| queue::queue(q, None)))
+        reply(broker.queues().admin().set_paused(&ctx, &r.name, false).await.map(|q| queue::queue(q, None)))
     }
 
     async fn delete_queue(&self, request: Request<v1::DeleteQueueRequest>) -> Reply<v1::DeleteQueueResponse> {
         let (broker, ctx, r) = self.begin(request)?;
-        reply(broker.queues().delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
+        reply(broker.queues().admin().delete_queue(&ctx, &r.name).await.map(|()| v1::DeleteQueueResponse {}))
     }
 }
 

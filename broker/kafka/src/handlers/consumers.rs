@@ -160,6 +160,7 @@ async fn choose_assignor(call: &Call, group: &GroupName, wanted: Option<&str>) -
                     match call
                         .broker
                         .queues()
+                        .configs()
                         .configure_group(&call.ctx, group.clone(), Some(Version(0)), Some(config))
                         .await
                     {

@@ -47,7 +47,7 @@ pub(crate) async fn list(call: Call, request: ListGroupsRequest) -> ListGroupsRe
     };
     let (all, shared) = (
         call.broker.groups().coordinated_groups(&call.ctx),
-        call.broker.queues().coordinated_share_groups(&call.ctx),
+        call.broker.queues().share_groups().coordinated_share_groups(&call.ctx),
     );
     let Ok((all, shared)) = tokio::try_join!(all, shared) else {
         return ListGroupsResponse { error: Code::COORDINATOR_LOAD_IN_PROGRESS, ..Default::default() };
@@ -166,6 +166,7 @@ pub(crate) async fn delete(call: Call, request: DeleteGroupsRequest) -> DeleteGr
         let deleted = async {
             call.broker
                 .queues()
+                .share_groups()
                 .delete_group_or_share_group(&call.ctx, &names::group_or_unnamed(&group)?)
                 .await
                 .map_err(|e| codes::coordinator(&e))

@@ -31,7 +31,7 @@ fn fixed() -> [(&'static str, String); 4] {
 
 pub(super) async fn describe(call: &Call, id: &str) -> Result<BTreeMap<String, Entry>, Refusal> {
     call.check_group(Permission::Describe, id)?;
-    let config = call.broker.queues().share_config(&call.ctx, &group(id)?).await?;
+    let config = call.broker.queues().share_groups().share_config(&call.ctx, &group(id)?).await?;
     let (options, defaults) = (QueueOptions::stored(&config.settings), QueueOptions::default());
     let start = match config.start_at {
         StartAt::Earliest => "earliest".to_owned(),
@@ -134,9 +134,11 @@ pub(super) async fn alter(
             }
         }
     };
-    call.broker.queues().configure_share_group(&call.ctx, &name, apply).await.map_err(|e| match e.code() {
-        ErrorCode::UnknownGroup => Refusal(Code::INVALID_REQUEST, e.to_string()),
-        ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
-        _ => e.into(),
+    call.broker.queues().share_groups().configure_share_group(&call.ctx, &name, apply).await.map_err(|e| {
+        match e.code() {
+            ErrorCode::UnknownGroup => Refusal(Code::INVALID_REQUEST, e.to_string()),
+            ErrorCode::GroupClaimed => Refusal(Code::POLICY_VIOLATION, e.to_string()),
+            _ => e.into(),
+        }
     })
 }

@@ -124,8 +124,12 @@ async fn settle(call: &Call, session: &Session, topics: &[ShareTopic]) -> Result
     if ids.is_empty() {
         return results;
     }
-    let settled =
-        call.broker.queues().settle_acquired(&call.ctx, &session.group, session.holder, items).await;
+    let settled = call
+        .broker
+        .queues()
+        .share_groups()
+        .settle_acquired(&call.ctx, &session.group, session.holder, items)
+        .await;
     for (n, id) in ids.into_iter().enumerate() {
         let outcome = match settled.as_ref().map(|all| all.get(n)) {
             Ok(Some(Ok(()))) => continue,
@@ -143,6 +147,7 @@ async fn settle(call: &Call, session: &Session, topics: &[ShareTopic]) -> Result
 fn lease_ms(call: &Call, session: &Session) -> i32 {
     call.broker
         .queues()
+        .share_groups()
         .share_lease_ms(&call.ctx, &session.group)
         .and_then(|ms| ms.try_into().ok())
         .unwrap_or(0)
@@ -201,7 +206,7 @@ async fn acquire(call: &Call, session: &mut Session, request: &ShareFetchRequest
         max_bytes: request.max_bytes.unsigned_abs(),
         wait,
     };
-    match call.broker.queues().acquire_records(&call.ctx, &session.group, wanted).await {
+    match call.broker.queues().share_groups().acquire_records(&call.ctx, &session.group, wanted).await {
         Ok(batches) => batches.iter().for_each(|batch| add(results.at(call, batch.partition), batch)),
         Err(e) => {
             partitions.into_iter().for_each(|id| fail(results.at(call, id), failure(&e)));

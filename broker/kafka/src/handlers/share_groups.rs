@@ -65,6 +65,7 @@ async fn try_heartbeat(
     if request.epoch == LEAVE {
         call.broker
             .queues()
+            .share_groups()
             .leave_share_group(&call.ctx, &group, &request.member)
             .await
             .map_err(|e| refusal(&e))?;
@@ -85,6 +86,7 @@ async fn try_heartbeat(
     let assignment = call
         .broker
         .queues()
+        .share_groups()
         .share_heartbeat(&call.ctx, &group, member, known)
         .await
         .map_err(|e| refusal(&e))?;
@@ -112,7 +114,13 @@ pub(crate) async fn describe(call: Call, request: ShareGroupDescribeRequest) -> 
 
 async fn describe_one(call: &Call, id: &str) -> Result<DescribedShareGroup, Refusal> {
     let name = group(id)?;
-    let found = call.broker.queues().describe_share_group(&call.ctx, &name).await.map_err(|e| refusal(&e))?;
+    let found = call
+        .broker
+        .queues()
+        .share_groups()
+        .describe_share_group(&call.ctx, &name)
+        .await
+        .map_err(|e| refusal(&e))?;
     let group = found
         .ok_or_else(|| Refusal(Code::GROUP_ID_NOT_FOUND, format!("share group {name} does not exist")))?;
     let epoch = group.epoch.try_into().unwrap_or(i32::MAX);

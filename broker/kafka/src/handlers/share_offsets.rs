@@ -47,8 +47,13 @@ async fn describe_one(
     id: &str,
     wanted: Option<Vec<TopicPartitions>>,
 ) -> Result<Vec<ShareOffsetsOfTopic>, Refusal> {
-    let offsets =
-        call.broker.queues().share_offsets(&call.ctx, &group(id)?).await.map_err(|e| refusal(&e))?;
+    let offsets = call
+        .broker
+        .queues()
+        .share_groups()
+        .share_offsets(&call.ctx, &group(id)?)
+        .await
+        .map_err(|e| refusal(&e))?;
     let named = |o: ShareOffset| {
         Some((
             (
@@ -116,6 +121,7 @@ pub(crate) async fn alter(
     let reset = async {
         call.broker
             .queues()
+            .share_groups()
             .reset_share_offsets(&call.ctx, &group(&request.group)?, &starts)
             .await
             .map_err(|e| refusal(&e))
@@ -147,6 +153,7 @@ pub(crate) async fn delete(
     let deleted = async {
         call.broker
             .queues()
+            .share_groups()
             .delete_share_offsets(&call.ctx, &group(&request.group)?, &existing)
             .await
             .map_err(|e| refusal(&e))

@@ -201,7 +201,12 @@ pub(crate) async fn delete(call: Call, request: DeleteTopicsRequest) -> DeleteTo
             if by_id && names::topic_uuid(&call.broker, topic.id) != id {
                 return Err(unknown_id());
             }
-            call.broker.queues().delete_topic(&call.ctx, topic.name.as_str()).await.map_err(Refusal::from)
+            call.broker
+                .queues()
+                .admin()
+                .delete_topic(&call.ctx, topic.name.as_str())
+                .await
+                .map_err(Refusal::from)
         };
         let (error, message) = codes::outcome(deleted.await);
         topics.push(DeletedTopic { name, id, error, message });

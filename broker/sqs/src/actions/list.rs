@@ -34,7 +34,7 @@ async fn page(
     let after = BASE64_URL_SAFE_NO_PAD.decode(&token).map_err(|_| {
         SqsError::invalid("NextToken", quoted(&token), "Must be the token of an earlier response")
     })?;
-    let queues = call.broker.queues().list_queues(&call.ctx).await?;
+    let queues = call.broker.queues().catalog().list_queues(&call.ctx).await?;
     let mut rest =
         queues.iter().filter(|q| q.name.as_bytes() > after.as_slice() && is_addressable(&q.name) && keep(q));
     let listed: Vec<&QueueInfo> = rest.by_ref().take(max.unwrap_or(MAX_RESULTS) as usize).collect();

@@ -100,7 +100,7 @@ impl Call {
         if !is_addressable(name) {
             return Err(SqsError::no_queue());
         }
-        let found = self.broker.queues().queue_info(&self.ctx, name).await;
+        let found = self.broker.queues().catalog().queue_info(&self.ctx, name).await;
         Ok(found.map_err(|error| self.ctx.queue_denial(self.permission, name, error))?)
     }
 
@@ -119,7 +119,7 @@ impl Call {
 
     /// Changes a queue's settings. The output is that of an action without a result.
     async fn configure(&self, queue: &QueueInfo, changes: &[Change]) -> Result<Value> {
-        self.broker.queues().configure_queue(&self.ctx, &queue.name, changes).await?;
+        self.broker.queues().admin().configure_queue(&self.ctx, &queue.name, changes).await?;
         Ok(Value::Null)
     }
 }

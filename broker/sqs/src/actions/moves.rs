@@ -23,14 +23,17 @@ pub(super) async fn start(call: &Call, params: &mut Params) -> Result<Value> {
     let source = queue(call, "SourceArn", &source_arn).await?;
     let translate = |error| start_error(error, &source_arn, destination.as_deref().unwrap_or_default());
     let queues = call.broker.queues();
-    let from = queues.redrive_source(&call.ctx, &source).await.map_err(translate)?;
+    let from = queues.admin().redrive_source(&call.ctx, &source).await.map_err(translate)?;
     let mut to = None;
     if let Some(arn) = &destination {
         let target = queue(&call.for_destination(), "DestinationArn", arn).await?;
         to = Some(RedriveDestination { queue: target, label: arn.clone() });
     }
-    let task =
-        queues.start_redrive_task(&call.ctx, from, to, rate, call.tokens.clone()).await.map_err(translate)?;
+    let task = queues
+        .admin()
+        .start_redrive_task(&call.ctx, from, to, rate, call.tokens.clone())
+        .await
+        .map_err(translate)?;
     Ok(json!({ "TaskHandle": handle(&source, &task) }))
 }
 
@@ -58,8 +61,13 @@ pub(super) async fn cancel(call: &Call, params: &mut Params) -> Result<Value> {
     let decoded = BASE64_URL_SAFE_NO_PAD.decode(&given).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let (name, id) = decoded.as_deref().and_then(|text| text.split_once(' ')).ok_or_else(not_found)?;
     let source = call.queue_at(&call.endpoint.arn(name)).await?.ok_or_else(not_found)?;
-    let task =
-        call.broker.queues().cancel_redrive_task(&call.ctx, &source, id).await?.ok_or_else(not_found)?;
+    let task = call
+        .broker
+        .queues()
+        .admin()
+        .cancel_redrive_task(&call.ctx, &source, id)
+        .await?
+        .ok_or_else(not_found)?;
     Ok(json!({ "ApproximateNumberOfMessagesMoved": task.moved }))
 }
 
@@ -80,7 +88,7 @@ pub(super) async fn list(call: &Call, params: &mut Params) -> Result<Value> {
             ("StartedTimestamp", task.started_ms.into()),
         ])
     };
-    let tasks = call.broker.queues().redrive_tasks(&call.ctx, &source);
+    let tasks = call.broker.queues().admin().redrive_tasks(&call.ctx, &source);
     let results: Vec<Value> = tasks.into_iter().take(max as usize).map(entry).collect();
     Ok(json!({ "Results": results }))
 }

@@ -57,7 +57,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
     let defaults = [(queue_keys::TTL, DEFAULT_RETENTION_MS.to_string())].into_iter().collect();
     let settings = with(with(defaults, &changes), &tags);
     let spec = QueueSpec { name: name.clone(), fifo, settings, ..QueueSpec::default() };
-    match call.broker.queues().create_queue(&call.ctx, spec).await {
+    match call.broker.queues().admin().create_queue(&call.ctx, spec).await {
         Ok(_) => {}
         Err(error) if error.code() == ErrorCode::QueueExists => {
             let queue = call.queue_named(&name).await?;
@@ -66,7 +66,7 @@ pub(super) async fn create(call: &Call, params: &mut Params) -> Result<Value> {
             if queue.topics.len() < queue.options.topics.len().max(1) {
                 let QueueInfo { name, fifo, settings, .. } = queue;
                 let spec = QueueSpec { name, fifo, settings, if_not_exists: true, ..QueueSpec::default() };
-                call.broker.queues().create_queue(&call.ctx, spec).await?;
+                call.broker.queues().admin().create_queue(&call.ctx, spec).await?;
             }
         }
         Err(error) => return Err(error.into()),
@@ -161,7 +161,7 @@ pub(super) async fn get_attributes(call: &Call, params: &mut Params) -> Result<V
     let mut counts = None;
     if COUNTS.into_iter().any(wanted) {
         let stats;
-        (queue, stats) = call.broker.queues().describe_queue(&call.ctx, &queue.name).await?;
+        (queue, stats) = call.broker.queues().admin().describe_queue(&call.ctx, &queue.name).await?;
         // A message that waits for its dead-letter queue is still in this one, and cannot be received.
         counts = Some([stats.available + stats.unread, stats.in_flight + stats.moving, stats.delayed]);
     }
@@ -198,12 +198,12 @@ pub(super) async fn get_url(call: &Call, params: &mut Params) -> Result<Value> {
 
 pub(super) async fn purge(call: &Call, params: &mut Params) -> Result<Value> {
     let queue = call.queue(params).await?;
-    call.broker.queues().purge_queue(&call.ctx, &queue.name).await?;
+    call.broker.queues().admin().purge_queue(&call.ctx, &queue.name).await?;
     Ok(Value::Null)
 }
 
 pub(super) async fn delete(call: &Call, params: &mut Params) -> Result<Value> {
     let queue = call.queue(params).await?;
-    call.broker.queues().delete_queue(&call.ctx, &queue.name).await?;
+    call.broker.queues().admin().delete_queue(&call.ctx, &queue.name).await?;
     Ok(Value::Null)
 }

@@ -61,7 +61,7 @@ impl Receive {
     }
 
     pub(super) async fn run(self, call: &Call) -> Result<Value> {
-        let received = call.broker.queues().receive_messages(&call.ctx, self.request).await?;
+        let received = call.broker.queues().consumers().receive_messages(&call.ctx, self.request).await?;
         if received.in_flight_limit && !self.selection.fifo {
             return Err(SqsError::new(
                 Kind::OverLimit,

@@ -87,7 +87,7 @@ async fn store(
 ) -> Result<Vec<Result<SentMessage>>> {
     let (mut results, mut refused) = (Vec::new(), Vec::new());
     while !messages.is_empty() {
-        match call.broker.queues().send_messages(&call.ctx, &queue.name, messages.clone()).await {
+        match call.broker.queues().sends().send_messages(&call.ctx, &queue.name, messages.clone()).await {
             Ok(sent) => {
                 results = sent;
                 break;

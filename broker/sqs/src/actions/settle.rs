@@ -57,7 +57,7 @@ async fn settle(
         Vec::new()
     } else {
         let request = SettleRequest { queue: queue.name.clone(), items, visibility_rules: true };
-        call.broker.queues().settle_messages(&call.ctx, request).await?
+        call.broker.queues().consumers().settle_messages(&call.ctx, request).await?
     };
     let outcomes = batch::join(handles, results.into_iter().map(Ok).collect()).map(|outcome| {
         let (handle, result) = outcome?;

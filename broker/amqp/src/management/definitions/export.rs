@@ -74,7 +74,7 @@ pub(in crate::management) fn export<'a>(
             list.try_push(&definition)
         };
         let mut known: HashMap<Destination, Named> = HashMap::new();
-        for queue in call.broker.queues().list_queues(call.ctx).await? {
+        for queue in call.broker.queues().catalog().list_queues(call.ctx).await? {
             let (vhost, method) = declared_queue(&queue);
             if covers(selected, &vhost) {
                 add(&mut queues, queue_definition(&vhost, &method))?;

@@ -284,7 +284,8 @@ async fn apply_policy(
     if changes.is_empty() {
         return Ok(Vec::new());
     }
-    let configured = topology.broker.queues().configure_queue(topology.ctx, &queue.name, &changes).await;
+    let configured =
+        topology.broker.queues().admin().configure_queue(topology.ctx, &queue.name, &changes).await;
     configured.map_err(|error| exception(&error))?;
     Ok(changes.iter().map(|(key, value)| format!("{key}={}", value.as_deref().unwrap_or("none"))).collect())
 }

@@ -17,7 +17,7 @@ use super::{
     Recovery,
     steps::{Paused, Peer, Step},
 };
-use crate::{access::RequestContext, deadline::Deadline, queues::backup::QueuePage};
+use crate::{access::RequestContext, deadline::Deadline, queues::machines::backup::QueuePage};
 
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 

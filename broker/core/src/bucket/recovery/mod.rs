@@ -17,7 +17,7 @@ use tidemill_types::ErrorCode;
 use tokio::sync::watch;
 
 use super::{Bucket, Offload};
-use crate::{deadline::Deadline, error::RequestError, queues::Queues, transactions::Transactions};
+use crate::{deadline::Deadline, error::RequestError, queues::Machines, transactions::Transactions};
 
 /// The longest that a request waits for its recovery point.
 const MAX_REQUEST_WAIT: Duration = Duration::from_secs(60);
@@ -25,12 +25,12 @@ const MAX_REQUEST_WAIT: Duration = Duration::from_secs(60);
 /// Takes the consistent points that a restore returns to.
 pub struct Recovery {
     pub(super) offload: Arc<Offload>,
-    pub(super) queues: Arc<Queues>,
+    pub(super) queues: Arc<Machines>,
     transactions: Arc<Transactions>,
 }
 
 impl Recovery {
-    pub(crate) fn new(offload: Arc<Offload>, transactions: Arc<Transactions>, queues: Arc<Queues>) -> Self {
+    pub(crate) fn new(offload: Arc<Offload>, transactions: Arc<Transactions>, queues: Arc<Machines>) -> Self {
         Self { offload, queues, transactions }
     }
 }

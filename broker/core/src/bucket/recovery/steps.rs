@@ -178,7 +178,7 @@ mod tests {
     use tidemill_types::{Offset, TopicId};
 
     use super::*;
-    use crate::queues::backup::QueuePage;
+    use crate::queues::machines::backup::QueuePage;
 
     const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
 

@@ -13,6 +13,7 @@ use tokio::{
 };
 
 use super::{
+    Consumers,
     inbox::Inbox,
     link::{Attaching, Attachment},
     link_task::session_lost,
@@ -23,7 +24,7 @@ use crate::{
     api::{ChannelEvent, ConsumerId, ConsumerSpec, Disposition, QueueDelivery},
     deadline::Deadline,
     error::RequestError,
-    queues::{Queues, definition::Definition, grants::authorize_reader},
+    queues::catalog::{definition::Definition, grants::authorize_reader},
     routing::with_retry_deadline,
 };
 
@@ -34,7 +35,7 @@ use crate::{
 pub struct QueueChannel(Arc<Shared>);
 
 struct Shared {
-    queues: Arc<Queues>,
+    consumers: Arc<Consumers>,
     session: Session,
     inbox: Arc<Inbox>,
     state: Mutex<ChannelState>,
@@ -58,7 +59,7 @@ fn limit(prefetch: u32) -> u32 {
     if prefetch == 0 { UNLIMITED } else { prefetch }
 }
 
-impl Queues {
+impl Consumers {
     /// Opens a channel. It starts a small task, and contacts nobody.
     ///
     /// # Errors
@@ -66,7 +67,7 @@ impl Queues {
     pub fn open_channel(self: &Arc<Self>) -> Result<QueueChannel, RequestError> {
         let session = self.metadata.client().session().filter(|session| session.is_lost().is_none());
         let shared = Arc::new(Shared {
-            queues: self.clone(),
+            consumers: self.clone(),
             session: session
                 .ok_or_else(|| RequestError::not_ready("it has no session with the metadata quorum"))?,
             inbox: Arc::default(),
@@ -100,7 +101,7 @@ async fn supervise(channel: Arc<Shared>) {
         tokio::select! {
             biased;
             _ = channel.session.lost() => break session_lost(),
-            () = channel.queues.node.stopping().cancelled() => break RequestError::stopping(),
+            () = channel.consumers.node.stopping().cancelled() => break RequestError::stopping(),
             () = channel.supervisor.notified() => {}
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
         }
@@ -125,8 +126,8 @@ impl Shared {
     async fn readable(&self, ctx: &RequestContext, name: &str) -> Result<Definition, RequestError> {
         ctx.require_queue(Permission::Read, name)?;
         self.state.lock().check_open()?;
-        self.queues.check_declare_level(ctx).await?;
-        let queue = self.queues.find_queue(ctx, name).await?;
+        self.consumers.catalog.check_declare_level(ctx).await?;
+        let queue = self.consumers.catalog.find_queue(ctx, name).await?;
         authorize_reader(ctx, &queue)?;
         Ok(queue)
     }
@@ -185,7 +186,7 @@ impl QueueChannel {
             let (session, inbox, role) =
                 (&channel.session, &channel.inbox, Role::Consumer { priority, exclusive });
             let (attachment, added) =
-                channel.queues.attach(ctx, &queue, Attaching { session, inbox, role, prefetch, cap });
+                channel.consumers.attach(ctx, &queue, Attaching { session, inbox, role, prefetch, cap });
             attachment.link.stored(added, ctx.deadline).await?;
             let id = attachment.id;
             let (refusal, _) = attachment.link.change(|link| link.refusal(id));
@@ -233,7 +234,7 @@ impl QueueChannel {
             let inbox = &Arc::new(Inbox::default());
             let attaching =
                 Attaching { session: &channel.session, inbox, role: Role::Get, prefetch: 1, cap: UNLIMITED };
-            let (get, added) = channel.queues.attach(ctx, &queue, attaching);
+            let (get, added) = channel.consumers.attach(ctx, &queue, attaching);
             get.link.stored(added, ctx.deadline).await?;
             let available = get.link.state.lock().available;
             loop {

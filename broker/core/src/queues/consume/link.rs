@@ -13,17 +13,14 @@ use tidemill_queue::{Link, MAX_CONSUMERS, Refusal, Role};
 use tidemill_types::{ErrorCode, GroupName, TopicId};
 use tokio::sync::{Notify, watch};
 
-use super::{LinkKey, inbox::Inbox, link_task};
+use super::{Consumers, LinkKey, inbox::Inbox, link_task};
 use crate::{
     access::RequestContext,
     api::Record,
     deadline::Deadline,
     error::RequestError,
     memory::ResponseCharge,
-    queues::{
-        Queues,
-        definition::{Definition, unknown_queue},
-    },
+    queues::catalog::definition::{Definition, unknown_queue},
 };
 
 /// A message that waits for its client.
@@ -134,7 +131,7 @@ impl Drop for Attachment {
     }
 }
 
-/// What [`Queues::attach`] adds to a link.
+/// What [`Consumers::attach`] adds to a link.
 pub(super) struct Attaching<'a> {
     pub(super) session: &'a Session,
     pub(super) inbox: &'a Arc<Inbox>,
@@ -143,7 +140,7 @@ pub(super) struct Attaching<'a> {
     pub(super) cap: u32,
 }
 
-impl Queues {
+impl Consumers {
     /// Adds an authorized consumer to the queue's link, which it starts if necessary. Returns the number of that change too.
     pub(super) fn attach(
         self: &Arc<Self>,
@@ -151,12 +148,12 @@ impl Queues {
         queue: &Definition,
         Attaching { session, inbox, role, prefetch, cap }: Attaching<'_>,
     ) -> (Attachment, u64) {
-        let next_id = || self.consuming.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let next_id = || self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let topics = queue.topics.iter().map(|topic| topic.id).collect();
         let recipient = Recipient { inbox: inbox.clone(), ctx: ctx.with_deadline(Deadline::NONE), topics };
         let key = (queue.name().clone(), queue.options.id, session.id());
         // A link leaves the table under this lock, and only while it has no consumer.
-        let mut links = self.consuming.links.lock();
+        let mut links = self.links.lock();
         let link = links.entry(key.clone()).or_insert_with(|| {
             let state =
                 LinkState { link: Link::new(session.id()), recipients: BTreeMap::new(), available: 0 };

@@ -13,7 +13,7 @@ use tidemill_types::{ErrorCode, TopicId};
 use tokio::time::{sleep, timeout};
 
 use super::{
-    Leased,
+    Consumers,
     link::{Content, QueueLink, Recipient},
 };
 use crate::{
@@ -22,9 +22,9 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     memory::Charge,
-    queues::{
-        Queues,
+    queues::calls::{
         requests::{PollLink, UpdateLink},
+        wire::Leased,
     },
 };
 
@@ -45,15 +45,19 @@ enum End {
     Failed(RequestError),
 }
 
-pub(super) fn run(queues: Arc<Queues>, link: Arc<QueueLink>, session: Session) -> BoxFuture<'static, ()> {
+pub(super) fn run(
+    consumers: Arc<Consumers>,
+    link: Arc<QueueLink>,
+    session: Session,
+) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let task = Task { queues: &queues, link: &link, ctx: RequestContext::system(Deadline::NONE) };
+        let task = Task { consumers: &consumers, link: &link, ctx: RequestContext::system(Deadline::NONE) };
         let end = tokio::select! {
             biased;
             end = Box::pin(task.send_updates()) => end,
             end = Box::pin(task.poll()) => end,
             _ = session.lost() => End::Failed(session_lost()),
-            () = queues.node.stopping().cancelled() => End::Failed(RequestError::stopping()),
+            () = consumers.node.stopping().cancelled() => End::Failed(RequestError::stopping()),
         };
         let progress = match end {
             End::Idle => return,
@@ -63,7 +67,7 @@ pub(super) fn run(queues: Arc<Queues>, link: Arc<QueueLink>, session: Session) -
             }
             End::Failed(error) => Err(error),
         };
-        queues.consuming.links.lock().remove(&link.key);
+        consumers.links.lock().remove(&link.key);
         // Under the lock, so that nobody sees one without the other.
         let mut state = link.state.lock();
         state.link.end();
@@ -75,7 +79,7 @@ pub(super) fn run(queues: Arc<Queues>, link: Arc<QueueLink>, session: Session) -
 }
 
 struct Task<'a> {
-    queues: &'a Arc<Queues>,
+    consumers: &'a Arc<Consumers>,
     link: &'a QueueLink,
     ctx: RequestContext,
 }
@@ -83,7 +87,7 @@ struct Task<'a> {
 impl Task<'_> {
     async fn send_updates(&self) -> End {
         loop {
-            let number = self.queues.consuming.last_update.fetch_add(1, Ordering::Relaxed) + 1;
+            let number = self.consumers.last_update.fetch_add(1, Ordering::Relaxed) + 1;
             let update = self.link.state.lock().link.next_update(number);
             if let Some(update) = update {
                 let Some(updated) = self.send(Arc::new(update)).await else { return End::QueueDeleted };
@@ -108,7 +112,8 @@ impl Task<'_> {
         let (name, id, _) = &self.link.key;
         loop {
             match self
-                .queues
+                .consumers
+                .calls
                 .call_queue(&self.ctx, name, UpdateLink { id: *id, update: update.clone() })
                 .await
             {
@@ -151,15 +156,15 @@ impl Task<'_> {
         if !is_finished() {
             return false;
         }
-        let mut links = self.queues.consuming.links.lock();
+        let mut links = self.consumers.links.lock();
         is_finished() && links.remove(&self.link.key).is_some()
     }
 
     /// Makes sure that the next request of a client on this broker does not find a queue that it has seen deleted.
     async fn see_deletion(&self) {
         let (name, id, _) = &self.link.key;
-        let is_known = self.queues.definition(name).is_ok_and(|queue| queue.options.id == *id);
-        if is_known && let Err(error) = Box::pin(self.queues.metadata.refresh_metadata(&self.ctx)).await {
+        let is_known = self.consumers.catalog.definition(name).is_ok_and(|queue| queue.options.id == *id);
+        if is_known && let Err(error) = Box::pin(self.consumers.metadata.refresh_metadata(&self.ctx)).await {
             tracing::debug!(queue = %name, %error, "cannot learn of the deletion of a queue yet");
         }
     }
@@ -171,7 +176,12 @@ impl Task<'_> {
                 return End::Failed(error);
             }
             let poll = Arc::new(self.link.state.lock().link.poll());
-            match self.queues.call_queue(&self.ctx, name, PollLink { id: *id, poll: poll.clone() }).await {
+            match self
+                .consumers
+                .calls
+                .call_queue(&self.ctx, name, PollLink { id: *id, poll: poll.clone() })
+                .await
+            {
                 Ok(leased) if leased.needs_update => {
                     awaited = self.link.change(tidemill_queue::Link::resend).1;
                 }
@@ -193,8 +203,10 @@ impl Task<'_> {
             let count = rest.iter().take_while(|(granted, _)| granted.consumer == consumer).count();
             let run: Vec<(Granted, Option<Record>)> = rest.drain(..count).collect();
             let recipient = self.link.state.lock().recipients.get(&consumer).cloned();
-            let (pool, holder) =
-                (&self.queues.node.pools().responses, recipient.as_ref().and_then(|r| r.ctx.holder.as_ref()));
+            let (pool, holder) = (
+                &self.consumers.node.pools().responses,
+                recipient.as_ref().and_then(|r| r.ctx.holder.as_ref()),
+            );
             let mut memory = Charge::default();
             if let Some(recipient) = &recipient {
                 if !run.iter().all(|(granted, _)| self.may_read(recipient, granted.lease.partition.topic)) {
@@ -239,7 +251,7 @@ impl Task<'_> {
         recipient: &Recipient,
         run: &[(Granted, Option<Record>)],
     ) -> Result<Charge, RequestError> {
-        let (node, holder) = (&self.queues.node, recipient.ctx.holder.as_ref());
+        let (node, holder) = (&self.consumers.node, recipient.ctx.holder.as_ref());
         let (mut first, mut total) = (None, 0);
         for (_, record) in run {
             let bytes = record.as_ref().map(Record::memory);
@@ -262,6 +274,6 @@ impl Task<'_> {
             |name: String| authorize(&recipient.ctx, Permission::Read, Resource::Topic(&name)).is_ok();
         recipient.topics.contains(&topic)
             || !recipient.ctx.principal.is_user()
-            || self.queues.metadata.topic_name_of(topic).is_some_and(is_granted)
+            || self.consumers.metadata.topic_name_of(topic).is_some_and(is_granted)
     }
 }

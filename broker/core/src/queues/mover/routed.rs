@@ -14,16 +14,20 @@ use tidemill_record::{HEADER_BYTES, Record as Stored};
 use tidemill_routing::{Deaths, Envelope};
 use tidemill_types::{ErrorCode, PartitionId, Subcode, exchange::Destination};
 
-use super::{MAX_READ_BYTES, Mover, Plan, Producer, RETRY_DELAY, letter::Letter};
+use super::{
+    letter::Letter,
+    partition::{MAX_READ_BYTES, PartitionMover, Plan, RETRY_DELAY},
+};
 use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
     queues::{
-        activity::step_context,
-        copies::{Sink, Target, Writer},
-        definition::dead_letter_queue,
-        send::encoded_size,
+        catalog::definition::dead_letter_queue,
+        machines::activity::Producer,
+        records::encoded_size,
+        sends::copies::{Sink, Target, Writer},
+        step::step_context,
     },
 };
 
@@ -55,14 +59,14 @@ struct Round {
     cycles: u64,
 }
 
-impl Mover<'_> {
+impl PartitionMover<'_> {
     pub(super) fn uses_exchange(&self, message: &Pending) -> bool {
         self.queue.options.dead_letter_exchange.is_some() && !matches!(message.reason, Reason::Redrive { .. })
     }
 
     fn letter(&self, stored: &Stored, message: &Pending) -> Letter {
         let (queue, now_ms) =
-            ((self.queue.name().as_str(), &*self.queue.options), self.queues.node.clock().realtime_ms());
+            ((self.queue.name().as_str(), &*self.queue.options), self.mover.node.clock().realtime_ms());
         Letter::new(stored, self.moved(stored, message), queue, now_ms)
     }
 
@@ -89,7 +93,7 @@ impl Mover<'_> {
             let ctx = &step_context();
             let (delivered, dropped): (Vec<u64>, Vec<u64>) =
                 without_move.into_iter().partition(|offset| stored.contains(offset));
-            let (metrics, unroutable) = (&self.queues.node.metrics().exchanges, dropped.len() as u64);
+            let (metrics, unroutable) = (&self.mover.node.metrics().exchanges, dropped.len() as u64);
             if !delivered.is_empty() || !dropped.is_empty() {
                 let ended = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
                     partition.end_without_move(delivered, now);
@@ -107,7 +111,7 @@ impl Mover<'_> {
 
     /// Takes the messages whose move goes to the same partition as the first, as many as fit one batch.
     async fn plan_round(&self, ctx: &RequestContext, pending: &[Pending]) -> Result<Round, RequestError> {
-        if !self.queues.metadata.may_route() {
+        if !self.mover.metadata.may_route() {
             return Err(RequestError::not_ready("its session with the metadata quorum is not valid"));
         }
         let (mut round, mut sinks) = (Round::default(), Sinks::new());
@@ -181,7 +185,7 @@ impl Mover<'_> {
             if !sinks.contains_key(destination) {
                 sinks.insert(
                     destination.clone(),
-                    self.queues.find_sink(ctx, destination).await?.map(Arc::new),
+                    self.mover.sends.find_sink(ctx, destination).await?.map(Arc::new),
                 );
             }
             let Some(sink) = sinks.get(destination).cloned().flatten().filter(|sink| sink.takes(&target))
@@ -198,7 +202,7 @@ impl Mover<'_> {
             }
             let (record, hidden_keys) = (letter.record.clone(), letter.hidden_keys.as_ref());
             let record =
-                self.queues.complete_copy((&*sink, &target), Writer::DeadLetter, record, hidden_keys)?;
+                self.mover.sends.complete_copy((&*sink, &target), Writer::DeadLetter, record, hidden_keys)?;
             let (_, partition, record) = self.route(sink.topic.clone(), record)?;
             copies.push(Addressed { sink, partition, record });
         }
@@ -216,7 +220,7 @@ impl Mover<'_> {
         let headers: Vec<_> =
             letter.record.headers.iter().map(|h| (h.key.as_str(), h.value.as_deref())).collect();
         Target::routed(
-            &self.queues.metadata.mirror().table(),
+            &self.mover.metadata.mirror().table(),
             exchange,
             &Envelope { keys: &keys, headers: &headers },
         )
@@ -227,7 +231,7 @@ impl Mover<'_> {
         if sink.is_temporary() {
             return deaths.is_cycle(&sink.topic.name);
         }
-        let metadata = &self.queues.metadata;
+        let metadata = &self.mover.metadata;
         let readers = metadata.all_readers(&metadata.mirror().table(), &sink.topic.name);
         readers.iter().any(|queue| deaths.is_cycle(queue.as_str()))
     }
@@ -243,7 +247,7 @@ impl Mover<'_> {
             let mut stored = Vec::new();
             loop {
                 let records = copies.iter().map(|(_, record)| record.clone()).collect();
-                let results = self.queues.store_copies(&step_context(), &sink, records, false).await;
+                let results = self.mover.sends.store_copies(&step_context(), &sink, records, false).await;
                 let mut failed = Vec::new();
                 for (copy, result) in copies.into_iter().zip(results) {
                     match result {

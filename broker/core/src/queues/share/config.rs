@@ -1,77 +1,22 @@
 //! The configuration of a share group. A queue needs a topic, so until the group has one, its settings are kept with a prefix in
 //! the configuration of an ordinary group.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use tidemill_queue::{Options, keys};
-use tidemill_types::{
-    ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, StartAt, TopicName, Version,
-};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, TopicName, Version};
 
-use super::limit;
+use super::{ShareGroups, limit};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
     api::ShareConfig,
     error::RequestError,
-    queues::{Queues, definition, grants::authorize_config},
+    queues::catalog::{definition, grants::authorize_config, share_config::has_fixed_topics},
 };
 
-pub(in crate::queues) const PREFIX: &str = "share.";
 /// Attempts to change a group that others change at the same time.
 const ATTEMPTS: u32 = 10;
-
-impl ShareConfig {
-    /// Deliveries before a record is given up, unless configured. It is Kafka's default.
-    pub const DEFAULT_MAX_DELIVERIES: u32 = 5;
-    /// A member that is silent for this long is removed, as in Kafka.
-    pub const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
-
-    pub(in crate::queues) fn of(config: &GroupConfig) -> Self {
-        if config.mode != GroupMode::Stream {
-            return Self {
-                start_at: config.start_at.unwrap_or(StartAt::Earliest),
-                settings: tidemill_queue::visible_settings(&config.settings),
-            };
-        }
-        let default = Self::DEFAULT_MAX_DELIVERIES.to_string();
-        let own = config.settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value)));
-        let settings = [(keys::MAX_DELIVERIES, default.as_str())].into_iter().chain(own).collect();
-        Self { start_at: config.start_at.unwrap_or(StartAt::Latest), settings }
-    }
-
-    /// The configuration that stores this instead of `old`.
-    fn replacing(self, old: &GroupConfig) -> GroupConfig {
-        let (mode, settings) = if has_fixed_topics(old) {
-            (old.mode, self.settings)
-        } else if self.settings.get(keys::TOPICS).is_some() {
-            (GroupMode::Queue, self.settings)
-        } else {
-            (
-                GroupMode::Stream,
-                self.settings.iter().map(|(key, value)| (format!("{PREFIX}{key}"), value)).collect(),
-            )
-        };
-        GroupConfig { mode, settings, start_at: Some(self.start_at), ..old.clone() }
-    }
-
-    fn topics(&self) -> impl Iterator<Item = &str> {
-        self.settings.get(keys::TOPICS).into_iter().flat_map(|list| list.split(','))
-    }
-
-    fn set_topics(&mut self, topics: &[&str]) {
-        self.settings.set(keys::TOPICS, (!topics.is_empty()).then(|| topics.join(",")));
-    }
-}
-
-/// Whether it is a FIFO queue or one with its own topic. Its workers do not expect other topics.
-fn has_fixed_topics(config: &GroupConfig) -> bool {
-    match config.mode {
-        GroupMode::Stream => false,
-        GroupMode::Queue => config.settings.get(keys::TOPICS).is_none(),
-        GroupMode::FifoQueue => true,
-    }
-}
 
 /// Whether a manager chose the queue's topics. Its workers need `read` on all of them, so a reader that added one could lock
 /// the others out. A queue without an ID does not record how it was created.
@@ -88,7 +33,7 @@ fn consumer_group(group: &GroupName) -> RequestError {
     )
 }
 
-impl Queues {
+impl ShareGroups {
     /// The configuration of a share group, or the one that it would get, without the topics that the caller may not describe.
     ///
     /// # Errors
@@ -100,7 +45,7 @@ impl Queues {
     ) -> BoxFuture<'a, Result<ShareConfig, RequestError>> {
         Box::pin(async move {
             Ok(ShareConfig::of(
-                &self.describe_group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default(),
+                &self.configs.describe_group_config(ctx, group).await?.map(|g| g.config).unwrap_or_default(),
             ))
         })
     }
@@ -110,7 +55,7 @@ impl Queues {
     /// # Errors
     /// `UNKNOWN_GROUP` if a consumer group has the name, `GROUP_CLAIMED`, or an invalid setting.
     pub async fn configure_share_group(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
         change: impl Fn(&mut ShareConfig) + Sync,
@@ -121,11 +66,11 @@ impl Queues {
 
     /// Fails if the name belongs to a consumer group. Call it only if it does not belong to a queue.
     pub(super) async fn check_share_name(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
     ) -> Result<(), RequestError> {
-        match self.name_usage(ctx, group).await? {
+        match self.configs.name_usage(ctx, group).await? {
             (false, false) => Ok(()),
             _ => Err(consumer_group(group)),
         }
@@ -133,12 +78,12 @@ impl Queues {
 
     /// Makes the group read these topics too. Returns whether any was missing.
     pub(super) async fn add_share_topics(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
         wanted: &BTreeSet<&TopicName>,
     ) -> Result<bool, RequestError> {
-        let read = self.stored_definition(group).map(|queue| queue.topics).unwrap_or_default();
+        let read = self.catalog.stored_definition(group).map(|queue| queue.topics).unwrap_or_default();
         if wanted.iter().all(|name| read.iter().any(|topic| *topic.name == *name.as_str())) {
             return Ok(false);
         }
@@ -156,12 +101,12 @@ impl Queues {
     }
 
     pub(super) async fn remove_share_topics(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
         unwanted: &[String],
     ) -> Result<(), RequestError> {
-        let queue = self.stored_definition(group)?;
+        let queue = self.catalog.stored_definition(group)?;
         if has_fixed_topics(&queue.record.config) {
             return Err(fixed_topics(group));
         }
@@ -176,7 +121,7 @@ impl Queues {
 
     /// Returns once this broker's mirror has the change.
     async fn edit_share_config(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
         change: &(dyn Fn(&mut ShareConfig) + Sync),
@@ -211,7 +156,7 @@ impl Queues {
                 }
                 self.check_share_limits(ctx, group, &old, &config)?;
             }
-            match self.store_config(ctx, group, version, config).await {
+            match self.configs.store_config(ctx, group, version, config).await {
                 Err(e) if e.code() == ErrorCode::Conflict => {}
                 Err(e) => return Err(e),
                 Ok(_) => return self.metadata.refresh_metadata(ctx).await,
@@ -223,7 +168,7 @@ impl Queues {
     }
 
     async fn check_share_change(
-        self: &Arc<Self>,
+        &self,
         ctx: &RequestContext,
         group: &GroupName,
         old: &GroupConfig,
@@ -231,7 +176,7 @@ impl Queues {
     ) -> Result<(), RequestError> {
         if old.mode == GroupMode::Stream {
             self.check_share_name(ctx, group).await?;
-        } else if self.name_usage(ctx, group).await?.0 {
+        } else if self.configs.name_usage(ctx, group).await?.0 {
             let why = format!("queue {group} is managed by a ConsumerGroup resource: change that instead");
             return Err(RequestError::new(ErrorCode::GroupClaimed, why));
         }

@@ -4,10 +4,10 @@
 use tidemill_queue::keys;
 use tidemill_types::{ErrorCode, GroupConfig, GroupName};
 
+use super::ShareGroups;
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     error::{RequestError, quoted},
-    queues::Queues,
 };
 
 /// Precedes the creator's name in [`keys::SUBSCRIBED`].
@@ -40,7 +40,7 @@ fn check_totals(user: &str, partitions: &[u64], memory_bytes: u64) -> Result<(),
     Err(RequestError::field(ErrorCode::InvalidArgument, "group", &why, &allowed))
 }
 
-impl Queues {
+impl ShareGroups {
     /// Refuses to store `new` instead of `old` if that takes the queue's creator beyond its limits.
     pub(super) fn check_share_limits(
         &self,
@@ -61,7 +61,7 @@ impl Queues {
             return Ok(());
         }
         let mut all = vec![own];
-        for record in self.queue_records() {
+        for record in self.catalog.queue_records() {
             let settings = &record.config.settings;
             if record.name != *group && settings.get(keys::SUBSCRIBED) == creator {
                 all.push(partitions(settings.get(keys::TOPICS)));

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 
@@ -11,15 +10,14 @@ use parking_lot::MutexGuard;
 use tidemill_types::{Epoch, ErrorCode, GroupName, TopicName};
 use tokio::time::Instant;
 
-use super::Roster;
+use super::{ShareGroups, roster::Roster};
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{QueueTopic, ShareAssignment, ShareGroup, ShareMember},
     error::RequestError,
     queues::{
-        Queues,
-        receive::check_id,
-        requests::{Forget, OpenShare},
+        bounds::check_id,
+        calls::requests::{Forget, OpenShare},
     },
 };
 
@@ -28,7 +26,7 @@ const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// The limit of a queue.
 const MAX_TOPICS: usize = 256;
 
-impl Queues {
+impl ShareGroups {
     fn roster(&self) -> MutexGuard<'_, Roster> {
         let mut roster = self.share_members.lock();
         roster.sweep(Instant::now());
@@ -56,7 +54,7 @@ impl Queues {
     }
 
     fn share_topics(&self, ctx: &RequestContext, group: &GroupName) -> Option<Vec<QueueTopic>> {
-        Some(self.stored_definition(group).ok()?.info_for(ctx, self).topics)
+        Some(self.catalog.stored_definition(group).ok()?.info_for(ctx, &self.catalog).topics)
     }
 
     /// Adds a member or keeps it in its group. `epoch` is the last one that it was given, or 0. The group's queue is created, or
@@ -66,7 +64,7 @@ impl Queues {
     /// `NOT_OWNER`; `UNKNOWN_GROUP` if a consumer group has the name; `UNKNOWN_MEMBER` if a new member names no topics; too many
     /// `members`; or the queue cannot get more topics.
     pub fn share_heartbeat<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
         mut member: ShareMember,
@@ -85,7 +83,7 @@ impl Queues {
             }
             if known.is_none() {
                 self.metadata.refresh_metadata(ctx).await?;
-                if self.stored_definition(group).is_err() {
+                if self.catalog.stored_definition(group).is_err() {
                     self.check_share_name(ctx, group).await?;
                 }
             }
@@ -94,7 +92,7 @@ impl Queues {
             let added = self.add_share_topics(ctx, group, &existing).await?;
             // With a start at the latest offset, a member that has its assignment must see every later record.
             if added || (known.is_none() && !existing.is_empty()) {
-                self.call_queue(ctx, group, OpenShare).await?;
+                self.calls.call_queue(ctx, group, OpenShare).await?;
             }
             let mut topics = self.share_topics(ctx, group).unwrap_or_default();
             topics.retain(|topic| existing.iter().any(|name| name.as_str() == topic.name));
@@ -155,7 +153,7 @@ impl Queues {
         Box::pin(async move {
             require_caller(ctx)?;
             let mut names: BTreeSet<GroupName> = self.roster().names().cloned().collect();
-            names.extend(self.queue_records().iter().map(|record| record.name.clone()));
+            names.extend(self.catalog.queue_records().iter().map(|record| record.name.clone()));
             names.retain(|name| may_describe(ctx, Resource::Group(name.as_str())));
             let mut groups = BTreeMap::new();
             for name in names {
@@ -168,20 +166,20 @@ impl Queues {
         })
     }
 
-    /// As [`Self::delete_group`], also for a share group. No topic is deleted.
+    /// As `GroupConfigs::delete_group`, also for a share group. No topic is deleted.
     ///
     /// # Errors
-    /// As [`Self::delete_group`].
+    /// As `GroupConfigs::delete_group`.
     pub fn delete_group_or_share_group<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Delete, group).await?;
             self.check_no_share_members(group)?;
-            let is_queue = self.stored_definition(group).is_ok();
-            self.delete_group(ctx, group).await?;
+            let is_queue = self.catalog.stored_definition(group).is_ok();
+            self.configs.delete_group(ctx, group).await?;
             if is_queue {
                 self.metadata.refresh_metadata(ctx).await?;
                 self.forget_share_state(ctx, group).await;
@@ -191,8 +189,8 @@ impl Queues {
     }
 
     /// Drops the state of topics that the queue no longer reads, so that adding them again starts afresh.
-    pub(super) async fn forget_share_state(self: &Arc<Self>, ctx: &RequestContext, group: &GroupName) {
-        if let Err(error) = self.call_queue(ctx, group, Forget).await {
+    pub(super) async fn forget_share_state(&self, ctx: &RequestContext, group: &GroupName) {
+        if let Err(error) = self.calls.call_queue(ctx, group, Forget).await {
             tracing::warn!(%group, %error, "the deleted state of a share group is removed when its coordinator is back");
         }
     }

@@ -9,38 +9,42 @@
 //! the next heartbeats. A lease stores the attempt that got it, and the attempt names the member and its session.
 
 mod config;
-mod holder;
 mod limit;
 mod members;
 mod offsets;
 mod records;
 mod roster;
 
-use serde::{Deserialize, Serialize};
-use tidemill_queue::SettleError;
-use tidemill_types::PartitionId;
+use std::sync::Arc;
 
-use crate::api::{AcquireRequest, AcquiredBatch, ShareHolder, ShareOffset, ShareSettlements};
+use parking_lot::Mutex;
 
-pub(super) use self::{config::PREFIX as SETTINGS_PREFIX, roster::Roster};
+use self::roster::Roster;
+use super::{calls::QueueCalls, catalog::Catalog, configs::GroupConfigs};
+use crate::{groups::Groups, metadata::Metadata, node::Node, ownership::Ownership};
 
-/// Sent between brokers, so only append variants.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) enum ShareOperation {
-    /// Fix where the queue starts in each partition.
-    Open,
-    Acquire(AcquireRequest),
-    Settle(ShareHolder, Vec<ShareSettlements>),
-    Release(ShareHolder),
-    Offsets,
-    Reset(Vec<(PartitionId, u64)>),
+/// Share groups: their members, settings, offsets and leased records.
+pub struct ShareGroups {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    groups: Arc<Groups>,
+    catalog: Arc<Catalog>,
+    calls: Arc<QueueCalls>,
+    configs: Arc<GroupConfigs>,
+    share_members: Mutex<Roster>,
 }
 
-/// Sent between brokers, so only append variants.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) enum ShareResponse {
-    Done,
-    Acquired(Vec<AcquiredBatch>),
-    Settled(Vec<Result<(), SettleError>>),
-    Offsets(Vec<ShareOffset>),
+impl ShareGroups {
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        groups: Arc<Groups>,
+        catalog: Arc<Catalog>,
+        calls: Arc<QueueCalls>,
+        configs: Arc<GroupConfigs>,
+    ) -> Self {
+        Self { share_members: Mutex::default(), node, metadata, ownership, groups, catalog, calls, configs }
+    }
 }

@@ -1,46 +1,39 @@
 //! Where a share group is in its partitions.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
-use tidemill_partition_log::OffsetSpec;
 use tidemill_types::{ErrorCode, GroupName, Offset, PartitionId, TopicName};
 
+use super::ShareGroups;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{Isolation, ShareOffset},
+    api::ShareOffset,
     error::RequestError,
     limits::MAX_GROUP_PARTITIONS,
     queues::{
-        Queues,
-        activity::Activity,
-        bodies::{signed, unsigned},
-        feed::FAR_BEHIND,
-        machine::Changes,
-        requests::{ReadShare, ResetShare},
+        calls::requests::{ReadShare, ResetShare},
+        records::unsigned,
     },
 };
 
-/// How long a new member waits for a partition that does not respond. The others are served meanwhile.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-
-impl Queues {
+impl ShareGroups {
     /// The progress of a share group in each partition that it has opened. A group that does not exist has none.
     ///
     /// # Errors
     /// Another broker coordinates the group, or the queue's coordinator did not respond in time.
     pub fn share_offsets<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
     ) -> BoxFuture<'a, Result<Vec<ShareOffset>, RequestError>> {
         Box::pin(async move {
             self.admit_share(ctx, Permission::Describe, group).await?;
             self.metadata.refresh_metadata(ctx).await?;
-            if self.stored_definition(group).is_err() {
+            if self.catalog.stored_definition(group).is_err() {
                 return Ok(Vec::new());
             }
-            let mut offsets = self.call_queue(ctx, group, ReadShare).await?;
+            let mut offsets = self.calls.call_queue(ctx, group, ReadShare).await?;
             offsets.retain(|o| self.metadata.shows_topic(ctx, o.partition.topic));
             Ok(offsets)
         })
@@ -52,7 +45,7 @@ impl Queues {
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP` if a consumer group has the name, or as [`Self::share_offsets`].
     pub fn reset_share_offsets<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
         starts: &'a [(PartitionId, Offset)],
@@ -71,7 +64,7 @@ impl Queues {
             }
             self.add_share_topics(ctx, group, &topics.iter().collect()).await?;
             let starts = starts.iter().map(|(id, start)| (*id, unsigned(*start))).collect();
-            self.call_queue(ctx, group, ResetShare(starts)).await
+            self.calls.call_queue(ctx, group, ResetShare(starts)).await
         })
     }
 
@@ -80,7 +73,7 @@ impl Queues {
     /// # Errors
     /// `GROUP_NOT_EMPTY`, `UNKNOWN_GROUP`, or the queue's topics cannot change.
     pub fn delete_share_offsets<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         group: &'a GroupName,
         topics: &'a [String],
@@ -90,7 +83,7 @@ impl Queues {
             topics.iter().try_for_each(|topic| authorize(ctx, Permission::Read, Resource::Topic(topic)))?;
             self.check_no_share_members(group)?;
             self.metadata.refresh_metadata(ctx).await?;
-            if self.stored_definition(group).is_err() {
+            if self.catalog.stored_definition(group).is_err() {
                 return Err(RequestError::new(
                     ErrorCode::UnknownGroup,
                     format!("share group {group} does not exist"),
@@ -100,72 +93,5 @@ impl Queues {
             self.forget_share_state(ctx, group).await;
             Ok(())
         })
-    }
-
-    pub(in crate::queues) async fn open_partitions(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-    ) -> Result<(), RequestError> {
-        let deadline = ctx.deadline.at_most(OPEN_TIMEOUT);
-        for mut cursor in self.follow(activity, &self.stored_definition(&activity.name)?) {
-            let _opened =
-                deadline.bound(async { cursor.wait_for(|at| at.cursor.is_some()).await.is_ok() }).await;
-        }
-        Ok(())
-    }
-
-    pub(in crate::queues) async fn read_progress(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-    ) -> Result<Vec<ShareOffset>, RequestError> {
-        let queue = self.stored_definition(&activity.name)?;
-        let ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
-        let ends: Vec<_> =
-            queue.partitions().zip(ends).map(|(id, end)| (id, end.ok().map(|(_, end)| end))).collect();
-        let read = activity.update(ctx.deadline, move |store, name, _| {
-            let progress = |(id, end): (PartitionId, Option<u64>)| {
-                let partition = store.partition(name, id)?;
-                let (counts, cursor) = (partition.counts(), partition.cursor());
-                let waiting = counts.available + counts.in_flight + counts.delayed + counts.moving;
-                let lag = end.map(|end| waiting + end.saturating_sub(cursor));
-                Some(ShareOffset { partition: id, start: signed(partition.first().unwrap_or(cursor)), lag })
-            };
-            ends.into_iter().filter_map(progress).collect()
-        });
-        read.await
-    }
-
-    pub(in crate::queues) async fn reopen_partitions(
-        self: &Arc<Self>,
-        ctx: &RequestContext,
-        activity: &Arc<Activity>,
-        mut starts: Vec<(PartitionId, u64)>,
-    ) -> Result<(), RequestError> {
-        // Otherwise the other partitions of a new topic would count as added later, and start at their first record.
-        self.open_partitions(ctx, activity).await?;
-        let queue = self.stored_definition(&activity.name)?;
-        starts.retain(|(id, _)| queue.topic(id.topic).is_some());
-        let queries: Vec<_> = starts
-            .iter()
-            .flat_map(|(id, _)| [(*id, OffsetSpec::Earliest), (*id, OffsetSpec::Latest)])
-            .collect();
-        // An open transaction must not move the start back from the requested offset.
-        let found = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
-        for ((_, start), [first, end]) in starts.iter_mut().zip(found.as_chunks::<2>().0) {
-            *start = (*start).min(unsigned(end.clone()?)).max(unsigned(first.clone()?));
-        }
-        let opening = activity.opening(&queue);
-        let reopened = activity.apply(ctx.deadline, move |machine, name, now| {
-            let mut records = Vec::new();
-            for (id, start) in starts {
-                records.extend(machine.store.retire(&name, id, false));
-                machine.open(&name, (id, start), opening, now);
-            }
-            records.extend(machine.store.drain(&name));
-            (Changes { records, touched: vec![name] }, ())
-        });
-        reopened.await
     }
 }

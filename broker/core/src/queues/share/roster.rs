@@ -29,7 +29,7 @@ struct Group {
 
 /// Only groups that have members are listed.
 #[derive(Default)]
-pub(in crate::queues) struct Roster {
+pub(super) struct Roster {
     groups: BTreeMap<GroupName, Group>,
     bytes: usize,
     swept: Option<Instant>,

@@ -17,20 +17,26 @@ use tidemill_auth::credential;
 use tidemill_meta_client::Session;
 use tidemill_queue::{GeneratedName, Options, Sharing};
 use tidemill_types::{
-    ErrorCode, GroupName, SessionId, Settings, Subcode,
+    GroupName, SessionId, Settings, Subcode,
     meta::{QueueChange, Rejection},
 };
 
-use super::{Hosted, generated_id, messages::Messages, record};
+use super::TemporaryQueues;
 use crate::{
     access::RequestContext,
     deadline::Deadline,
     error::{RequestError, quoted},
     names::group_name,
     queues::{
-        Queues,
-        definition::unknown_queue,
-        machine::{Opening, QueueMachine, queue_time},
+        admin::delete::check_deletion,
+        calls::requests::DeleteTemporary,
+        catalog::definition::unknown_queue,
+        coordinator::counts::accounts,
+        hosted::{
+            messages::Messages,
+            table::{Hosted, generated_id, record},
+        },
+        machines::machine::{Opening, queue_time},
     },
 };
 
@@ -42,32 +48,29 @@ const SWEEP_PAUSE: Duration = Duration::from_millis(50);
 const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the coordinator of this broker's temporary queues until it is dropped.
-pub(in crate::queues) async fn run(queues: &Arc<Queues>) {
-    let coordinator = queues.temporary.coordinator.lock().take();
-    let Some(coordinator) = coordinator else { return };
+pub(in crate::queues) async fn run(temporary: &Arc<TemporaryQueues>) {
     let sweep = async {
         loop {
-            let _is_signalled =
-                tokio::time::timeout(SWEEP_INTERVAL, queues.temporary.orphaned.notified()).await;
-            queues.delete_orphans().await;
+            let _is_signalled = tokio::time::timeout(SWEEP_INTERVAL, temporary.orphaned.notified()).await;
+            temporary.delete_orphans().await;
             tokio::time::sleep(SWEEP_PAUSE).await;
         }
     };
     tokio::select! {
         biased;
-        () = coordinator.run(QueueMachine::for_temporary(queues.clone()), &**queues.node.clock()) => {}
-        () = follow_sessions(queues) => {}
+        () = temporary.machines.run_temporary() => {}
+        () = follow_sessions(temporary) => {}
         () = sweep => {}
     }
 }
 
-async fn follow_sessions(queues: &Queues) {
+async fn follow_sessions(temporary: &TemporaryQueues) {
     loop {
         // In this order, so that a queue of a later session is not among them.
-        let (all, session) = (queues.temporary.all(), queues.live_session());
+        let (all, session) = (temporary.catalog.hosted().all(), temporary.live_session());
         let current = session.as_ref().map(Session::id);
         for hosted in all.into_iter().filter(|hosted| Some(hosted.session) != current) {
-            queues.end_temporary(&hosted);
+            temporary.end_temporary(&hosted);
         }
         match session {
             Some(session) => {
@@ -80,19 +83,19 @@ async fn follow_sessions(queues: &Queues) {
 
 /// Ends a queue whose declaration fails or is cancelled.
 struct Declaring<'a> {
-    queues: &'a Queues,
+    temporary: &'a TemporaryQueues,
     hosted: Option<Arc<Hosted>>,
 }
 
 impl Drop for Declaring<'_> {
     fn drop(&mut self) {
         if let Some(hosted) = &self.hosted {
-            self.queues.end_temporary(hosted);
+            self.temporary.end_temporary(hosted);
         }
     }
 }
 
-impl Queues {
+impl TemporaryQueues {
     fn live_session(&self) -> Option<Session> {
         self.metadata.client().session().filter(|session| session.is_lost().is_none())
     }
@@ -124,15 +127,15 @@ impl Queues {
             let generated = GeneratedName::parse(name.as_str());
             let (id, session) = match generated {
                 Some(generated) => (generated_id(name), generated.session),
-                None => (self.unique_number(), self.own_session()?),
+                None => (self.catalog.unique_number(), self.own_session()?),
             };
             let slot = match generated {
-                Some(_) => self.writes.tenants().count_generated(ctx, session).await?,
+                Some(_) => self.tenants.count_generated(ctx, session).await?,
                 None => None,
             };
             let definition_bytes = name.as_str().len()
                 + settings.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-            let messages = Messages::new(&self.temporary.pool, definition_bytes).ok_or_else(|| {
+            let messages = Messages::new(&self.catalog.hosted().pool, definition_bytes).ok_or_else(|| {
                 let why = format!(
                     "cannot create queue {}: the memory for temporary queues is used up. Delete some, or raise \
                      memory-bytes of the brokers",
@@ -150,16 +153,16 @@ impl Queues {
                 slot: Mutex::new(slot),
                 messages: Mutex::new(messages),
             });
-            if !self.insert_temporary(&hosted, sharing)? {
+            if !self.catalog.hosted().insert(&hosted, sharing)? {
                 return Ok(false);
             }
-            let mut declaring = Declaring { queues: self, hosted: Some(hosted.clone()) };
+            let mut declaring = Declaring { temporary: self, hosted: Some(hosted.clone()) };
             // After the insertion, so that the end of the session cannot miss the queue.
             if self.own_session()? != session {
                 return Err(RequestError::not_ready("its session with the metadata quorum has just ended"));
             }
             let (opened, partition) = (name.clone(), hosted.partition());
-            let open = self.temporary.handle.apply(ctx.deadline, move |machine, now| {
+            let open = self.machines.temporary().apply(ctx.deadline, move |machine, now| {
                 // An earlier queue with the name may not have been noticed to have ended.
                 let mut changes = machine.recheck(&opened);
                 let opening = Opening { queue_id: id, fifo: false, revision: 0 };
@@ -176,28 +179,12 @@ impl Queues {
         })
     }
 
-    fn insert_temporary(&self, hosted: &Arc<Hosted>, sharing: Sharing) -> Result<bool, RequestError> {
-        let mut table = self.temporary.table.lock();
-        if table.queues.contains_key(hosted.name()) {
-            return Ok(false);
-        }
-        if sharing != Sharing::Shared {
-            let Some(owned) = hosted.owner.and_then(|owner| table.owned.get_mut(&owner)) else {
-                let why = "the request belongs to no open connection";
-                return Err(RequestError::field(ErrorCode::InvalidArgument, "exclusive", why, "false"));
-            };
-            owned.insert(hosted.name().clone());
-        }
-        table.queues.insert(hosted.name().clone(), hosted.clone());
-        Ok(true)
-    }
-
     /// Returns false if another group or queue has the name.
     async fn store_record(&self, ctx: &RequestContext, hosted: &Hosted) -> Result<bool, RequestError> {
         hosted.is_recorded.store(true, Ordering::SeqCst);
         let (name, action) = (hosted.name().clone(), format!("create queue {}", hosted.name()));
         let change = QueueChange::Create { name, config: hosted.record.config.clone(), topic: None };
-        match self.change_queue(ctx, &action, change).await? {
+        match self.catalog.change_queue(ctx, &action, change).await? {
             Ok(()) => Ok(true),
             Err(Rejection::Exists { .. }) => Ok(false),
             Err(rejection) => Err(RequestError::rejected(&action, &rejection)),
@@ -210,7 +197,8 @@ impl Queues {
         ctx: &RequestContext,
         name: &GroupName,
     ) -> Result<(), RequestError> {
-        let hosted = self.temporary_activity(name)?.hosted.clone().ok_or_else(|| unknown_queue(name))?;
+        let hosted =
+            self.machines.temporary_activity(name)?.hosted.clone().ok_or_else(|| unknown_queue(name))?;
         let is_stored = self.metadata.mirror().table().temporary_queue(name).is_some();
         if !is_stored {
             // Only an earlier request for this queue can have taken a generated name.
@@ -221,28 +209,19 @@ impl Queues {
     }
 
     /// Ends a queue at once, without its record. It does nothing if the queue has ended.
-    pub(in crate::queues) fn end_temporary(&self, hosted: &Arc<Hosted>) {
-        let name = hosted.name().clone();
-        {
-            let mut table = self.temporary.table.lock();
-            if !table.queues.get(&name).is_some_and(|current| Arc::ptr_eq(current, hosted)) {
-                return;
-            }
-            table.queues.remove(&name);
-            if let Some(owned) = hosted.owner.and_then(|owner| table.owned.get_mut(&owner)) {
-                owned.remove(&name);
-            }
-            table.ended.push(name);
+    pub(super) fn end_temporary(&self, hosted: &Arc<Hosted>) {
+        if !self.catalog.hosted().remove(hosted) {
+            return;
         }
         hosted.messages.lock().close();
         drop(hosted.slot.lock().take());
-        if let Err(error) = self.temporary.handle.submit(|machine, _| machine.reconcile()) {
+        if let Err(error) = self.machines.temporary().submit(|machine, _| machine.reconcile()) {
             tracing::debug!(queue = %hosted.name(), %error, "the state of a temporary queue is removed at the next tick");
         }
     }
 
     /// Deletes the record of a queue that has ended, and with it the queue's bindings. After a failure, the sweep does that.
-    pub(in crate::queues) fn remove_record<'a>(&'a self, hosted: &'a Hosted) -> BoxFuture<'a, ()> {
+    pub(super) fn remove_record<'a>(&'a self, hosted: &'a Hosted) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if hosted.is_recorded.load(Ordering::SeqCst) {
                 self.delete_record(hosted.name().clone(), hosted.options.id).await;
@@ -255,6 +234,7 @@ impl Queues {
             (RequestContext::system(Deadline::within(RECORD_TIMEOUT)), format!("delete queue {name}"));
         // A rejection means that the record is gone already.
         if let Err(error) = self
+            .catalog
             .change_queue(&ctx, &action, QueueChange::Delete { name, id, topic: None, version: None })
             .await
         {
@@ -268,10 +248,37 @@ impl Queues {
         let records: Vec<_> = self.metadata.mirror().table().temporary_queues().cloned().collect();
         for record in records.iter().filter(|record| record.config.host_session() == Some(session)) {
             let id = record.queue_id();
-            if self.temporary.get(&record.name).is_none_or(|hosted| hosted.options.id != id) {
+            if self.catalog.hosted().get(&record.name).is_none_or(|hosted| hosted.options.id != id) {
                 deletions.push(self.delete_record(record.name.clone(), id));
             }
         }
         join_all(deletions).await;
+    }
+
+    /// Runs a [`DeleteTemporary`] on the broker that holds the queue. Nothing comes between the check and the end of the queue.
+    pub(in crate::queues) async fn delete_here(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+        delete: DeleteTemporary,
+    ) -> Result<u64, RequestError> {
+        let activity = self.machines.temporary_activity(name)?;
+        let hosted = activity.hosted.clone().filter(|hosted| hosted.options.id == delete.id);
+        let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
+        if hosted.options.has_dead_letters() {
+            self.calls.await_dead_letters(ctx, name).await;
+        }
+        let (temporary, ending) = (self.clone(), hosted.clone());
+        let deleted = activity.update(ctx.deadline, move |store, name, now| {
+            let queue = store.queue_mut(name).ok_or_else(|| unknown_queue(name))?;
+            queue.advance(&ending.options, now);
+            let stats = accounts(Some(&*queue), std::iter::empty()).stats;
+            let waiting = check_deletion(name, delete.conditions, &stats, queue.consumer_count() as u64)?;
+            temporary.end_temporary(&ending);
+            Ok::<_, RequestError>(waiting)
+        });
+        let waiting = deleted.await??;
+        self.remove_record(&hosted).await;
+        Ok(waiting)
     }
 }

@@ -1,15 +1,15 @@
 //! Ties exclusive queues to a connection.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
 use tidemill_transaction::Connection;
 use tidemill_types::GroupName;
 
-use super::Hosted;
+use super::TemporaryQueues;
 use crate::{
     access::next_connection,
-    queues::{Queues, activity::step_context},
+    queues::{hosted::table::Hosted, step::step_context},
 };
 
 /// A connection that may have exclusive queues. They are deleted when this is dropped.
@@ -17,17 +17,17 @@ use crate::{
 /// A request is that of the owner if its [`RequestContext::connection`](crate::RequestContext::connection) is
 /// [`Self::connection`].
 pub struct QueueOwner {
-    queues: Arc<Queues>,
+    temporary: Arc<TemporaryQueues>,
     connection: Connection,
 }
 
-impl Queues {
+impl TemporaryQueues {
     /// Creates the owner for a new connection.
     #[must_use]
     pub fn new_owner(self: &Arc<Self>) -> QueueOwner {
         let connection = next_connection();
-        self.temporary.table.lock().owned.insert(connection, BTreeSet::new());
-        QueueOwner { queues: self.clone(), connection }
+        self.catalog.hosted().add_owner(connection);
+        QueueOwner { temporary: self.clone(), connection }
     }
 }
 
@@ -44,32 +44,27 @@ impl QueueOwner {
         Box::pin(async move {
             let (ctx, names, mut moves) = (step_context(), self.with_dead_letters(), Vec::new());
             for name in &names {
-                moves.push(self.queues.await_dead_letters(&ctx, name));
+                moves.push(self.temporary.calls.await_dead_letters(&ctx, name));
             }
             join_all(moves).await;
             let ended = self.end_queues();
             let mut removals = Vec::new();
             for hosted in &ended {
-                removals.push(self.queues.remove_record(hosted));
+                removals.push(self.temporary.remove_record(hosted));
             }
             join_all(removals).await;
         })
     }
 
     fn with_dead_letters(&self) -> Vec<GroupName> {
-        let table = self.queues.temporary.table.lock();
-        let owned =
-            table.owned.get(&self.connection).into_iter().flatten().filter_map(|name| table.queues.get(name));
+        let owned = self.temporary.catalog.hosted().owned_by(self.connection).into_iter();
         owned.filter(|hosted| hosted.options.has_dead_letters()).map(|hosted| hosted.name().clone()).collect()
     }
 
     fn end_queues(&self) -> Vec<Arc<Hosted>> {
-        let mut table = self.queues.temporary.table.lock();
-        let names = table.owned.remove(&self.connection).unwrap_or_default();
-        let owned: Vec<_> = names.iter().filter_map(|name| table.queues.get(name).cloned()).collect();
-        drop(table);
+        let owned = self.temporary.catalog.hosted().remove_owner(self.connection);
         for hosted in &owned {
-            self.queues.end_temporary(hosted);
+            self.temporary.end_temporary(hosted);
         }
         owned
     }
@@ -78,7 +73,7 @@ impl QueueOwner {
 impl Drop for QueueOwner {
     fn drop(&mut self) {
         if !self.end_queues().is_empty() {
-            self.queues.temporary.orphaned.notify_one();
+            self.temporary.orphaned.notify_one();
         }
     }
 }

@@ -1,31 +1,19 @@
-//! Puts messages in a temporary queue, through any broker.
+//! Adds messages to a temporary queue on the broker that holds it.
 
-use std::sync::Arc;
-
-use futures::future::BoxFuture;
 use tidemill_queue::{GeneratedName, Length, Now, Overflow, Queue, Sharing};
-use tidemill_types::{ErrorCode, GroupName, Subcode};
+use tidemill_types::GroupName;
 
-use super::{Hosted, messages};
+use super::TemporaryQueues;
 use crate::{
     access::RequestContext,
-    api::Record,
     error::RequestError,
     queues::{
-        Queues, definition::unknown_queue, headers, requests::Put, send::encoded_size, wire::unexpected,
+        calls::requests::Put,
+        catalog::definition::unknown_queue,
+        headers,
+        hosted::{messages, table::Hosted},
     },
 };
-
-/// One request to the host takes no further record after this many bytes.
-const REQUEST_BYTES: usize = 1 << 20;
-
-fn full(name: &GroupName) -> RequestError {
-    let why = format!(
-        "temporary queue {name} has no room for the message, because of its length limit or its memory. Send again \
-         after messages have left, or raise the limit or memory-bytes of the brokers"
-    );
-    RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL)
-}
 
 impl Hosted {
     /// Adds records until one does not fit the memory or the length limits, and offers them to the consumers. Returns the offset
@@ -61,57 +49,7 @@ impl Hosted {
     }
 }
 
-impl Queues {
-    /// Puts records in the temporary queue with this name and ID, in order, and returns the offset of each. After one fails,
-    /// all later ones fail too. The caller has authorized the request.
-    ///
-    /// An error is `UNKNOWN_QUEUE` if the queue has ended, `OVERLOADED` with `QUEUE_FULL` if it has no room, and
-    /// `OUTCOME_UNKNOWN` if its broker did not respond. No record is put twice.
-    pub(crate) fn put_temporary<'a>(
-        self: &'a Arc<Self>,
-        ctx: &'a RequestContext,
-        (name, id): (&'a GroupName, u64),
-        mut records: Vec<Record>,
-    ) -> BoxFuture<'a, Vec<Result<u64, RequestError>>> {
-        Box::pin(async move {
-            let (total, mut results) = (records.len(), Vec::with_capacity(records.len()));
-            while !records.is_empty() {
-                let mut bytes = 0;
-                let fitting = records.iter().take_while(|record| {
-                    bytes += encoded_size(record);
-                    bytes <= REQUEST_BYTES
-                });
-                let count = fitting.count().max(1);
-                let rest = records.split_off(count);
-                let put = Put { id, records: std::mem::replace(&mut records, rest) };
-                let (end, sent) = (results.len() + count, count as u64);
-                let error = match self.call_queue(ctx, name, put).await {
-                    Ok((first, added)) if added <= sent => {
-                        results.extend((first..first + added).map(Ok));
-                        if added == sent {
-                            continue;
-                        }
-                        full(name)
-                    }
-                    Ok(_) => unexpected(),
-                    Err(error) => error,
-                };
-                let unsent = match error.code() {
-                    ErrorCode::UnknownQueue | ErrorCode::Overloaded => error.clone(),
-                    _ => {
-                        let why =
-                            format!("the message was not written, because an earlier one failed: {error}");
-                        RequestError::new(ErrorCode::NotWritten, why)
-                    }
-                };
-                results.resize(end, Err(error));
-                results.resize(total, Err(unsent));
-                break;
-            }
-            results
-        })
-    }
-
+impl TemporaryQueues {
     /// Runs a [`Put`] on the broker that holds the queue.
     pub(in crate::queues) async fn put_here(
         &self,
@@ -119,7 +57,7 @@ impl Queues {
         name: &GroupName,
         put: Put,
     ) -> Result<(u64, u64), RequestError> {
-        let activity = self.temporary_activity(name)?;
+        let activity = self.machines.temporary_activity(name)?;
         let hosted = activity.hosted.clone().filter(|hosted| hosted.options.id == put.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
         let now_ms = self.node.clock().realtime_ms();

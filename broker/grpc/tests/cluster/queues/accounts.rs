@@ -12,7 +12,7 @@ use super::*;
 
 impl Node {
     async fn accounts(&self, queue: &str) -> QueueAccounts {
-        self.core.queues().queue_accounts(&ctx(), queue).await.unwrap().1
+        self.core.queues().admin().queue_accounts(&ctx(), queue).await.unwrap().1
     }
 
     async fn publish(&self, topic: &str, keys: &[&str]) {
@@ -35,7 +35,7 @@ async fn what_a_topic_deletes_is_counted_whether_or_not_the_queue_has_read_it() 
     p.a.truncate("events").await;
     p.a.create("late", &[(keys::TOPICS, "events"), (keys::FILTER_KEY, "a")]).await;
     p.a.publish("events", &["a", "a", "b"]).await;
-    assert_eq!(p.b.core.queues().purge_queue(&ctx(), "late").await.unwrap(), 2);
+    assert_eq!(p.b.core.queues().admin().purge_queue(&ctx(), "late").await.unwrap(), 2);
     let late = QueueTally { accepted: 3, filtered: 1, purged: 2, ..QueueTally::default() };
     assert_eq!(p.a.accounts("late").await, QueueAccounts { tally: late, ..QueueAccounts::default() });
     let early = p.b.accounts("early").await;
@@ -67,9 +67,12 @@ async fn an_open_transaction_delays_later_messages_and_stops_a_purge() {
     assert_eq!((open.accepted(), open.stats.available, open.stats.delayed, open.blocked), (2, 0, 2, 2));
 
     let impatient = ctx().with_deadline(Deadline::within(Duration::from_secs(4)));
-    assert_eq!(refusal(p.b.core.queues().purge_queue(&impatient, "q").await).0, ErrorCode::WrongState);
+    assert_eq!(
+        refusal(p.b.core.queues().admin().purge_queue(&impatient, "q").await).0,
+        ErrorCode::WrongState
+    );
     transaction.abort().await.unwrap();
-    assert_eq!(p.b.core.queues().purge_queue(&ctx(), "q").await.unwrap(), 1);
+    assert_eq!(p.b.core.queues().admin().purge_queue(&ctx(), "q").await.unwrap(), 1);
     // Neither the aborted record nor the marker is a message.
     let tally = QueueTally { accepted: 1, purged: 1, ..QueueTally::default() };
     assert_eq!(p.a.accounts("q").await, QueueAccounts { tally, ..QueueAccounts::default() });
@@ -86,7 +89,7 @@ async fn a_dead_letter_is_there_at_once_and_its_redrive_is_hidden_from_other_rea
     assert_eq!(p.a.receive("dead", 1).await, []);
     p.a.settle("mail", &p.a.next("mail").await, Settlement::Reject { error: None }).await.unwrap();
     assert_eq!(p.b.stats("dead").await.available, 1);
-    assert_eq!(p.b.core.queues().redrive_queue(&ctx(), "dead", None, None).await.unwrap(), 1);
+    assert_eq!(p.b.core.queues().admin().redrive_queue(&ctx(), "dead", None, None).await.unwrap(), 1);
     assert_eq!(p.b.next("mail").await.offset, Offset(1));
     let dead = p.b.accounts("dead").await;
     assert_eq!((dead.accepted(), dead.tally.redriven), (1, 1));
@@ -106,7 +109,7 @@ async fn a_dead_letter_is_there_at_once_and_its_redrive_is_hidden_from_other_rea
     }
     assert_eq!(fetched, [(1, 2), (2, 2)], "the owner shows the second batch only to another broker");
 
-    p.a.core.queues().delete_queue(&ctx(), "mail").await.unwrap();
+    p.a.core.queues().admin().delete_queue(&ctx(), "mail").await.unwrap();
     p.a.create("mail", &settings).await;
     let again = p.b.accounts("mail").await;
     assert_eq!((again.accepted(), again.stats.available), (1, 1));
@@ -121,7 +124,7 @@ async fn a_queue_counts_what_was_sent_just_before_its_topic_is_deleted() {
         p.a.create(queue, &[(keys::TOPICS, topic)]).await;
     }
     p.a.send("q", &["1", "2", "3"]).await;
-    p.b.core.queues().delete_topic(&ctx(), "removed").await.unwrap();
+    p.b.core.queues().admin().delete_topic(&ctx(), "removed").await.unwrap();
     assert_eq!(p.a.accounts("q").await.accepted(), 3);
     p.a.stats_when("q", |s| s.dropped == 3).await;
 
@@ -134,7 +137,14 @@ async fn a_queue_counts_what_was_sent_just_before_its_topic_is_deleted() {
     };
     // The quorum refuses this until it knows the time.
     let deleted = eventually("the deletion", async || {
-        p.b.core.queues().delete_topics(&ctx(), vec![deletion.clone()], false).await.unwrap().remove(0).ok()
+        p.b.core
+            .queues()
+            .admin()
+            .delete_topics(&ctx(), vec![deletion.clone()], false)
+            .await
+            .unwrap()
+            .remove(0)
+            .ok()
     })
     .await;
     assert!(matches!(deleted, DeletedTopic::Deleted(_)));
@@ -158,7 +168,7 @@ async fn records_that_a_queue_cannot_read_count_as_dropped_with_their_topic() {
     transaction.producer().send(&topic, record).await.unwrap().await.unwrap();
     a.send("q", &["blocked", "blocked"]).await;
 
-    a.core.queues().delete_topic(&ctx(), "events").await.unwrap();
+    a.core.queues().admin().delete_topic(&ctx(), "events").await.unwrap();
     a.stats_when("q", |s| s.dropped > 0).await;
     let all = a.accounts("q").await;
     assert_eq!((all.accepted(), all.stats.dropped, all.tally.deleted), (4, 4, 4));

@@ -22,14 +22,14 @@ async fn bad_input_names_its_field_and_changes_nothing() {
         (spec("__q", &[]), C::InvalidTopicName, "name"),
         (QueueSpec { partitions: u32::MAX, ..spec("q", &[]) }, C::InvalidArgument, "partitions"),
     ] {
-        assert_eq!(refusal(core.queues().create_queue(&ctx(), spec).await), (code, field.to_owned()));
+        assert_eq!(refusal(core.queues().admin().create_queue(&ctx(), spec).await), (code, field.to_owned()));
     }
     assert!(
-        core.queues().list_queues(&ctx()).await.unwrap().is_empty()
+        core.queues().catalog().list_queues(&ctx()).await.unwrap().is_empty()
             && core.metadata().find_topic_id(&ctx(), "q").is_none()
     );
     assert_eq!(
-        refusal(core.queues().send_messages(&ctx(), "q", vec![message("m")]).await).0,
+        refusal(core.queues().sends().send_messages(&ctx(), "q", vec![message("m")]).await).0,
         C::UnknownQueue
     );
 
@@ -51,16 +51,20 @@ async fn bad_input_names_its_field_and_changes_nothing() {
         (message(&"x".repeat(2 << 20)), C::MessageTooLarge, "messages[1]"),
     ] {
         assert_eq!(
-            refusal(core.queues().send_messages(&ctx(), "q", vec![message("good"), bad]).await),
+            refusal(core.queues().sends().send_messages(&ctx(), "q", vec![message("good"), bad]).await),
             (code, field.to_owned())
         );
     }
     let request = ReceiveRequest { queue: "q".into(), max_messages: 10_001, ..ReceiveRequest::default() };
-    assert_eq!(refusal(core.queues().receive_messages(&ctx(), request).await).1, "max_messages");
+    assert_eq!(refusal(core.queues().consumers().receive_messages(&ctx(), request).await).1, "max_messages");
     let peer = super::forwarded_ctx();
-    assert_eq!(refusal(core.queues().serve_queue_request(&peer, &[1, 0xff]).await).0, C::InvalidArgument);
+    assert_eq!(
+        refusal(core.queues().calls().serve_queue_request(&peer, &[1, 0xff]).await).0,
+        C::InvalidArgument
+    );
     let stream = core
         .queues()
+        .configs()
         .configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(GroupConfig::default()))
         .await;
     assert_eq!(refusal(stream).1, "mode");
@@ -74,17 +78,19 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     let p = Pair::start().await;
     p.a.create("q", &[LONG]).await;
     assert_eq!(
-        refusal(p.b.core.queues().create_queue(&ctx(), spec("q", &[LONG])).await).0,
+        refusal(p.b.core.queues().admin().create_queue(&ctx(), spec("q", &[LONG])).await).0,
         ErrorCode::QueueExists
     );
     p.b.core
         .queues()
+        .admin()
         .create_queue(&ctx(), QueueSpec { if_not_exists: true, ..spec("q", &[LONG]) })
         .await
         .unwrap();
     let changed =
         p.b.core
             .queues()
+            .admin()
             .configure_queue(&ctx(), "q", &[("sqs.tag.a".into(), Some("b".into()))])
             .await
             .unwrap();
@@ -96,8 +102,8 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
         ReceiveRequest { queue: "q".into(), wait: Duration::from_secs(60), ..ReceiveRequest::default() };
     let (wait_ctx, delete_ctx) = (ctx(), ctx());
     let (woken, deleted) = tokio::join!(
-        p.b.core.queues().receive_messages(&wait_ctx, waiting),
-        p.a.core.queues().delete_queue(&delete_ctx, "q")
+        p.b.core.queues().consumers().receive_messages(&wait_ctx, waiting),
+        p.a.core.queues().admin().delete_queue(&delete_ctx, "q")
     );
     deleted.unwrap();
     assert!(matches!(refusal(woken).0, ErrorCode::UnknownQueue | ErrorCode::UnknownTopic));
@@ -114,10 +120,10 @@ async fn bug_40_a_queue_that_is_created_again_starts_empty() {
     // A queue on an existing topic leaves it alone, and its successor starts where it is told to.
     let late = QueueSpec { start_at: Some(StartAt::Latest), ..spec("late", &[LONG, (keys::TOPICS, "q")]) };
     for body in ["first", "second"] {
-        p.a.core.queues().create_queue(&ctx(), late.clone()).await.unwrap();
+        p.a.core.queues().admin().create_queue(&ctx(), late.clone()).await.unwrap();
         p.a.send("q", &[body]).await;
         assert_eq!(bodies(&p.b.receive("late", 10).await), [body]);
-        p.b.core.queues().delete_queue(&ctx(), "late").await.unwrap();
+        p.b.core.queues().admin().delete_queue(&ctx(), "late").await.unwrap();
     }
     assert_eq!(p.a.stats("q").await.available, 2);
     p.stop().await;
@@ -130,6 +136,7 @@ async fn a_queue_that_starts_at_the_end_of_a_later_topic_gets_every_message_sent
         GroupConfig { mode: GroupMode::Queue, start_at: Some(StartAt::Latest), ..GroupConfig::default() };
     p.a.core
         .queues()
+        .configs()
         .configure_group(&ctx(), GroupName::new("q").unwrap(), None, Some(config))
         .await
         .unwrap();

@@ -79,7 +79,7 @@ async fn recent_records_reach_fetches_and_queues_while_the_bucket_is_silent() {
     eventually("a receive to name the bucket in time", async || {
         let ctx = ctx().with_deadline(Deadline::within(Duration::from_secs(1)));
         let request = ReceiveRequest { queue: "read".into(), ..ReceiveRequest::default() };
-        let error = t.node.core.queues().receive_messages(&ctx, request).await.err()?;
+        let error = t.node.core.queues().consumers().receive_messages(&ctx, request).await.err()?;
         (error.to_string().contains("waiting for object storage") && !ctx.deadline.passed()).then_some(())
     })
     .await;

@@ -10,7 +10,7 @@ use tidemill_broker_core::{
 use super::{declare::declaration, *};
 
 fn channel(node: &Node) -> QueueChannel {
-    node.core.queues().open_channel().unwrap()
+    node.core.queues().consumers().open_channel().unwrap()
 }
 
 fn consumer(queue: &str, prefetch: u32) -> ConsumerSpec {
@@ -58,7 +58,7 @@ async fn consumers_share_a_queue_and_a_closed_channel_returns_its_messages() {
     first.settle(&[2], Disposition::Reject).unwrap();
     assert_eq!(next(&first).await, "3 c 1");
     assert_eq!(p.b.next("dead").await.body, "a");
-    assert_eq!(p.b.core.queues().purge_waiting(&ctx(), "q").await, Ok(1));
+    assert_eq!(p.b.core.queues().consumers().purge_waiting(&ctx(), "q").await, Ok(1));
 
     first.close(deadline()).await.unwrap();
     assert_eq!(next(&first).await, "closed NOT_READY");
@@ -69,7 +69,7 @@ async fn consumers_share_a_queue_and_a_closed_channel_returns_its_messages() {
     let stats = p.a.stats("q").await;
     assert_eq!((stats.available, stats.in_flight, stats.acknowledged), (0, 0, 2));
 
-    p.a.core.queues().delete_queue(&ctx(), "q").await.unwrap();
+    p.a.core.queues().admin().delete_queue(&ctx(), "q").await.unwrap();
     assert_eq!(next(&second).await, "cancelled UNKNOWN_QUEUE");
     p.stop().await;
 }
@@ -120,15 +120,19 @@ async fn unused_queues_of_both_kinds_are_deleted() {
         assert_eq!(next(&ch).await, "1 a 1");
         ch.written(1);
         ch.cancel(id, deadline()).await.unwrap();
-        assert_eq!(refusal(p.b.core.queues().queue_state(&ctx(), &name).await).0, ErrorCode::UnknownQueue);
+        assert_eq!(
+            refusal(p.b.core.queues().admin().queue_state(&ctx(), &name).await).0,
+            ErrorCode::UnknownQueue
+        );
     }
 
     p.a.create("expiring", &[]).await;
     p.a.stats("expiring").await;
     let change = [(keys::EXPIRES.to_owned(), Some("1".to_owned()))];
-    let changed = p.a.core.queues().configure_queue(&ctx(), "expiring", &change).await;
+    let changed = p.a.core.queues().admin().configure_queue(&ctx(), "expiring", &change).await;
     assert!(changed.err().is_none_or(|error| error.code() == ErrorCode::UnknownQueue));
-    let is_gone = async || p.b.core.queues().list_queues(&ctx()).await.unwrap().is_empty().then_some(());
+    let is_gone =
+        async || p.b.core.queues().catalog().list_queues(&ctx()).await.unwrap().is_empty().then_some(());
     eventually("the expiry", is_gone).await;
     p.stop().await;
 }
@@ -178,7 +182,7 @@ async fn a_rejected_message_is_dead_lettered_before_its_queue_ends() {
         worker.settle(&[1], Disposition::Reject).unwrap();
         worker.close(deadline()).await.unwrap();
         if !auto_delete {
-            p.a.core.queues().delete_queue(&ctx(), name).await.unwrap();
+            p.a.core.queues().admin().delete_queue(&ctx(), name).await.unwrap();
         }
         assert_eq!(p.b.next("dead").await.body, name);
     }

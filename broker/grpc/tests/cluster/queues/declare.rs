@@ -22,7 +22,7 @@ pub(super) fn subcode<T: std::fmt::Debug>(result: Result<T, RequestError>) -> St
 
 impl Node {
     pub(super) async fn declare(&self, declaration: QueueDeclaration) -> Result<QueueState, RequestError> {
-        self.core.queues().declare_queue(&ctx(), declaration).await
+        self.core.queues().admin().declare_queue(&ctx(), declaration).await
     }
 }
 
@@ -53,7 +53,7 @@ async fn concurrent_declarations_create_each_queue_once() {
         names.iter().flat_map(|name| [&pair.a, &pair.b].map(|node| node.declare(declaration(name, &[]))));
     let states = futures::future::try_join_all(both).await.unwrap();
     assert_eq!(states.iter().filter(|state| state.created).count(), 20);
-    let listed = pair.b.core.queues().list_all_queues(&ctx()).await.unwrap();
+    let listed = pair.b.core.queues().catalog().list_all_queues(&ctx()).await.unwrap();
     assert_eq!(listed.iter().map(|queue| queue.name.clone()).collect::<Vec<_>>(), names);
     assert!(listed.iter().all(|queue| queue.topics.len() == 1));
 
@@ -72,14 +72,17 @@ async fn a_queue_that_is_deleted_and_declared_again_starts_empty() {
     b.send("jobs", &["1", "2", "3"]).await;
     assert_eq!(bodies(&a.receive("jobs", 1).await), ["1"]);
     let if_empty = DeleteConditions { if_empty: true, if_unused: false };
-    assert_eq!(subcode(a.core.queues().delete_queue_if(&ctx(), "jobs", if_empty).await), "QUEUE_NOT_EMPTY");
+    assert_eq!(
+        subcode(a.core.queues().admin().delete_queue_if(&ctx(), "jobs", if_empty).await),
+        "QUEUE_NOT_EMPTY"
+    );
     let if_unused = DeleteConditions { if_empty: false, if_unused: true };
-    assert_eq!(a.core.queues().delete_queue_if(&ctx(), "jobs", if_unused).await, Ok(2));
+    assert_eq!(a.core.queues().admin().delete_queue_if(&ctx(), "jobs", if_unused).await, Ok(2));
 
     assert!(b.declare(declaration("jobs", &[("ttl", "6")])).await.unwrap().created);
     b.send("jobs", &["new"]).await;
     assert_eq!(bodies(&b.receive("jobs", 10).await), ["new"]);
-    assert_eq!(b.core.queues().queue_state(&ctx(), "jobs").await.unwrap().accounts.accepted(), 1);
+    assert_eq!(b.core.queues().admin().queue_state(&ctx(), "jobs").await.unwrap().accounts.accepted(), 1);
     pair.stop().await;
 }
 
@@ -95,11 +98,11 @@ async fn a_deletion_of_an_empty_queue_never_takes_an_acknowledged_message_with_i
         // Each round sends at a later step of the deletion.
         let send = async {
             for _ in 0..2 * round {
-                let _gone = b.describe_queue(&ctx, &name).await;
+                let _gone = b.admin().describe_queue(&ctx, &name).await;
             }
-            b.send_messages(&ctx, &name, vec![message("m")]).await.is_ok_and(|sent| sent[0].is_ok())
+            b.sends().send_messages(&ctx, &name, vec![message("m")]).await.is_ok_and(|sent| sent[0].is_ok())
         };
-        let (deleted, is_sent) = tokio::join!(a.delete_queue_if(&ctx, &name, if_empty), send);
+        let (deleted, is_sent) = tokio::join!(a.admin().delete_queue_if(&ctx, &name, if_empty), send);
         if deleted.is_ok() {
             assert!(!is_sent, "round {round}");
             continue;

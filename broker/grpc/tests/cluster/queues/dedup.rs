@@ -14,6 +14,7 @@ async fn duplicates_are_suppressed_across_brokers_and_failovers() {
     let window = (keys::DEDUP_WINDOW, "3600000");
     p.a.core
         .queues()
+        .admin()
         .create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG, window]) })
         .await
         .unwrap();
@@ -36,15 +37,22 @@ async fn duplicates_are_suppressed_across_brokers_and_failovers() {
     assert_eq!(same.iter().map(|m| m.duplicate).collect::<Vec<_>>(), [false, false, true, false]);
 
     let records = vec![Record { value: Some("v".into()), ..Record::default() }; 8];
-    let published = p.a.core.queues().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap();
+    let published =
+        p.a.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap();
     assert!(published.iter().all(|r| r.offset.is_ok()));
 
     let p = p.crash(1).await;
     let again = p.a.send_all("q", vec![with_id("g", "x"), keyed("g", "no id"), with_id("g", "y")]).await;
     assert_eq!(again.iter().map(|m| m.offset.0).collect::<Vec<_>>(), [0, 1, 2]);
     assert!(again[0].duplicate && !again[1].duplicate);
-    assert_eq!(p.b.core.queues().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap(), published);
-    assert_ne!(p.b.core.queues().publish_once(&ctx(), "t", "other", records).await.unwrap(), published);
+    assert_eq!(
+        p.b.core.queues().sends().publish_once(&ctx(), "t", "key", records.clone()).await.unwrap(),
+        published
+    );
+    assert_ne!(
+        p.b.core.queues().sends().publish_once(&ctx(), "t", "other", records).await.unwrap(),
+        published
+    );
 
     p.a.create("short", &[(keys::DEDUP_WINDOW, "1000")]).await;
     p.a.send_all("short", vec![with_id("g", "x")]).await;

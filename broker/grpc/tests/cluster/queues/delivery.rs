@@ -53,9 +53,13 @@ async fn a_message_is_leased_released_and_acknowledged_through_any_broker() {
         attempt_id,
         ..Default::default()
     };
-    let first = p.a.core.queues().receive_messages(&ctx(), request.clone()).await.unwrap().messages;
+    let first =
+        p.a.core.queues().consumers().receive_messages(&ctx(), request.clone()).await.unwrap().messages;
     assert_eq!(first.len(), 1);
-    assert_eq!(p.b.core.queues().receive_messages(&ctx(), request).await.unwrap().messages, first);
+    assert_eq!(
+        p.b.core.queues().consumers().receive_messages(&ctx(), request).await.unwrap().messages,
+        first
+    );
     assert_eq!(p.b.next("jobs").await.deliveries, 1);
     p.stop().await;
 }
@@ -65,6 +69,7 @@ async fn priorities_delays_expiry_groups_and_filters_select_what_is_delivered() 
     let p = Pair::start().await;
     p.a.core
         .queues()
+        .admin()
         .create_queue(&ctx(), QueueSpec { partitions: 3, ..spec("mixed", &[LONG]) })
         .await
         .unwrap();
@@ -82,12 +87,17 @@ async fn priorities_delays_expiry_groups_and_filters_select_what_is_delivered() 
     assert_eq!(bodies(&p.a.receive("mixed", 10).await), ["high", "middle", "low"]);
     p.b.send_all("mixed", vec![OutgoingMessage { delay: after(200), ..message("soon") }]).await;
     assert_eq!(p.a.next("mixed").await.body, "soon");
-    assert_eq!(p.b.core.queues().purge_queue(&ctx(), "mixed").await.unwrap(), 5);
+    assert_eq!(p.b.core.queues().admin().purge_queue(&ctx(), "mixed").await.unwrap(), 5);
     assert_eq!(p.a.stats("mixed").await, QueueStats { dropped: 1, ..QueueStats::default() });
 
-    p.a.core.queues().create_queue(&ctx(), QueueSpec { fifo: true, ..spec("fifo", &[LONG]) }).await.unwrap();
+    p.a.core
+        .queues()
+        .admin()
+        .create_queue(&ctx(), QueueSpec { fifo: true, ..spec("fifo", &[LONG]) })
+        .await
+        .unwrap();
     p.b.send_all("fifo", vec![keyed("a", "a1"), keyed("a", "a2"), keyed("a", "a3"), keyed("b", "b1")]).await;
-    let peeked = p.b.core.queues().peek_messages(&ctx(), "fifo", 3).await.unwrap();
+    let peeked = p.b.core.queues().consumers().peek_messages(&ctx(), "fifo", 3).await.unwrap();
     assert_eq!((bodies(&peeked), peeked[0].deliveries, &*peeked[0].receipt), (vec!["a1", "a2", "a3"], 0, ""));
     let first = p.a.receive("fifo", 2).await;
     assert_eq!(bodies(&first), ["a1", "a2"]);
@@ -107,7 +117,7 @@ async fn priorities_delays_expiry_groups_and_filters_select_what_is_delivered() 
     )
     .await;
     let skipped = vec![keyed("orders.new.eu", "3"), keyed("orders.new.us", "4")];
-    let refused = refusal(p.b.core.queues().send_messages(&ctx(), "eu", skipped).await);
+    let refused = refusal(p.b.core.queues().sends().send_messages(&ctx(), "eu", skipped).await);
     assert_eq!(refused, (ErrorCode::InvalidArgument, "messages[1]".to_owned()));
     for (queue, expected) in [("orders", &["1", "2"][..]), ("eu", &["1"]), ("rush", &["2"])] {
         assert_eq!(bodies(&p.b.receive(queue, 10).await), expected, "{queue}");
@@ -150,13 +160,16 @@ async fn messages_move_to_the_dead_letter_queue_and_back() {
     assert_eq!(stats, QueueStats { dead_lettered: 2, ..QueueStats::default() });
 
     p.a.send("dead", &["no dead letter"]).await;
-    assert_eq!(p.a.core.queues().redrive_queue(&ctx(), "dead", None, Some(1)).await.unwrap(), 1);
-    assert_eq!(p.b.core.queues().redrive_queue(&ctx(), "dead", None, None).await.unwrap(), 1);
+    assert_eq!(p.a.core.queues().admin().redrive_queue(&ctx(), "dead", None, Some(1)).await.unwrap(), 1);
+    assert_eq!(p.b.core.queues().admin().redrive_queue(&ctx(), "dead", None, None).await.unwrap(), 1);
     let back = p.a.receive("jobs", 10).await;
     assert_eq!(bodies(&back), ["poison", "malformed"]);
     assert_eq!((&back[0].id, back[0].deliveries, &back[0].dead_letter), (&sent[0].id, 1, &None));
     assert_eq!(p.a.stats("audit").await.available, 2, "another queue on the topic does not get them again");
-    assert_eq!(p.b.core.queues().redrive_queue(&ctx(), "dead", Some("audit"), None).await.unwrap(), 1);
+    assert_eq!(
+        p.b.core.queues().admin().redrive_queue(&ctx(), "dead", Some("audit"), None).await.unwrap(),
+        1
+    );
     assert_eq!((p.a.stats("audit").await.available, p.a.stats("jobs").await.available), (3, 0));
 
     // Nobody receives from this queue, or even describes it.
@@ -185,7 +198,7 @@ async fn health_names_a_queue_until_its_dead_letters_can_move() {
         "queue q has dead letters that cannot move: one is too large for its destination (MESSAGE_TOO_LARGE)"
     );
     let change = [(keys::DEAD_LETTER_TOPIC.to_owned(), Some("large".to_owned()))];
-    p.a.core.queues().configure_queue(&ctx(), "q", &change).await.unwrap();
+    p.a.core.queues().admin().configure_queue(&ctx(), "q", &change).await.unwrap();
     assert_eq!(p.a.next("large").await.body.len(), 100_000);
     eventually("its end", async || stuck().await.is_none().then_some(())).await;
     p.stop().await;

@@ -159,7 +159,7 @@ async fn a_confirmed_message_is_in_every_queue_that_was_bound_through_any_broker
     assert_eq!(p.b.all_bindings().await, ["logs>all", "logs>all", "logs>errors", "logs>history"]);
 
     p.a.core.exchanges().unbind(&ctx(), binding("logs", queue("errors"), "*.error")).await.unwrap();
-    p.b.core.queues().delete_queue(&ctx(), "all").await.unwrap();
+    p.b.core.queues().admin().delete_queue(&ctx(), "all").await.unwrap();
     p.a.create("all", &[]).await;
     let messages = vec![routed("logs", "db.error", "x"), named("all", "direct"), named("missing", "y")];
     assert_eq!(channel.publish(messages).await, ["unroutable", "ok", "unroutable"]);
@@ -179,7 +179,7 @@ async fn a_refused_copy_leaves_the_others_and_a_temporary_queue_takes_its_bindin
     p.a.stats("short").await;
     p.a.create_exchange("events", ExchangeKind::Fanout).await;
     p.a.add_binding(binding("events", queue("short"), "")).await;
-    let (owner, mut own) = (p.a.core.queues().new_owner(), ctx());
+    let (owner, mut own) = (p.a.core.queues().temporary().new_owner(), ctx());
     own.connection = Some(owner.connection());
     let declaration = QueueDeclaration {
         name: DeclaredName::Generated("tmp".into()),
@@ -189,7 +189,7 @@ async fn a_refused_copy_leaves_the_others_and_a_temporary_queue_takes_its_bindin
         settings: Settings::default(),
         arguments: Settings::default(),
     };
-    let name = p.a.core.queues().declare_queue(&own, declaration).await.unwrap().info.name;
+    let name = p.a.core.queues().admin().declare_queue(&own, declaration).await.unwrap().info.name;
     let private = binding("events", queue(&name), "");
     let locked = p.b.core.exchanges().bind(&ctx(), private.clone(), None).await.unwrap_err();
     assert!(locked.has_subcode(Subcode::QUEUE_LOCKED), "{locked}");
@@ -199,7 +199,7 @@ async fn a_refused_copy_leaves_the_others_and_a_temporary_queue_takes_its_bindin
     let messages = vec![routed("events", "", "1"), routed("events", "", "2"), named(&name, "3")];
     assert_eq!(channel.publish(messages).await, ["ok", "full", "ok"]);
     let request = ReceiveRequest { queue: name.clone(), max_messages: 10, ..ReceiveRequest::default() };
-    let received = p.a.core.queues().receive_messages(&own, request).await.unwrap().messages;
+    let received = p.a.core.queues().consumers().receive_messages(&own, request).await.unwrap().messages;
     assert_eq!(bodies(&received), ["1", "2", "3"]);
 
     owner.close().await;
@@ -256,7 +256,7 @@ async fn dead_letters_are_routed_with_their_history_and_counted_when_they_reach_
     p.a.send_all("work", vec![keyed("unbound", "lost")]).await;
     p.b.settle("work", &p.b.next("work").await, REJECT).await.unwrap();
     p.a.stats_when("work", |stats| stats.dropped == 1).await;
-    let accounts = p.a.core.queues().queue_accounts(&ctx(), "work").await.unwrap().1;
+    let accounts = p.a.core.queues().admin().queue_accounts(&ctx(), "work").await.unwrap().1;
     assert_eq!((accounts.accepted(), accounts.stats.dead_lettered, accounts.tally.rejected), (4, 2, 1));
     p.stop().await;
 }
@@ -286,7 +286,7 @@ async fn a_queue_on_a_shared_topic_keeps_its_first_topic_and_respects_the_limits
     p.a.create_exchange("x", ExchangeKind::Fanout).await;
     p.a.add_binding(binding("x", queue("bound"), "")).await;
     let topics = [(keys::TOPICS.to_owned(), Some("other,log".to_owned()))];
-    let changed = p.a.core.queues().configure_queue(&ctx(), "bound", &topics).await;
+    let changed = p.a.core.queues().admin().configure_queue(&ctx(), "bound", &topics).await;
     assert_eq!(refusal(changed), (ErrorCode::InvalidArgument, keys::TOPICS.to_owned()));
 
     p.a.create(

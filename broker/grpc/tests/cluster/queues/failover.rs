@@ -41,6 +41,7 @@ async fn bug_39_every_job_ends_done_or_dead_once_while_brokers_are_replaced() {
     let settings = [LONG, (keys::MAX_DELIVERIES, "3"), (keys::DEAD_LETTER_TOPIC, "dead")];
     a.core
         .queues()
+        .admin()
         .create_queue(&ctx(), QueueSpec { partitions: 4, ..spec("jobs", &settings) })
         .await
         .unwrap();

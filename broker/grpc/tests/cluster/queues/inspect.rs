@@ -10,7 +10,7 @@ use super::{declare::declaration, *};
 
 pub(super) async fn page(node: &Node, queue: &str, from: Option<String>, max_messages: u32) -> MessagePage {
     let request = BrowseQueueRequest { queue: queue.into(), from, max_messages, max_bytes: 0 };
-    node.core.queues().browse_queue(&ctx(), request).await.unwrap()
+    node.core.queues().consumers().browse_queue(&ctx(), request).await.unwrap()
 }
 
 /// All messages, in pages of two.
@@ -44,7 +44,7 @@ fn is_taken(result: Result<(), SkipReason>) -> bool {
 async fn pages_show_each_message_of_all_partitions_once_and_lease_none() {
     let p = Pair::start().await;
     let (a, b) = (p.a.core.queues(), p.b.core.queues());
-    a.create_queue(&ctx(), QueueSpec { partitions: 3, ..spec("q", &[LONG]) }).await.unwrap();
+    a.admin().create_queue(&ctx(), QueueSpec { partitions: 3, ..spec("q", &[LONG]) }).await.unwrap();
     let sent = ["0", "1", "2", "3", "4", "5", "6"];
     p.a.send_all("q", sent.iter().map(|text| keyed(text, text)).collect()).await;
     p.a.stats_when("q", |s| s.available == 7).await;
@@ -56,10 +56,10 @@ async fn pages_show_each_message_of_all_partitions_once_and_lease_none() {
     assert!(listed.iter().all(|m| m.state == MessageState::Available && m.message.receipt.is_empty()));
 
     let one_byte = BrowseQueueRequest { queue: "q".into(), max_bytes: 1, ..BrowseQueueRequest::default() };
-    let first = b.browse_queue(&ctx(), one_byte.clone()).await.unwrap();
+    let first = b.consumers().browse_queue(&ctx(), one_byte.clone()).await.unwrap();
     assert_eq!((&first.messages[..], first.next.as_ref()), (&listed[..1], Some(&listed[1].position)));
     // The next page does not need the message at its start.
-    assert!(is_taken(b.delete_messages(&ctx(), "q", &positions(&listed, &[1])).await.unwrap()[0]));
+    assert!(is_taken(b.admin().delete_messages(&ctx(), "q", &positions(&listed, &[1])).await.unwrap()[0]));
     assert_eq!(page(&p.a, "q", first.next, 100).await.messages, listed[2..]);
     assert_eq!(p.b.next("q").await.deliveries, 1);
 
@@ -68,7 +68,7 @@ async fn pages_show_each_message_of_all_partitions_once_and_lease_none() {
         (BrowseQueueRequest { max_messages: 1_001, ..one_byte }, "max_messages"),
     ] {
         assert_eq!(
-            refusal(a.browse_queue(&ctx(), bad).await),
+            refusal(a.consumers().browse_queue(&ctx(), bad).await),
             (ErrorCode::InvalidArgument, field.to_owned())
         );
     }
@@ -94,30 +94,33 @@ async fn only_the_chosen_messages_are_redriven_or_deleted() {
     assert_eq!(letters[0].state, MessageState::Leased);
     assert_eq!(letters[1].message.dead_letter.as_ref().unwrap().error.as_deref(), Some("boom"));
 
-    let twice = a.delete_messages(&ctx(), "dead", &positions(&letters, &[3, 3])).await;
+    let twice = a.admin().delete_messages(&ctx(), "dead", &positions(&letters, &[3, 3])).await;
     assert_eq!(refusal(twice), (ErrorCode::InvalidArgument, "positions[1]".to_owned()));
-    let moved = a.redrive_messages(&ctx(), "dead", &positions(&letters, &[0, 4, 1]), None).await.unwrap();
+    let moved =
+        a.admin().redrive_messages(&ctx(), "dead", &positions(&letters, &[0, 4, 1]), None).await.unwrap();
     assert_eq!(moved[..2], [Err(SkipReason::Leased), Err(SkipReason::NoDestination)]);
-    let deleted = b.delete_messages(&ctx(), "dead", &positions(&letters, &[0, 2])).await.unwrap();
+    let deleted = b.admin().delete_messages(&ctx(), "dead", &positions(&letters, &[0, 2])).await.unwrap();
     assert_eq!(deleted[0], Err(SkipReason::Leased));
-    let placed = b.redrive_messages(&ctx(), "dead", &positions(&letters, &[4]), Some("jobs")).await.unwrap();
+    let placed =
+        b.admin().redrive_messages(&ctx(), "dead", &positions(&letters, &[4]), Some("jobs")).await.unwrap();
     assert!([moved[2], deleted[1], placed[0]].into_iter().all(is_taken));
     p.a.stats_when("dead", |s| s.moving == 0).await;
-    let again = b.redrive_messages(&ctx(), "dead", &positions(&letters, &[1, 2]), None).await.unwrap();
+    let again =
+        b.admin().redrive_messages(&ctx(), "dead", &positions(&letters, &[1, 2]), None).await.unwrap();
     assert_eq!(again, [Err(SkipReason::Gone); 2]);
     assert_eq!(texts(&all(&p.a, "dead").await), ["leased", "kept"]);
     let mut back = all(&p.a, "jobs").await;
     back.sort_by_key(|m| m.message.body.clone());
     assert_eq!(texts(&back), ["back", "stray"]);
-    let tally = a.queue_accounts(&ctx(), "dead").await.unwrap().1.tally;
+    let tally = a.admin().queue_accounts(&ctx(), "dead").await.unwrap().1.tally;
     assert_eq!((tally.redriven, tally.purged), (2, 1));
 
     // The same offset in a queue that was created again is another message.
-    a.delete_queue(&ctx(), "jobs").await.unwrap();
+    a.admin().delete_queue(&ctx(), "jobs").await.unwrap();
     p.a.create("jobs", &[]).await;
     p.a.send("jobs", &["new"; 6]).await;
     assert_eq!(
-        a.delete_messages(&ctx(), "jobs", &positions(&back, &[0])).await,
+        a.admin().delete_messages(&ctx(), "jobs", &positions(&back, &[0])).await,
         Ok(vec![Err(SkipReason::Gone)])
     );
     p.stop().await;
@@ -130,39 +133,50 @@ async fn a_paused_queue_leases_nothing_after_a_change_and_a_failover() {
     p.a.send("q", &["held"]).await;
     let held = p.a.next("q").await;
     for node in [&p.a, &p.b] {
-        assert!(node.core.queues().set_paused(&ctx(), "q", true).await.unwrap().paused);
+        assert!(node.core.queues().admin().set_paused(&ctx(), "q", true).await.unwrap().paused);
     }
     p.a.send("q", &["waits"]).await;
     p.b.settle("q", &held, Settlement::Acknowledge).await.unwrap();
     let changed =
-        p.b.core.queues().configure_queue(&ctx(), "q", &[(keys::BACKOFF.into(), Some("1".into()))]).await;
+        p.b.core
+            .queues()
+            .admin()
+            .configure_queue(&ctx(), "q", &[(keys::BACKOFF.into(), Some("1".into()))])
+            .await;
     assert!(changed.unwrap().paused);
 
     let p = p.crash(1).await;
     let queues = p.b.core.queues();
     p.b.stats_when("q", |s| s.available == 1).await;
-    let info = queues.list_queues(&ctx()).await.unwrap().remove(0);
+    let info = queues.catalog().list_queues(&ctx()).await.unwrap().remove(0);
     assert!(info.paused);
     let request = ReceiveRequest { queue: "q".into(), ..ReceiveRequest::default() };
-    let received = queues.receive_messages(&ctx(), request).await.unwrap();
+    let received = queues.consumers().receive_messages(&ctx(), request).await.unwrap();
     assert_eq!((received.messages.len(), received.paused), (0, true));
     let acquire = AcquireRequest {
-        holder: queues.new_share_holder("member"),
+        holder: queues.share_groups().new_share_holder("member"),
         number: 0,
         partitions: vec![PartitionId { topic: info.topics[0].id, index: 0 }],
         max_records: 1,
         max_bytes: 1 << 20,
         wait: Duration::ZERO,
     };
-    assert!(queues.acquire_records(&ctx(), &GroupName::new("q").unwrap(), acquire).await.unwrap().is_empty());
-    let channel = queues.open_channel().unwrap();
+    assert!(
+        queues
+            .share_groups()
+            .acquire_records(&ctx(), &GroupName::new("q").unwrap(), acquire)
+            .await
+            .unwrap()
+            .is_empty()
+    );
+    let channel = queues.consumers().open_channel().unwrap();
     assert!(channel.get(&ctx(), "q", false).await.unwrap().is_none());
     let consumer = ConsumerSpec { queue: "q".into(), prefetch: 1, ..ConsumerSpec::default() };
     channel.consume(&ctx(), consumer).await.unwrap();
     let stats = p.a.stats("q").await;
     assert_eq!((stats.available, stats.in_flight), (1, 0));
 
-    assert!(!p.a.core.queues().set_paused(&ctx(), "q", false).await.unwrap().paused);
+    assert!(!p.a.core.queues().admin().set_paused(&ctx(), "q", false).await.unwrap().paused);
     let ChannelEvent::Delivery(_, delivery) = within("a delivery", channel.next_event()).await else {
         panic!("the consumer has ended");
     };
@@ -175,10 +189,10 @@ async fn a_pause_covers_a_queue_without_state_and_ends_with_its_queue() {
     let p = Pair::start().await;
     let queues = p.b.core.queues();
     p.a.create("q", &[]).await;
-    queues.set_paused(&ctx(), "q", true).await.unwrap();
+    queues.admin().set_paused(&ctx(), "q", true).await.unwrap();
     p.a.send("q", &["old"]).await;
     assert!(p.a.receive("q", 1).await.is_empty());
-    queues.delete_queue(&ctx(), "q").await.unwrap();
+    queues.admin().delete_queue(&ctx(), "q").await.unwrap();
     p.b.create("q", &[]).await;
     p.b.send("q", &["new"]).await;
     assert_eq!(p.b.next("q").await.body, "new");
@@ -186,10 +200,13 @@ async fn a_pause_covers_a_queue_without_state_and_ends_with_its_queue() {
     let name = DeclaredName::Generated("tmp-".to_owned());
     let temporary = QueueDeclaration { name, durable: false, auto_delete: true, ..declaration("", &[]) };
     let name = p.a.declare(temporary).await.unwrap().info.name;
-    assert_eq!(refusal(queues.set_paused(&ctx(), &name, true).await).0, ErrorCode::Unsupported);
+    assert_eq!(refusal(queues.admin().set_paused(&ctx(), &name, true).await).0, ErrorCode::Unsupported);
     p.a.send(&name, &["a", "b", "c"]).await;
     let listed = all(&p.b, &name).await;
-    assert_eq!(queues.delete_messages(&ctx(), &name, &positions(&listed, &[1])).await, Ok(vec![Ok(())]));
+    assert_eq!(
+        queues.admin().delete_messages(&ctx(), &name, &positions(&listed, &[1])).await,
+        Ok(vec![Ok(())])
+    );
     assert_eq!(texts(&all(&p.a, &name).await), ["a", "c"]);
     p.stop().await;
 }

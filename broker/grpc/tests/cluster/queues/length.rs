@@ -64,7 +64,7 @@ async fn a_full_queue_refuses_every_kind_of_write_until_a_message_leaves() {
     let record = Record { value: Some("published".into()), ..Record::default() };
     assert_eq!(subcode(node.core.messages().publish(&ctx(), "q", vec![record]).await), "QUEUE_FULL");
     assert_eq!(
-        subcode(node.core.queues().send_messages(&ctx(), "q", vec![message("sent")]).await),
+        subcode(node.core.queues().sends().send_messages(&ctx(), "q", vec![message("sent")]).await),
         "QUEUE_FULL"
     );
     assert_eq!(subcode(produce(&node).await), "QUEUE_FULL");
@@ -83,11 +83,11 @@ async fn what_exceeds_a_limit_is_counted_or_dead_lettered() {
     p.a.create("head", &[LONG, TWO]).await;
     p.b.send("head", &["1", "2", "3", "4", "5"]).await;
     for node in [&p.a, &p.b] {
-        let accounts = node.core.queues().queue_accounts(&ctx(), "head").await.unwrap().1;
+        let accounts = node.core.queues().admin().queue_accounts(&ctx(), "head").await.unwrap().1;
         assert_eq!((accounts.stats.dropped, accounts.overflowed, accounts.unexplained()), (3, 3, 0));
     }
     let lower = [(keys::MAX_LENGTH.to_owned(), Some("1".to_owned()))];
-    let lowered = p.a.core.queues().configure_queue(&ctx(), "head", &lower).await;
+    let lowered = p.a.core.queues().admin().configure_queue(&ctx(), "head", &lower).await;
     assert_eq!(refusal(lowered), (ErrorCode::InvalidArgument, "settings".to_owned()));
     assert_eq!(bodies(&p.a.receive("head", 9).await), ["4", "5"]);
 

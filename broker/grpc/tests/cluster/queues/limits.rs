@@ -36,7 +36,7 @@ impl Node {
         [
             subcode(produce(self).await),
             subcode(self.core.messages().publish(&ctx(), "q", vec![record]).await),
-            subcode(self.core.queues().send_messages(&ctx(), "q", vec![message("sent")]).await),
+            subcode(self.core.queues().sends().send_messages(&ctx(), "q", vec![message("sent")]).await),
         ]
     }
 }
@@ -57,7 +57,7 @@ async fn a_tenant_gets_no_partition_or_queue_beyond_its_limits() {
     );
     // The dead-letter queue alone would fit.
     let with_dead_letters = spec("q", &[(keys::DEAD_LETTER_TOPIC, "q-dead")]);
-    let error = node.core.queues().create_queue(&ctx(), with_dead_letters).await.unwrap_err();
+    let error = node.core.queues().admin().create_queue(&ctx(), with_dead_letters).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "create queue q: tenant shop uses 0 of its limit of 1 queues, and cannot get 2 more"
@@ -67,11 +67,14 @@ async fn a_tenant_gets_no_partition_or_queue_beyond_its_limits() {
     node.create("q", &[]).await;
     let dry_run = async |name: &str| {
         let config = GroupConfig { mode: GroupMode::Queue, ..GroupConfig::default() };
-        node.core.queues().validate_group(&ctx(), &GroupName::new(name).unwrap(), &config).await
+        node.core.queues().configs().validate_group(&ctx(), &GroupName::new(name).unwrap(), &config).await
     };
     dry_run("q").await.unwrap();
     assert_eq!(subcode(dry_run("q2").await), "TENANT_LIMIT");
-    assert_eq!(subcode(node.core.queues().create_queue(&ctx(), spec("q2", &[])).await), "TENANT_LIMIT");
+    assert_eq!(
+        subcode(node.core.queues().admin().create_queue(&ctx(), spec("q2", &[])).await),
+        "TENANT_LIMIT"
+    );
     assert_eq!(subcode(node.declare(declaration("q2", &[])).await), "TENANT_LIMIT");
     let temporary = QueueDeclaration { durable: false, auto_delete: true, ..declaration("q3", &[]) };
     assert_eq!(subcode(node.declare(temporary).await), "TENANT_LIMIT");
@@ -113,7 +116,7 @@ async fn a_full_tenant_takes_no_records_but_drains_its_queues() {
 async fn another_broker_learns_of_the_first_tenant_and_of_its_deletion() {
     let p = Pair::start().await;
     p.b.create("q", &[]).await;
-    let send = async || p.b.core.queues().send_messages(&ctx(), "q", vec![message("sent")]).await;
+    let send = async || p.b.core.queues().sends().send_messages(&ctx(), "q", vec![message("sent")]).await;
     p.a.limit(TenantLimits { stored_bytes: Some(0), ..TenantLimits::default() }).await;
     eventually("a refusal", async || send().await.err().filter(RequestError::is_over_limit)).await;
     assert!(p.a.core.tenants().delete_tenant(&ctx(), "shop").await.unwrap());

@@ -6,20 +6,25 @@ use super::*;
 async fn a_backlog_beyond_the_index_stays_in_the_log_and_is_read_when_there_is_room() {
     const KEYS: u64 = 110_000;
     let p = Pair::start().await;
-    p.a.core.queues().create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG]) }).await.unwrap();
+    p.a.core
+        .queues()
+        .admin()
+        .create_queue(&ctx(), QueueSpec { fifo: true, ..spec("q", &[LONG]) })
+        .await
+        .unwrap();
     for first in (0..KEYS).step_by(10_000) {
         p.a.send_all("q", (first..first + 10_000).map(|key| keyed(&key.to_string(), "x")).collect()).await;
     }
     let full = p.b.stats_when("q", |s| s.available > 100_000).await;
     assert_eq!((full.available + full.unread, full.unread > 0), (KEYS, true));
-    let topic = p.a.core.queues().queue_info(&ctx(), "q").await.unwrap().topics[0].id;
+    let topic = p.a.core.queues().catalog().queue_info(&ctx(), "q").await.unwrap().topics[0].id;
     let last = inspect::page(&p.a, "q", Some(format!("{}-0-{}", topic.0, KEYS - 2)), 10).await;
     assert_eq!((inspect::texts(&last.messages), last.next.as_deref()), (vec!["x", "x"], None));
     assert_eq!(last.messages[1].state.as_str(), "unread");
     let first = p.b.receive("q", 10).await;
     assert_eq!(first.iter().map(|m| m.offset.0).collect::<Vec<_>>(), (0..10).collect::<Vec<_>>());
 
-    assert_eq!(p.b.core.queues().purge_queue(&ctx(), "q").await.unwrap(), KEYS);
+    assert_eq!(p.b.core.queues().admin().purge_queue(&ctx(), "q").await.unwrap(), KEYS);
     p.a.send_all("q", vec![keyed("0", "later")]).await;
     assert_eq!(bodies(&p.b.receive("q", 10).await), ["later"]);
     p.stop().await;
@@ -36,7 +41,8 @@ async fn a_queue_that_is_nearly_full_of_delays_takes_only_undelayed_messages() {
         p.a.send_all("q", (first..first + 10_000).map(delayed).collect()).await;
     }
     for node in [&p.a, &p.b] {
-        let send = async || node.core.queues().send_messages(&ctx(), "q", vec![delayed(0)]).await.err();
+        let send =
+            async || node.core.queues().sends().send_messages(&ctx(), "q", vec![delayed(0)]).await.err();
         let error = eventually("a refusal", send).await;
         assert_eq!(error.code(), ErrorCode::Overloaded);
         assert!(error.to_string().contains("queue q has no room for more delayed messages"), "{error}");
@@ -45,8 +51,8 @@ async fn a_queue_that_is_nearly_full_of_delays_takes_only_undelayed_messages() {
     p.b.stats_when("q", |s| s.available == 1).await;
     assert_eq!(bodies(&p.b.receive("q", 10).await), ["now"]);
 
-    p.a.core.queues().purge_queue(&ctx(), "q").await.unwrap();
-    let send = async || p.b.core.queues().send_messages(&ctx(), "q", vec![delayed(0)]).await.ok();
+    p.a.core.queues().admin().purge_queue(&ctx(), "q").await.unwrap();
+    let send = async || p.b.core.queues().sends().send_messages(&ctx(), "q", vec![delayed(0)]).await.ok();
     eventually("room", send).await;
     p.stop().await;
 }

@@ -168,7 +168,7 @@ async fn a_planned_promotion_names_its_blockers_and_hands_over_groups_and_queues
     mirror.follow_topics("east", &[source_topic("q", 1, &[])]).await;
     mirror.copy("q", 0, 3).await;
     assert_eq!(subcode(produce(&node).await), "TOPIC_READ_ONLY");
-    assert_eq!(subcode(node.core.queues().purge_queue(&ctx(), "q").await), "TOPIC_READ_ONLY");
+    assert_eq!(subcode(node.core.queues().admin().purge_queue(&ctx(), "q").await), "TOPIC_READ_ONLY");
     let grown = node.core.admin().alter_topic(&ctx(), "q", Some(2), &HashMap::new()).await;
     assert_eq!(subcode(grown), "TOPIC_READ_ONLY");
 
@@ -235,8 +235,8 @@ async fn every_broker_reports_its_lag_and_a_forced_promotion_needs_no_source() {
     assert_eq!(ends, [0, 3, 0, 0]);
     assert!(pair.b.core.mirrors().delete_mirror(&ctx(), "m", None).await.unwrap());
     assert_eq!(subcode(pair.b.core.mirrors().describe_mirror(&ctx(), "m").await), "UNKNOWN_MIRROR");
-    pair.b.core.queues().create_queue(&ctx(), spec("other", &[])).await.unwrap();
-    let sent = pair.b.core.queues().send_messages(&ctx(), "other", vec![message("early")]).await;
+    pair.b.core.queues().admin().create_queue(&ctx(), spec("other", &[])).await.unwrap();
+    let sent = pair.b.core.queues().sends().send_messages(&ctx(), "other", vec![message("early")]).await;
     assert_eq!(subcode(sent.and_then(|mut each| each.remove(0))), "TOPIC_READ_ONLY");
     pair.stop().await;
 }

@@ -93,12 +93,13 @@ impl Node {
     }
 
     async fn create(&self, name: &str, settings: &[(&str, &str)]) {
-        self.core.queues().create_queue(&ctx(), spec(name, settings)).await.unwrap();
+        self.core.queues().admin().create_queue(&ctx(), spec(name, settings)).await.unwrap();
     }
 
     async fn send_all(&self, queue: &str, messages: Vec<OutgoingMessage>) -> Vec<SentMessage> {
         self.core
             .queues()
+            .sends()
             .send_messages(&ctx(), queue, messages)
             .await
             .unwrap()
@@ -115,14 +116,22 @@ impl Node {
     async fn receive(&self, queue: &str, max_messages: u32) -> Vec<ReceivedMessage> {
         self.stats(queue).await;
         let request = ReceiveRequest { queue: queue.into(), max_messages, ..ReceiveRequest::default() };
-        self.core.queues().receive_messages(&ctx(), request).await.unwrap().messages
+        self.core.queues().consumers().receive_messages(&ctx(), request).await.unwrap().messages
     }
 
     /// Waits for one message.
     async fn next(&self, queue: &str) -> ReceivedMessage {
         let request =
             ReceiveRequest { queue: queue.into(), wait: Duration::from_secs(60), ..Default::default() };
-        self.core.queues().receive_messages(&ctx(), request).await.unwrap().messages.pop().expect("a message")
+        self.core
+            .queues()
+            .consumers()
+            .receive_messages(&ctx(), request)
+            .await
+            .unwrap()
+            .messages
+            .pop()
+            .expect("a message")
     }
 
     async fn settle(&self, queue: &str, message: &ReceivedMessage, how: Settlement) -> Result<(), ErrorCode> {
@@ -131,7 +140,14 @@ impl Node {
             items: vec![(message.receipt.clone(), how)],
             visibility_rules: false,
         };
-        self.core.queues().settle_messages(&ctx(), request).await.unwrap().remove(0).map_err(|e| e.code())
+        self.core
+            .queues()
+            .consumers()
+            .settle_messages(&ctx(), request)
+            .await
+            .unwrap()
+            .remove(0)
+            .map_err(|e| e.code())
     }
 
     async fn settle_all(&self, queue: &str, messages: &[ReceivedMessage], how: Settlement) {
@@ -139,6 +155,7 @@ impl Node {
         let request = SettleRequest { queue: queue.into(), items, visibility_rules: false };
         self.core
             .queues()
+            .consumers()
             .settle_messages(&ctx(), request)
             .await
             .unwrap()
@@ -147,7 +164,7 @@ impl Node {
     }
 
     async fn stats(&self, queue: &str) -> QueueStats {
-        self.core.queues().describe_queue(&ctx(), queue).await.unwrap().1
+        self.core.queues().admin().describe_queue(&ctx(), queue).await.unwrap().1
     }
 
     async fn stats_when(&self, queue: &str, condition: impl Fn(&QueueStats) -> bool) -> QueueStats {

@@ -46,7 +46,12 @@ async fn a_snapshot_replaces_the_events_before_it() {
 async fn acknowledged_records_are_deleted_also_after_a_stuck_message() {
     let p = Pair::start().await;
     let topic_config = [("roll.bytes".to_owned(), "1048576".to_owned())].into();
-    p.a.core.queues().create_queue(&ctx(), QueueSpec { topic_config, ..spec("q", &[LONG]) }).await.unwrap();
+    p.a.core
+        .queues()
+        .admin()
+        .create_queue(&ctx(), QueueSpec { topic_config, ..spec("q", &[LONG]) })
+        .await
+        .unwrap();
     p.a.create("slow", &[LONG, (keys::TOPICS, "q"), (keys::FILTER_KEY, "slow")]).await;
     p.a.send("q", &["done"]).await;
     p.a.send_all("q", vec![keyed("slow", "stuck")]).await;

@@ -1,0 +1,92 @@
+//! Validates a request to redrive or delete chosen messages, and sends it to the queue's coordinator.
+
+use std::collections::BTreeSet;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{INSPECTION_LEVEL, SkipReason};
+
+use super::QueueAdmin;
+use crate::{
+    access::{RequestContext, Work},
+    error::RequestError,
+    limits::MAX_CHOSEN_MESSAGES,
+    queues::{
+        calls::requests::{DeleteChosen, RedriveChosen},
+        catalog::{definition::Definition, grants::authorize_sources},
+        position::Position,
+    },
+};
+
+fn parse_positions(texts: &[String]) -> Result<Vec<Position>, RequestError> {
+    RequestError::check_count("positions", texts.len(), 1, MAX_CHOSEN_MESSAGES)?;
+    let (mut positions, mut seen) = (Vec::new(), BTreeSet::new());
+    for (i, text) in texts.iter().enumerate() {
+        let field = format!("positions[{i}]");
+        let position = Position::parse(&field, text)?;
+        if !seen.insert(position) {
+            return Err(RequestError::invalid(&field, position, "each position only once"));
+        }
+        positions.push(position);
+    }
+    Ok(positions)
+}
+
+impl QueueAdmin {
+    /// Moves the waiting messages at `positions` to the queue `destination`, or else each to the queue that gave it up. Returns
+    /// one result for each position, once the messages have arrived.
+    ///
+    /// # Errors
+    /// As [`Self::delete_messages`], or `UNSUPPORTED` for a temporary queue. After `OUTCOME_UNKNOWN` the messages may have
+    /// moved or still move; none is lost or duplicated.
+    pub fn redrive_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        positions: &'a [String],
+        destination: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<Result<(), SkipReason>>, RequestError>> {
+        Box::pin(async move {
+            let (queue, positions) = self.admit_chosen(ctx, name, positions).await?;
+            queue.check_stored("redrive")?;
+            let destination = self.redrive_destination(ctx, name, destination).await?;
+            self.calls.call_queue(ctx, queue.name(), RedriveChosen { positions, destination }).await
+        })
+    }
+
+    /// Removes the messages at `positions`, except those that are leased or in the middle of a move, and counts them as purged.
+    /// Returns one result for each position. Other queues and consumers of the topics are not affected.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, `DISK_FULL`, not 1 to 1000 different valid positions, or the coordinator did
+    /// not respond in time.
+    pub fn delete_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        positions: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<Result<(), SkipReason>>, RequestError>> {
+        Box::pin(async move {
+            let (queue, positions) = self.admit_chosen(ctx, name, positions).await?;
+            queue.check_owner(ctx)?;
+            self.calls.call_queue(ctx, queue.name(), DeleteChosen(positions)).await
+        })
+    }
+
+    /// Checks the grants of a purge, the positions and the feature level.
+    fn admit_chosen<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        positions: &'a [String],
+    ) -> BoxFuture<'a, Result<(Definition, Vec<Position>), RequestError>> {
+        Box::pin(async move {
+            self.admit_queue_admin(ctx, name).await?;
+            let queue = self.catalog.find_queue(ctx, name).await?;
+            authorize_sources(ctx, queue.name(), &queue.record.config)?;
+            let positions = parse_positions(positions)?;
+            self.metadata.check_level(ctx, "actions on chosen messages", INSPECTION_LEVEL).await?;
+            ctx.principal.charge_work(Work::Items(positions.len()));
+            Ok((queue, positions))
+        })
+    }
+}

@@ -1,0 +1,286 @@
+//! Declares a queue of either kind. Repeating a declaration asks the queue's coordinator, and never the quorum.
+
+use std::collections::HashMap;
+
+use futures::future::BoxFuture;
+use tidemill_auth::credential;
+use tidemill_queue::{Filter, Sharing, keys};
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, Settings};
+
+use super::{QueueAdmin, stored::exists};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize_or_manage, require_caller},
+    api::{DeclaredName, QueueDeclaration, QueueSpec, QueueState},
+    error::{RequestError, quoted},
+    limits::MAX_MESSAGE_CEILING,
+    names::{check_not_generated, group_name},
+    queues::{
+        calls::wire::Inspected,
+        catalog::{
+            definition::{Definition, parse_options},
+            grants::authorize_config,
+            temporary::locked,
+        },
+    },
+    routing::{RetryPolicy, with_retry_deadline},
+};
+
+/// The settings and arguments of a declaration leave room for the internal settings.
+const MAX_KEYS: usize = Settings::MAX_KEYS - 16;
+const MAX_BYTES: usize = Settings::MAX_BYTES / 2;
+
+/// A validated declaration.
+struct Declared {
+    name: GroupName,
+    /// `None` for a stored queue.
+    sharing: Option<Sharing>,
+    /// They include the `declared.` keys.
+    settings: Settings,
+}
+
+fn sharing(declaration: &QueueDeclaration) -> Option<Sharing> {
+    declaration.is_temporary().then_some(match declaration.name {
+        DeclaredName::Reply(_) => Sharing::Reply,
+        _ if declaration.exclusive => Sharing::Exclusive,
+        _ => Sharing::Shared,
+    })
+}
+
+/// The settings of a queue that `declaration` creates.
+fn settings(declaration: &QueueDeclaration) -> Result<Settings, RequestError> {
+    let own = declaration.settings.iter().filter(|(key, _)| !key.starts_with(keys::DECLARED_PREFIX));
+    let mut all: Settings = own.collect();
+    let auto_delete = declaration.auto_delete || matches!(declaration.name, DeclaredName::Reply(_));
+    all.set(keys::AUTO_DELETE, auto_delete.then(|| true.to_string()));
+    all.set(keys::DECLARED_AUTO_DELETE, Some(auto_delete.to_string()));
+    all.set(keys::DECLARED_DURABLE, Some((declaration.durable && !declaration.is_temporary()).to_string()));
+    for (name, value) in declaration.arguments.iter() {
+        all.set(&format!("{}{name}", keys::DECLARED_ARGUMENT), Some(value.to_owned()));
+    }
+    let (count, bytes) =
+        (all.iter().count(), all.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>());
+    if count > MAX_KEYS || bytes > MAX_BYTES {
+        let why = format!("the settings and arguments take {count} keys and {bytes} bytes");
+        let allowed = format!("at most {MAX_KEYS} keys and {MAX_BYTES} bytes");
+        return Err(RequestError::field(ErrorCode::InvalidArgument, "arguments", &why, &allowed));
+    }
+    let options = parse_options(&all)?;
+    let deduplicates = options.dedup_window_ms.is_some() || options.dedup_content;
+    if !options.topics.is_empty() || options.filter != Filter::default() || deduplicates {
+        let (why, allowed) = ("a declaration cannot set them", "no topics, filter or deduplication");
+        return Err(RequestError::field(ErrorCode::InvalidArgument, "settings", why, allowed));
+    }
+    Ok(all)
+}
+
+/// Fails if a declaration has created the queue, and differs from this one.
+fn compare(name: &GroupName, current: &Settings, received: &Settings) -> Result<(), RequestError> {
+    let flags = [keys::DECLARED_DURABLE, keys::DECLARED_AUTO_DELETE].into_iter();
+    let all = current.iter().chain(received.iter()).map(|(key, _)| key);
+    let mut compared = flags.chain(all.filter(|key| key.starts_with(keys::DECLARED_ARGUMENT)));
+    let Some(key) = compared.find(|key| current.get(key) != received.get(key)) else { return Ok(()) };
+    let field =
+        key.strip_prefix(keys::DECLARED_ARGUMENT).or(key.strip_prefix(keys::DECLARED_PREFIX)).unwrap_or(key);
+    let text = |settings: &Settings| settings.get(key).map_or_else(|| "none".to_owned(), quoted);
+    let why = format!("queue {name} was declared with {}, not with {}", text(current), text(received));
+    let mut error = RequestError::field(ErrorCode::QueueExists, field, &why, &text(current));
+    for (side, settings) in [("current", current), ("received", received)] {
+        if let Some(value) = settings.get(key) {
+            error = error.with(side, value);
+        }
+    }
+    Err(error)
+}
+
+impl QueueAdmin {
+    /// Creates a queue unless it exists, and returns its state. A new stored queue may have no owner yet; sends wait for one.
+    ///
+    /// A queue that exists does not change, except that its expiry starts again, and needs only `describe`. If no declaration
+    /// has created it, every declaration matches it. If it is a temporary queue on a broker that does not respond, the request
+    /// waits until that broker responds or loses its session.
+    ///
+    /// # Errors
+    /// - `QUEUE_EXISTS` if a consumer group has the name, or the declarations differ. In that case the error's field is
+    ///   `durable`, `auto_delete` or the argument, and its `extra` pairs `current` and `received` have the values that are set.
+    /// - `WRONG_STATE` with `QUEUE_LOCKED` if the queue is exclusive to another connection, or `exclusive` differs.
+    /// - `OVERLOADED` with `QUEUE_FULL` if the memory for temporary queues is used up.
+    /// - `FEATURE_LEVEL_TOO_LOW`, or an invalid name or setting.
+    pub fn declare_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        declaration: QueueDeclaration,
+    ) -> BoxFuture<'a, Result<QueueState, RequestError>> {
+        Box::pin(async move {
+            require_caller(ctx)?;
+            let sharing = sharing(&declaration);
+            let name = match (&declaration.name, sharing) {
+                (DeclaredName::Given(name), _) => group_name(name)?,
+                (DeclaredName::Generated(prefix) | DeclaredName::Reply(prefix), Some(sharing)) => {
+                    self.temporary.generate_name(prefix, sharing)?
+                }
+                (DeclaredName::Generated(prefix) | DeclaredName::Reply(prefix), None) => {
+                    group_name(&format!("{prefix}{:032x}", u128::from_be_bytes(credential::random()?)))?
+                }
+            };
+            let denial = |error| ctx.queue_denial(Permission::Manage, name.as_str(), error);
+            ctx.require_queue(Permission::Describe, name.as_str()).map_err(denial)?;
+            self.catalog.check_declare_level(ctx).await?;
+            let declared = &Declared { settings: settings(&declaration)?, name, sharing };
+            let is_given = matches!(declaration.name, DeclaredName::Given(_));
+            let ctx = &with_retry_deadline(ctx);
+            let attempt = move |_: bool| self.try_declare(ctx, declared, is_given);
+            RetryPolicy::IDEMPOTENT.run(ctx.deadline, self.node.stopping(), attempt).await
+        })
+    }
+
+    fn try_declare<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        declared: &'a Declared,
+        is_given: bool,
+    ) -> BoxFuture<'a, Result<QueueState, RequestError>> {
+        Box::pin(async move {
+            let (name, mut refusal) = (&declared.name, None);
+            // The second round follows a race with another request, which the mirror then shows.
+            for _ in 0..2 {
+                if let Ok(queue) = self.catalog.definition(name) {
+                    match self.redeclare(ctx, queue, declared).await {
+                        Err(error) if error.code() == ErrorCode::UnknownQueue => {
+                            self.metadata.refresh_metadata(ctx).await?;
+                        }
+                        result => return result,
+                    }
+                }
+                if is_given {
+                    check_not_generated(name)?;
+                }
+                if self.catalog.definition(name).is_ok() {
+                    // It is still being deleted, or has just been created again.
+                    refusal = None;
+                    continue;
+                }
+                match self.create_declared(ctx, declared).await {
+                    Ok(queue) => return Ok(queue.state(ctx, &self.catalog, &Inspected::default(), true)),
+                    Err(error) if error.code() == ErrorCode::QueueExists => refusal = Some(error),
+                    Err(error) if error.code() == ErrorCode::PermissionDenied => {
+                        // Somebody else may just have created it.
+                        self.metadata.refresh_metadata(ctx).await?;
+                        if self.catalog.definition(name).is_err() {
+                            return Err(error);
+                        }
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            let is_queue = self.catalog.definition(name).is_ok()
+                || self.catalog.host_session(name).is_some()
+                || self.catalog.hosted().get(name).is_some();
+            let changing = || {
+                RequestError::new(ErrorCode::Conflict, format!("queue {name} is being created or deleted"))
+            };
+            Err(refusal.filter(|_| !is_queue).unwrap_or_else(changing))
+        })
+    }
+
+    async fn redeclare(
+        &self,
+        ctx: &RequestContext,
+        queue: Definition,
+        declared: &Declared,
+    ) -> Result<QueueState, RequestError> {
+        let (queue, inspected) = self.inspect(ctx, queue, true).await?;
+        let current = &queue.record.config.settings;
+        if current.get(keys::DECLARED_DURABLE).is_some() {
+            queue.check_owner(ctx)?;
+            if queue.is_exclusive() != declared.sharing.is_some_and(|sharing| sharing != Sharing::Shared) {
+                let what = if queue.is_exclusive() { "is exclusive" } else { "is not exclusive" };
+                return Err(locked(queue.name(), &format!("{what}, unlike this declaration")));
+            }
+            compare(queue.name(), current, &declared.settings)?;
+        }
+        Ok(queue.state(ctx, &self.catalog, &inspected, false))
+    }
+
+    /// Fails with `QUEUE_EXISTS` if the name is taken.
+    async fn create_declared(
+        &self,
+        ctx: &RequestContext,
+        declared: &Declared,
+    ) -> Result<Definition, RequestError> {
+        let (name, settings) = (&declared.name, declared.settings.clone());
+        let Some(sharing) = declared.sharing else {
+            let topic_config =
+                HashMap::from([("max.message.bytes".to_owned(), MAX_MESSAGE_CEILING.to_string())]);
+            let spec = QueueSpec { name: name.to_string(), settings, topic_config, ..QueueSpec::default() };
+            let (queue, _) = self.create_stored(ctx, spec).await?;
+            self.sends.fix_start(ctx, &queue).await?;
+            return Ok(queue);
+        };
+        // The same grants as for a stored queue.
+        self.admit_queue_admin(ctx, name.as_str()).await?;
+        authorize_or_manage(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
+        let mut config = GroupConfig { mode: GroupMode::Queue, settings, ..GroupConfig::default() };
+        authorize_config(ctx, name, None, &config)?;
+        self.catalog.mark_reach(ctx, None, &mut config);
+        self.configs.check_dead_letter_compaction(None, &config)?;
+        if let Some(dead) = config.settings.get(keys::DEAD_LETTER_TOPIC) {
+            self.metadata.existing_topic(ctx, keys::DEAD_LETTER_TOPIC, dead).await?;
+        }
+        if !self.temporary.create_temporary(ctx, name, sharing, config.settings).await? {
+            return Err(exists(name, "a consumer group has this name"));
+        }
+        self.catalog.definition(name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn declaration(durable: bool, arguments: &[(&str, &str)]) -> QueueDeclaration {
+        QueueDeclaration {
+            name: DeclaredName::Given("q".to_owned()),
+            durable,
+            exclusive: false,
+            auto_delete: false,
+            settings: Settings::default(),
+            arguments: arguments.iter().copied().collect(),
+        }
+    }
+
+    #[test]
+    fn only_exclusive_queues_and_transient_ones_that_end_are_temporary() {
+        let expiring = |durable| QueueDeclaration {
+            settings: [(keys::EXPIRES, "1000")].into_iter().collect(),
+            ..declaration(durable, &[])
+        };
+        let deleting = |durable| QueueDeclaration { auto_delete: true, ..declaration(durable, &[]) };
+        let exclusive = QueueDeclaration { exclusive: true, ..declaration(true, &[]) };
+        let all = [
+            declaration(false, &[]),
+            expiring(true),
+            deleting(true),
+            expiring(false),
+            deleting(false),
+            exclusive,
+        ];
+        let (shared, exclusive) = (Some(Sharing::Shared), Some(Sharing::Exclusive));
+        assert_eq!(all.each_ref().map(sharing), [None, None, None, shared, shared, exclusive]);
+    }
+
+    #[test]
+    fn a_difference_names_the_argument_and_both_values() {
+        let name = GroupName::new("q").unwrap();
+        let of = |durable, arguments: &[(&str, &str)]| settings(&declaration(durable, arguments)).unwrap();
+        let current = of(true, &[("ttl", "5")]);
+        assert_eq!(compare(&name, &current, &of(true, &[("ttl", "5")])), Ok(()));
+        let missing = compare(&name, &current, &of(true, &[])).unwrap_err();
+        assert_eq!(
+            missing.to_string(),
+            "ttl: queue q was declared with \"5\", not with none; expected \"5\""
+        );
+        assert_eq!(missing.details().extra, [("current".to_owned(), "5".to_owned())]);
+        let transient = compare(&name, &current, &of(false, &[])).unwrap_err();
+        assert_eq!(transient.violation(), Some(("durable", "\"true\"")));
+    }
+}

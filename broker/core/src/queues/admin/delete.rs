@@ -1,0 +1,239 @@
+//! Deletes queues of either kind.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode, GroupName, Subcode, TopicId, Version,
+    meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
+};
+
+use super::QueueAdmin;
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{DeleteConditions, QueueStats},
+    error::RequestError,
+    names::group_name,
+    queues::{
+        calls::requests::{DeleteTemporary, Describe, Forget},
+        catalog::definition::{Definition, unknown_queue},
+        coordinator::counts::waiting_messages,
+    },
+};
+
+/// How long a response waits for the coordinator to learn of a deletion.
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a deletion without conditions waits for the number of messages.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns the number of messages that wait, unless a condition does not hold.
+pub(in crate::queues) fn check_deletion(
+    name: &GroupName,
+    conditions: DeleteConditions,
+    stats: &QueueStats,
+    consumers: u64,
+) -> Result<u64, RequestError> {
+    let waiting = waiting_messages(stats);
+    let (what, subcode) = if conditions.if_unused && consumers > 0 {
+        (format!("{consumers} consumers"), Subcode::QUEUE_IN_USE)
+    } else if conditions.if_empty && waiting + stats.moving > 0 {
+        (format!("{} messages", waiting + stats.moving), Subcode::QUEUE_NOT_EMPTY)
+    } else {
+        return Ok(waiting);
+    };
+    Err(RequestError::new(ErrorCode::WrongState, format!("cannot delete queue {name}: it has {what}"))
+        .with_subcode(subcode))
+}
+
+pub(super) fn rejected(name: &GroupName, action: &str, rejection: &Rejection) -> RequestError {
+    match rejection {
+        Rejection::NotFound { .. } => unknown_queue(name),
+        other => RequestError::rejected(action, other),
+    }
+}
+
+impl QueueAdmin {
+    /// Deletes a queue of either kind with its bindings. Its topic is deleted too if it has the queue's name, deletes on
+    /// acknowledgement, and is neither managed by a Topic resource nor read by another queue.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `GROUP_CLAIMED` if a ConsumerGroup resource manages it, or `WRONG_STATE` with `QUEUE_LOCKED` if it is
+    /// exclusive to another connection.
+    pub fn delete_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let queue = self.queue_to_delete(ctx, name).await?;
+            self.delete_defined(ctx, &queue).await
+        })
+    }
+
+    /// [`Self::delete_queue`] under conditions. Returns the number of messages that were waiting, or 0 if there are no
+    /// conditions and the coordinator does not respond soon. No message or consumer arrives between the check and the deletion.
+    ///
+    /// # Errors
+    /// As [`Self::delete_queue`], `FEATURE_LEVEL_TOO_LOW`, `WRONG_STATE` with `QUEUE_IN_USE` or `QUEUE_NOT_EMPTY`, or `CONFLICT`
+    /// if the queue is changed meanwhile.
+    pub fn delete_queue_if<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        conditions: DeleteConditions,
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            let queue = self.queue_to_delete(ctx, name).await?;
+            self.catalog.check_declare_level(ctx).await?;
+            if queue.is_temporary() {
+                return self
+                    .calls
+                    .call_queue(ctx, queue.name(), DeleteTemporary { id: queue.options.id, conditions })
+                    .await;
+            }
+            let topic = self.prepare_deletion(ctx, &queue).await?;
+            let waiting = if conditions == DeleteConditions::default() {
+                let waiting = self.count_briefly(ctx, queue.name()).await;
+                self.remove_stored(ctx, &queue, topic, None).await?;
+                waiting
+            } else {
+                self.delete_checked(ctx, (&queue, topic), conditions).await?
+            };
+            self.forget_deleted(ctx, queue.name()).await;
+            Ok(waiting)
+        })
+    }
+
+    fn count_briefly<'a>(&'a self, ctx: &RequestContext, name: &'a GroupName) -> BoxFuture<'a, u64> {
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(COUNT_TIMEOUT));
+        Box::pin(async move {
+            let counted = self.calls.call_queue(&ctx, name, Describe).await;
+            counted.map(|stats| waiting_messages(&stats)).unwrap_or_else(|error| {
+                tracing::debug!(queue = %name, %error, "cannot count the messages of a queue that is being deleted");
+                0
+            })
+        })
+    }
+
+    /// Deletes the queue with this ID, for the broker itself.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE` if it is gone, or `GROUP_CLAIMED`.
+    pub(in crate::queues) fn discard_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        id: u64,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let queue = self.catalog.current_definition(ctx, name).await?;
+            if queue.options.id != id {
+                return Err(unknown_queue(name));
+            }
+            self.delete_defined(&ctx.elevated(), &queue).await
+        })
+    }
+
+    async fn queue_to_delete(&self, ctx: &RequestContext, name: &str) -> Result<Definition, RequestError> {
+        self.admit_queue_admin(ctx, name).await?;
+        let mut queue = self.catalog.current_definition(ctx, &group_name(name)?).await?;
+        if queue.is_exclusive() && queue.hosted().is_none() {
+            // Only its broker knows whether it still exists.
+            queue = self.inspect(ctx, queue, false).await?.0;
+        }
+        queue.check_owner(ctx)?;
+        Ok(queue)
+    }
+
+    fn delete_defined<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a Definition,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let (name, id) = (queue.name(), queue.options.id);
+            if queue.is_temporary() {
+                let delete = DeleteTemporary { id, conditions: DeleteConditions::default() };
+                return self.calls.call_queue(ctx, name, delete).await.map(drop);
+            }
+            let topic = self.prepare_deletion(ctx, queue).await?;
+            self.remove_stored(ctx, queue, topic, None).await?;
+            self.forget_deleted(ctx, name).await;
+            Ok(())
+        })
+    }
+
+    /// Checks that the caller may delete a stored queue, and lets its dead letters leave. Returns the topic that is deleted with it.
+    fn prepare_deletion<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a Definition,
+    ) -> BoxFuture<'a, Result<Option<TopicId>, RequestError>> {
+        Box::pin(async move {
+            let name = queue.name();
+            if self.configs.name_usage(ctx, name).await?.0 {
+                let why = format!("queue {name} is managed by a ConsumerGroup resource: delete that instead");
+                return Err(RequestError::new(ErrorCode::GroupClaimed, why));
+            }
+            let topic =
+                queue.topics.first().filter(|_| self.catalog.has_own_topic(queue)).map(|topic| topic.id);
+            if topic.is_some() {
+                authorize(ctx, Permission::Manage, Resource::Topic(name.as_str()))?;
+            }
+            if queue.options.dead_letter_exchange.is_some() {
+                self.calls.await_dead_letters(ctx, name).await;
+            }
+            Ok(topic)
+        })
+    }
+
+    /// Removes a stored queue and `topic` from the metadata. `version` needs feature level 13.
+    pub(super) fn remove_stored<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a Definition,
+        topic: Option<TopicId>,
+        version: Option<Version>,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            let (name, id) = (queue.name(), queue.options.id);
+            if self.metadata.feature_level(ctx).await? < QUEUE_CHANGES_LEVEL {
+                return self.delete_in_steps(ctx, name, topic).await;
+            }
+            let action = format!("delete queue {name}");
+            let change = QueueChange::Delete { name: name.clone(), id, topic, version };
+            let deleted = self.catalog.change_queue(ctx, &action, change).await?;
+            deleted.map_err(|rejection| rejected(name, &action, &rejection))
+        })
+    }
+
+    fn forget_deleted<'a>(&'a self, ctx: &RequestContext, name: &'a GroupName) -> BoxFuture<'a, ()> {
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(EFFECT_TIMEOUT));
+        Box::pin(async move {
+            if let Err(error) = self.calls.call_queue(&ctx, name, Forget).await {
+                tracing::warn!(queue = %name, %error, "the state of a deleted queue is removed when its coordinator is back");
+            }
+        })
+    }
+
+    /// Deletes a queue below the feature level that does it in one command.
+    async fn delete_in_steps(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        topic: Option<TopicId>,
+    ) -> Result<(), RequestError> {
+        // The topic goes first. Left over, it would give acknowledged messages to a new queue with this name.
+        if let Some(topic) = topic {
+            match self.admin.remove_topic(ctx, name.as_str(), topic).await {
+                Err(e) if !matches!(e.code(), ErrorCode::UnknownTopic | ErrorCode::TopicClaimed) => {
+                    return Err(e);
+                }
+                _ => {}
+            }
+        }
+        let removed = self.groups.store_group_config(ctx, name.clone(), None, None).await;
+        removed.map_err(|e| if e.code() == ErrorCode::UnknownGroup { unknown_queue(name) } else { e })?;
+        self.metadata.refresh_metadata(ctx).await
+    }
+}

@@ -1,0 +1,131 @@
+//! Describes and lists queues of either kind, with their messages and consumers.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{GeneratedName, Options, Sharing, Tally, keys};
+use tidemill_types::{GroupConfig, GroupRecord};
+
+use super::QueueAdmin;
+use crate::{
+    access::{Permission, RequestContext},
+    api::{QueueAccounts, QueueState},
+    error::RequestError,
+    queues::{
+        calls::{
+            requests::{Account, Describe, Inspect},
+            wire::Inspected,
+        },
+        catalog::{Catalog, definition::Definition},
+    },
+};
+
+impl Definition {
+    pub(in crate::queues) fn state(
+        &self,
+        ctx: &RequestContext,
+        catalog: &Catalog,
+        inspected: &Inspected,
+        created: bool,
+    ) -> QueueState {
+        QueueState {
+            info: self.info_for(ctx, catalog),
+            created,
+            temporary: self.is_temporary(),
+            exclusive: self.is_exclusive(),
+            accounts: inspected.accounts,
+            consumers: inspected.consumers,
+        }
+    }
+}
+
+impl QueueAdmin {
+    /// The state of a queue of either kind, for monitoring. It does not count as a use of the queue.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, or the coordinator or a partition did not respond in time.
+    pub fn queue_state<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<QueueState, RequestError>> {
+        Box::pin(async move {
+            let (queue, inspected) = self.find_and_inspect(ctx, name, false).await?;
+            Ok(queue.state(ctx, &self.catalog, &inspected, false))
+        })
+    }
+
+    /// [`Self::declare_queue`] for a queue that must exist. It compares nothing.
+    ///
+    /// # Errors
+    /// As [`Self::queue_state`], or `WRONG_STATE` with `QUEUE_LOCKED` if the queue is exclusive to another connection and is
+    /// not one for replies.
+    pub fn declare_passively<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<QueueState, RequestError>> {
+        Box::pin(async move {
+            let (queue, inspected) = self.find_and_inspect(ctx, name, true).await?;
+            // A responder checks in this way that the requester still waits.
+            if GeneratedName::parse(name).is_none_or(|generated| generated.sharing != Sharing::Reply) {
+                queue.check_owner(ctx)?;
+            }
+            Ok(queue.state(ctx, &self.catalog, &inspected, false))
+        })
+    }
+
+    async fn find_and_inspect(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+        renew: bool,
+    ) -> Result<(Definition, Inspected), RequestError> {
+        ctx.require_queue(Permission::Describe, name)?;
+        self.catalog.check_declare_level(ctx).await?;
+        let queue = self.catalog.find_queue(ctx, name).await?;
+        self.inspect(ctx, queue, renew).await
+    }
+
+    /// Asks the coordinator, and returns the queue with the settings that it has there. `renew` counts as a use of the queue.
+    pub(super) fn inspect<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        mut queue: Definition,
+        renew: bool,
+    ) -> BoxFuture<'a, Result<(Definition, Inspected), RequestError>> {
+        Box::pin(async move {
+            let mut inspected = self.calls.call_queue(ctx, queue.name(), Inspect { renew }).await?;
+            let settings = std::mem::take(&mut inspected.settings);
+            if settings.parse::<u64>(keys::ID).unwrap_or(0) != queue.options.id {
+                // The queue was created again. The caller's next request must not use the earlier one.
+                self.metadata.refresh_metadata(ctx).await?;
+                queue = self.catalog.definition(queue.name())?;
+            }
+            if settings != queue.record.config.settings {
+                queue.options = Arc::new(Options::stored(&settings));
+                let config = GroupConfig { settings, ..queue.record.config.clone() };
+                let (name, version) = (queue.name().clone(), queue.record.version);
+                queue.record = Arc::new(GroupRecord { name, version, config });
+            }
+            Ok((queue, inspected))
+        })
+    }
+
+    /// Asks the coordinator for the counts. Below feature level 11, it may know only the main ones.
+    pub(super) async fn fetch_accounts(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Result<QueueAccounts, RequestError> {
+        // The periodic check has not run yet just after a start, or after the level was raised.
+        Box::pin(self.catalog.check_tally_level(std::slice::from_ref(&queue.record))).await;
+        if self.catalog.allows_tally(queue.options.id) {
+            return self.calls.call_queue(ctx, queue.name(), Account).await;
+        }
+        let stats = self.calls.call_queue(ctx, queue.name(), Describe).await?;
+        let held = stats.available + stats.in_flight + stats.delayed + stats.moving;
+        let accepted = held + stats.acknowledged + stats.dead_lettered + stats.dropped;
+        Ok(QueueAccounts { stats, tally: Tally { accepted, ..Tally::default() }, ..QueueAccounts::default() })
+    }
+}

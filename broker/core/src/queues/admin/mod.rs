@@ -1,0 +1,55 @@
+//! Manages queues through any broker.
+
+mod chosen;
+mod closing;
+mod declare;
+pub(super) mod delete;
+mod inspect;
+mod mirrored;
+mod pause;
+mod redrive;
+mod stored;
+mod topic_deletion;
+
+use std::sync::Arc;
+
+use super::{
+    calls::QueueCalls, catalog::Catalog, configs::GroupConfigs, sends::Sends, temporary::TemporaryQueues,
+};
+use crate::{
+    admin::Admin, control::Control, groups::Groups, metadata::Metadata, node::Node, produce::Writes,
+};
+
+/// Creates, describes, changes, purges, redrives and deletes queues.
+pub struct QueueAdmin {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    groups: Arc<Groups>,
+    writes: Arc<Writes>,
+    admin: Arc<Admin>,
+    control: Arc<Control>,
+    catalog: Arc<Catalog>,
+    calls: Arc<QueueCalls>,
+    sends: Arc<Sends>,
+    temporary: Arc<TemporaryQueues>,
+    configs: Arc<GroupConfigs>,
+}
+
+impl QueueAdmin {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        groups: Arc<Groups>,
+        writes: Arc<Writes>,
+        admin: Arc<Admin>,
+        control: Arc<Control>,
+        catalog: Arc<Catalog>,
+        calls: Arc<QueueCalls>,
+        sends: Arc<Sends>,
+        temporary: Arc<TemporaryQueues>,
+        configs: Arc<GroupConfigs>,
+    ) -> Self {
+        Self { node, metadata, groups, writes, admin, control, catalog, calls, sends, temporary, configs }
+    }
+}

@@ -1,0 +1,271 @@
+//! Starts, runs, lists and cancels redrive tasks.
+//!
+//! A task runs on the broker that started it. It acts as the user that started it, and stops when that user's credentials
+//! expire or it loses any access.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use tidemill_types::{
+    ErrorCode,
+    user::{Permission, ResourceKind},
+};
+use tokio::time::Instant;
+
+use super::QueueAdmin;
+use crate::{
+    access::{RequestContext, Resource, authorize_or_manage},
+    api::{
+        MAX_REDRIVE_TASKS, QueueInfo, RedriveDestination, RedriveError, RedriveSource, RedriveStatus,
+        RedriveTask,
+    },
+    deadline::Deadline,
+    error::RequestError,
+    queues::catalog::redrive_task::CANCEL,
+    stop::StopTokens,
+};
+
+/// Messages that a task without a rate moves between two checks for a cancellation.
+const STEP: u32 = 1_000;
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout of each request that a task makes.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(28);
+const BROKER_STOPPED: &str =
+    "The broker that ran the task stopped. Start another task to move the remaining messages.";
+const NO_QUEUE: &str = "The specified queue does not exist.";
+
+impl QueueAdmin {
+    /// Checks that `queue` is a dead-letter queue that the caller may redrive.
+    ///
+    /// # Errors
+    /// [`RedriveError::NotDeadLetterQueue`] or `PERMISSION_DENIED`.
+    pub fn redrive_source<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a QueueInfo,
+    ) -> BoxFuture<'a, Result<RedriveSource<'a>, RedriveError>> {
+        Box::pin(async move {
+            ctx.require(Permission::Manage, ResourceKind::Group, &queue.name)?;
+            let all = self.catalog.list_queues(ctx).await?;
+            if !all.iter().any(|other| other.sends_dead_letters_to(queue)) {
+                return Err(RedriveError::NotDeadLetterQueue);
+            }
+            Ok(RedriveSource(queue))
+        })
+    }
+
+    /// Starts a task that moves the waiting messages of `source`, at most `rate` per second. Without a `destination`, each
+    /// returns to the queue that gave it up.
+    ///
+    /// # Errors
+    /// [`RedriveError::InvalidDestination`], [`RedriveError::AlreadyRunning`], `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
+    pub fn start_redrive_task<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        source: RedriveSource<'a>,
+        destination: Option<RedriveDestination>,
+        rate: Option<u32>,
+        tokens: StopTokens,
+    ) -> BoxFuture<'a, Result<RedriveTask, RedriveError>> {
+        Box::pin(async move {
+            if let Some(destination) = &destination {
+                check_destination(ctx, source.0, &destination.queue)?;
+            }
+            let (source, stats) = self.describe_queue(ctx, &source.0.name).await?;
+            let now_ms = self.node.clock().realtime_ms();
+            // A description leaves out the tasks of other users.
+            let stored = self.catalog.find_queue(ctx, &source.name).await?.record;
+            let earlier = RedriveTask::all(&stored.config.settings, now_ms);
+            if earlier.iter().any(|task| task.status.is_active()) {
+                return Err(RedriveError::AlreadyRunning);
+            }
+            let (destination, label) = destination.map(|to| (to.queue.name, to.label)).unzip();
+            let total = stats.available + stats.unread + stats.delayed;
+            let task = RedriveTask::new(earlier.first(), label, rate, total, now_ms).started_by(ctx);
+            let forgotten = earlier.iter().skip(MAX_REDRIVE_TASKS as usize - 1).map(|old| (old.key(), None));
+            let changes: Vec<_> = forgotten.chain([task.change()]).collect();
+            self.configure_queue(ctx, &source.name, &changes).await?;
+            // The task outlives the request's connection.
+            let mut ctx = ctx.clone();
+            ctx.holder = None;
+            let job = Job { admin: self.clone(), ctx, source, destination, tokens };
+            tokio::spawn(job.run(task.clone()));
+            Ok(task)
+        })
+    }
+
+    /// The tasks of the queue `source` that the caller may see, newest first.
+    #[must_use]
+    pub fn redrive_tasks(&self, ctx: &RequestContext, source: &QueueInfo) -> Vec<RedriveTask> {
+        let mut tasks = RedriveTask::all(&source.settings, self.node.clock().realtime_ms());
+        tasks.retain(|task| task.is_visible_to(ctx));
+        tasks
+    }
+
+    /// Asks the task `id` of the queue `source` to stop, and returns it. Returns `None` if the caller sees no such active task.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE` or `PERMISSION_DENIED`.
+    pub fn cancel_redrive_task<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        source: &'a QueueInfo,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<Option<RedriveTask>, RequestError>> {
+        Box::pin(async move {
+            ctx.require(Permission::Manage, ResourceKind::Group, &source.name)?;
+            let tasks = self.redrive_tasks(ctx, source);
+            let Some(task) = tasks.into_iter().find(|task| task.id == id && task.status.is_active()) else {
+                return Ok(None);
+            };
+            self.configure_queue(ctx, &source.name, &[(CANCEL.to_owned(), Some(task.id.clone()))]).await?;
+            Ok(Some(task))
+        })
+    }
+}
+
+fn check_destination(
+    ctx: &RequestContext,
+    source: &QueueInfo,
+    destination: &QueueInfo,
+) -> Result<(), RedriveError> {
+    if destination.fifo != source.fifo || destination.name == source.name {
+        return Err(RedriveError::InvalidDestination);
+    }
+    // The task would be denied too, but only after the request that starts it has succeeded.
+    if let Some(topic) = destination.topics.first() {
+        authorize_or_manage(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+    }
+    Ok(())
+}
+
+/// What a running task works with.
+struct Job {
+    admin: Arc<QueueAdmin>,
+    ctx: RequestContext,
+    source: QueueInfo,
+    destination: Option<String>,
+    tokens: StopTokens,
+}
+
+/// Why a task failed, as it is shown to the user.
+struct Failure(String);
+
+impl From<RequestError> for Failure {
+    fn from(error: RequestError) -> Self {
+        Self(if is_missing_queue(&error) {
+            NO_QUEUE.to_owned()
+        } else {
+            format!("{error} ({})", error.code())
+        })
+    }
+}
+
+fn left_behind(messages: u64) -> Failure {
+    Failure(format!(
+        "Messages that were not moved: {messages}. They are in flight, have no queue to return to, or their destination \
+         cannot take them. Start another task, with a destination if they have no queue."
+    ))
+}
+
+fn is_missing_queue(error: &RequestError) -> bool {
+    matches!(
+        error.code(),
+        ErrorCode::UnknownQueue
+            | ErrorCode::UnknownTopic
+            | ErrorCode::UnknownGroup
+            | ErrorCode::TopicTombstoned
+    )
+}
+
+impl Job {
+    /// Runs the task to its end, and records that.
+    async fn run(self, mut task: RedriveTask) {
+        let work = async {
+            match self.work(&mut task).await {
+                Ok(None) => return Ok(()),
+                Ok(Some(status)) => task.status = status,
+                Err(Failure(why)) => (task.status, task.failure) = (RedriveStatus::Failed, Some(why)),
+            }
+            self.report(&mut task).await
+        };
+        tokio::select! {
+            biased;
+            reason = self.ctx.principal.ended() => {
+                tracing::info!(%reason, queue = self.source.name, "a move task stopped with its user's access");
+            }
+            ended = self.tokens.stopped.run_until_cancelled(work) => {
+                if let Some(Err(Failure(error))) = ended {
+                    tracing::warn!(%error, queue = self.source.name, "cannot record the end of a redrive task");
+                }
+            }
+        }
+    }
+
+    /// Returns the final status, or `None` if the queue was deleted.
+    async fn work(&self, task: &mut RedriveTask) -> Result<Option<RedriveStatus>, Failure> {
+        let (name, destination) = (&self.source.name, self.destination.as_deref());
+        let (mut reported, mut stalled) = (Instant::now(), false);
+        loop {
+            let began = Instant::now();
+            let Some(current) = self.current_source().await? else { return Ok(None) };
+            if current.settings.get(CANCEL) == Some(&task.id) {
+                return Ok(Some(RedriveStatus::Cancelled));
+            }
+            if self.tokens.drain.is_cancelled() {
+                return Err(Failure(BROKER_STOPPED.to_owned()));
+            }
+            let moved = match task.total.saturating_sub(task.moved).min(task.rate.unwrap_or(STEP).into()) {
+                0 => 0,
+                step => self.admin.redrive_queue(&self.fresh(), name, destination, Some(step)).await?,
+            };
+            task.moved += moved;
+            if task.moved >= task.total {
+                return Ok(Some(RedriveStatus::Completed));
+            }
+            if moved == 0 {
+                let (_, stats) = self.admin.describe_queue(&self.fresh(), name).await?;
+                match stats.available + stats.unread + stats.delayed + stats.in_flight + stats.moving {
+                    // Others have removed the rest.
+                    0 => return Ok(Some(RedriveStatus::Completed)),
+                    left if stalled => return Err(left_behind(left.min(task.total - task.moved))),
+                    // They may have arrived after the step, so the task tries once more.
+                    _ => {}
+                }
+            }
+            stalled = moved == 0;
+            if reported.elapsed() >= REPORT_INTERVAL {
+                self.report(task).await?;
+                reported = Instant::now();
+            }
+            if task.rate.is_some() {
+                let next_second = tokio::time::sleep_until(began + Duration::from_secs(1));
+                self.tokens.drain.run_until_cancelled(next_second).await;
+            }
+        }
+    }
+
+    /// The source queue, unless it was deleted. One that was created again is another queue.
+    async fn current_source(&self) -> Result<Option<QueueInfo>, Failure> {
+        let identity = |queue: &QueueInfo| (queue.options.id, queue.created_ms);
+        match self.admin.catalog.queue_info(&self.fresh(), &self.source.name).await {
+            Ok(current) if identity(&current) == identity(&self.source) => Ok(Some(current)),
+            Err(error) if !is_missing_queue(&error) => Err(error.into()),
+            _ => Ok(None),
+        }
+    }
+
+    async fn report(&self, task: &mut RedriveTask) -> Result<(), Failure> {
+        if self.current_source().await?.is_none() {
+            return Ok(());
+        }
+        task.updated_ms = self.admin.node.clock().realtime_ms();
+        self.admin.configure_queue(&self.fresh(), &self.source.name, &[task.change()]).await?;
+        Ok(())
+    }
+
+    /// The context of the request that started the task, with a new deadline.
+    fn fresh(&self) -> RequestContext {
+        self.ctx.with_deadline(Deadline::within(REQUEST_TIMEOUT))
+    }
+}

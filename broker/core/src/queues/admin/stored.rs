@@ -1,0 +1,407 @@
+//! Creates, changes, lists and purges queues through any broker.
+
+use std::collections::HashMap;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{keys, visible_settings};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, Settings, Version,
+    meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
+};
+
+use super::QueueAdmin;
+use crate::{
+    access::{Permission, RequestContext, Resource, Work, authorize, authorize_or_manage},
+    api::{QueueAccounts, QueueInfo, QueueSpec, QueueStats},
+    error::{RequestError, quoted},
+    names::group_name,
+    queues::{
+        calls::requests::{Purge, Redrive},
+        catalog::{
+            definition::{self, Definition, is_queue, topic_names},
+            grants::{authorize_config, authorize_sources, check_visible},
+        },
+        configs::{change::ATTEMPTS, checks::compacted},
+    },
+    tenants::Addition,
+    topic_settings::DELETE_ON_ACK,
+};
+
+/// A body of 1 MiB, as SQS allows, with its headers.
+const MAX_MESSAGE_BYTES: u32 = (1 << 20) + (128 << 10);
+/// Small, because space comes back by whole ledgers.
+const ROLL_BYTES: u64 = 64 << 20;
+
+/// The configuration of a topic that is created for a queue. Only settling removes its messages.
+fn topic_config(overrides: &HashMap<String, String>) -> HashMap<String, String> {
+    let defaults = [
+        (DELETE_ON_ACK, true.to_string()),
+        ("retention.ms", "-1".to_owned()),
+        ("max.message.bytes", MAX_MESSAGE_BYTES.to_string()),
+        ("roll.bytes", ROLL_BYTES.to_string()),
+    ];
+    defaults.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(overrides.clone()).collect()
+}
+
+pub(super) fn exists(name: &GroupName, what: &str) -> RequestError {
+    RequestError::new(
+        ErrorCode::QueueExists,
+        format!("cannot create queue {}: {what}", quoted(name.as_str())),
+    )
+}
+
+impl QueueAdmin {
+    /// Creates a queue, and its topic unless the settings name existing ones. If a topic with the queue's name exists, the
+    /// queue reads that. Repeating the request completes one that failed halfway.
+    ///
+    /// # Errors
+    /// `QUEUE_EXISTS`, `UNKNOWN_TOPIC`, `FEATURE_LEVEL_TOO_LOW`, an invalid name or setting, or a compacted topic.
+    pub fn create_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: QueueSpec,
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            let (queue, needs_owner) = self.create_stored(ctx, spec).await?;
+            // The caller may write to the topic next, with a request that it does not retry.
+            let topic = queue
+                .topics
+                .first()
+                .and_then(|topic| self.metadata.mirror().table().topic(topic.id).cloned());
+            if let Some(topic) = topic.filter(|_| needs_owner) {
+                Box::pin(self.admin.when_served(ctx, &topic)).await;
+            }
+            self.sends.fix_start(ctx, &queue).await?;
+            Ok(queue.info_for(ctx, &self.catalog))
+        })
+    }
+
+    /// Stores what [`Self::create_queue`] creates. Returns the queue, and whether its topic may still have no owner.
+    pub(super) fn create_stored<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: QueueSpec,
+    ) -> BoxFuture<'a, Result<(Definition, bool), RequestError>> {
+        Box::pin(async move {
+            self.admit_queue_admin(ctx, &spec.name).await?;
+            let name = group_name(&spec.name)?;
+            let mode = if spec.fifo { GroupMode::FifoQueue } else { GroupMode::Queue };
+            let (settings, start_at) = (spec.settings.clone(), spec.start_at);
+            let config = GroupConfig { mode, settings, start_at, ..GroupConfig::default() };
+            let options = definition::validate(&name, &config)?;
+            authorize_config(ctx, &name, None, &config)?;
+            let (partitions, topic_config) = (spec.partitions.max(1), topic_config(&spec.topic_config));
+            if options.topics.is_empty() {
+                authorize_or_manage(ctx, Permission::Manage, Resource::Topic(&spec.name))?;
+                let (_, own) = self.admin.validate_topic(&spec.name, partitions, &topic_config)?;
+                let is_new = self.metadata.topic_id_of(&spec.name).is_none();
+                if is_new && own.cleanup.policy.compacts() && !options.allow_compacted {
+                    return Err(compacted("topic_config", &spec.name));
+                }
+            } else if spec.partitions > 0 || !spec.topic_config.is_empty() {
+                let (why, allowed) =
+                    ("the queue reads existing topics", "no partitions and no topic configuration");
+                return Err(RequestError::field(ErrorCode::InvalidArgument, keys::TOPICS, why, allowed));
+            }
+            // The quorum itself checks that the names are free, so this case needs no current metadata.
+            let (has_own_topic, own_topic) = (options.topics.is_empty(), (partitions, &topic_config));
+            let is_plain = has_own_topic && options.dead_letter_topic.is_none();
+            if is_plain && self.create_with_topic(ctx, &name, &config, own_topic).await? {
+                return Ok((self.catalog.stored_definition(&name)?, true));
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            if self.catalog.host_session(&name).is_some() {
+                return Err(exists(&name, "a temporary queue has this name"));
+            }
+            let old = self.metadata.mirror().table().group(&name).cloned();
+            match &old {
+                Some(old) if !is_queue(old) => return Err(exists(&name, "a consumer group has this name")),
+                Some(old)
+                    if old.config.mode != mode
+                        || visible_settings(&old.config.settings) != config.settings =>
+                {
+                    return Err(exists(&name, "it exists with other settings"));
+                }
+                Some(_) if !spec.if_not_exists => return Err(exists(&name, "it exists")),
+                Some(_) => {}
+                None if self.configs.name_usage(ctx, &name).await? != (false, false) => {
+                    return Err(exists(&name, "a consumer group has this name"));
+                }
+                None => {}
+            }
+            self.configs.check_queue_level(ctx, &config).await?;
+            self.catalog.authorize_deleting_topics(ctx, &name, old.as_deref(), &config)?;
+            options
+                .topics
+                .iter()
+                .try_for_each(|topic| self.configs.check_topic(keys::TOPICS, topic.as_str()))?;
+            // A deleted topic that can still be restored keeps its name.
+            if options.topics.is_empty() && self.metadata.any_topic(&spec.name).is_ok() {
+                self.configs.check_topic("name", &spec.name)?;
+            }
+            self.configs.check_compaction(ctx, &name, old.is_some().then_some(&options), &config).await?;
+            let new_dead_letters = options.dead_letter_topic.as_ref().filter(|dead| {
+                spec.create_dead_letter_queue && self.metadata.any_topic(dead.as_str()).is_err()
+            });
+            // Several commands follow. A tenant's limit must not refuse one of them after the first.
+            let is_new_topic = has_own_topic && self.metadata.any_topic(&spec.name).is_err();
+            let new_partitions = if is_new_topic { partitions } else { 0 };
+            let mut additions =
+                vec![Addition { name: &spec.name, partitions: new_partitions, is_queue: old.is_none() }];
+            if let Some(dead) = new_dead_letters {
+                additions.push(Addition { name: dead.as_str(), partitions: 1, is_queue: true });
+            }
+            self.writes.tenants().check_room(ctx, &format!("create queue {name}"), &additions).await?;
+            if let Some(dead) = new_dead_letters {
+                let (name, topic_config) = (dead.to_string(), spec.topic_config.clone());
+                let allowed = options.allow_compacted.then_some((keys::ALLOW_COMPACTED, "true"));
+                let dead = QueueSpec {
+                    name,
+                    settings: allowed.into_iter().collect(),
+                    fifo: spec.fifo,
+                    topic_config,
+                    if_not_exists: true,
+                    ..QueueSpec::default()
+                };
+                self.create_boxed(ctx, dead).await?;
+            }
+            self.configs.check_dead_letter_topic(&options)?;
+            if has_own_topic && self.create_with_topic(ctx, &name, &config, own_topic).await? {
+                return Ok((self.catalog.stored_definition(&name)?, true));
+            }
+            if options.topics.is_empty() {
+                match Box::pin(self.admin.create_topic(ctx, &spec.name, partitions, &topic_config, false))
+                    .await
+                {
+                    Err(e) if e.code() != ErrorCode::TopicExists => return Err(e),
+                    _ => {}
+                }
+            }
+            if old.is_none() {
+                match Box::pin(self.configs.configure_group(
+                    ctx,
+                    name.clone(),
+                    Some(Version(0)),
+                    Some(config.clone()),
+                ))
+                .await
+                {
+                    Err(e) if e.code() != ErrorCode::Conflict => return Err(e),
+                    // Another request was faster.
+                    Err(e) => match self.groups.group_config(ctx, &name).await? {
+                        Some(other) if spec.if_not_exists && other.config == config => {}
+                        Some(_) => return Err(exists(&name, "it exists")),
+                        None => return Err(e),
+                    },
+                    Ok(_) => {}
+                }
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            Ok((self.catalog.stored_definition(&name)?, false))
+        })
+    }
+
+    fn create_boxed<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: QueueSpec,
+    ) -> futures::future::BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(self.create_queue(ctx, spec))
+    }
+
+    /// Sets the given settings of a queue, and removes those whose value is `None`. Messages that were sent before
+    /// keep their filter and delay, and are not removed any sooner.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `UNKNOWN_TOPIC`, an invalid setting, or one that would lose messages.
+    pub fn configure_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        changes: &'a [(String, Option<String>)],
+    ) -> BoxFuture<'a, Result<QueueInfo, RequestError>> {
+        Box::pin(async move {
+            self.admit_queue_admin(ctx, name).await?;
+            RequestError::check_count("settings", changes.len(), 0, 2 * Settings::MAX_KEYS)?;
+            let (name, mut attempts) = (group_name(name)?, 0);
+            loop {
+                attempts += 1;
+                self.metadata.refresh_metadata(ctx).await?;
+                let old = self.catalog.definition(&name)?;
+                old.check_stored("configure")?;
+                let mut config = old.record.config.clone();
+                config.settings = visible_settings(&config.settings);
+                for (key, value) in changes {
+                    config.settings.set(key, value.clone());
+                }
+                let options = definition::validate(&name, &config)?;
+                authorize_config(ctx, &name, Some(&old.record.config), &config)?;
+                if options.dead_letter_topic != old.options.dead_letter_topic {
+                    self.configs.check_dead_letter_topic(&options)?;
+                }
+                if options.topics != old.options.topics {
+                    topic_names(&name, &options)
+                        .try_for_each(|topic| self.configs.check_topic(keys::TOPICS, topic))?;
+                }
+                match Box::pin(self.configs.configure_group(
+                    ctx,
+                    name.clone(),
+                    Some(old.record.version),
+                    Some(config),
+                ))
+                .await
+                {
+                    Ok(_) => break,
+                    Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
+                    Err(e) => return Err(e),
+                }
+            }
+            self.metadata.refresh_metadata(ctx).await?;
+            let queue = self.catalog.definition(&name)?;
+            self.sends.fix_start(ctx, &queue).await?;
+            Ok(queue.info_for(ctx, &self.catalog))
+        })
+    }
+
+    pub(super) async fn admit_queue_admin(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<(), RequestError> {
+        let admitted = self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name)).await;
+        admitted.map_err(|error| ctx.queue_denial(Permission::Manage, name, error))
+    }
+
+    /// A queue's current definition and counts.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or the coordinator or a partition did not respond in time.
+    pub fn describe_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(QueueInfo, QueueStats), RequestError>> {
+        Box::pin(async move { self.queue_accounts(ctx, name).await.map(|(info, all)| (info, all.stats)) })
+    }
+
+    /// [`Self::describe_queue`] with all counts.
+    ///
+    /// # Errors
+    /// As [`Self::describe_queue`].
+    pub fn queue_accounts<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(QueueInfo, QueueAccounts), RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Describe, Resource::Group(name))?;
+            let queue = self.catalog.current_definition(ctx, &group_name(name)?).await?;
+            let accounts = self.fetch_accounts(ctx, &queue).await?;
+            Ok((queue.info_for(ctx, &self.catalog), accounts))
+        })
+    }
+
+    /// Removes all messages that were sent before the call, including leased ones, and returns their number. Their
+    /// deduplication IDs can be used again. Other queues and consumers of the topics are not affected. On full disks it
+    /// truncates the topics, if they delete on acknowledgement and no other queue reads them.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `DISK_FULL`, `WRONG_STATE` while an earlier transaction stays open, or the coordinator or a
+    /// partition did not respond in time.
+    pub fn purge_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            self.admit_queue_admin(ctx, name).await?;
+            let queue = self.catalog.find_queue(ctx, name).await?;
+            authorize_sources(ctx, queue.name(), &queue.record.config)?;
+            queue.check_owner(ctx)?;
+            let purged = self.calls.call_queue(ctx, queue.name(), Purge).await?;
+            // In the other order, the ID of a message that is sent in between would outlive it.
+            Box::pin(self.configs.reset_deduplication(ctx, &queue)).await?;
+            Ok(purged)
+        })
+    }
+
+    /// Moves up to `max` waiting messages of the queue `name` to the queue `destination`, or else each to the queue that
+    /// gave it up, and returns their number. It stops early if time runs short, so repeat it until it returns 0.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, or `WRONG_STATE` while an earlier transaction stays open. After `OUTCOME_UNKNOWN` some messages
+    /// may have moved or still move; none is lost or duplicated.
+    pub fn redrive_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+        destination: Option<&'a str>,
+        max: Option<u64>,
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            self.admit_queue_admin(ctx, name).await?;
+            let queue = self.catalog.find_queue(ctx, name).await?;
+            authorize_sources(ctx, queue.name(), &queue.record.config)?;
+            queue.check_stored("redrive")?;
+            let destination = self.redrive_destination(ctx, name, destination).await?;
+            let redrive = Redrive { destination, max: max.unwrap_or(u64::MAX) };
+            let moved = self.calls.call_queue(ctx, queue.name(), redrive).await?;
+            ctx.principal.charge_work(Work::Items(usize::try_from(moved).unwrap_or(usize::MAX)));
+            Ok(moved)
+        })
+    }
+
+    /// Checks the destination of a redrive out of the queue `source`, if it has one.
+    pub(super) async fn redrive_destination(
+        &self,
+        ctx: &RequestContext,
+        source: &str,
+        destination: Option<&str>,
+    ) -> Result<Option<GroupName>, RequestError> {
+        let Some(destination) = destination else { return Ok(None) };
+        if destination == source {
+            return Err(RequestError::invalid("destination", quoted(destination), "another queue"));
+        }
+        ctx.require_queue(Permission::Write, destination)?;
+        let destination = self.catalog.find_queue(ctx, destination).await?;
+        let topic = self.catalog.first_topic(&destination)?;
+        check_visible(ctx, destination.name(), Permission::Write, &topic.name)?;
+        authorize_or_manage(ctx, Permission::Write, Resource::Topic(&topic.name))?;
+        Ok(Some(destination.name().clone()))
+    }
+
+    /// Creates a queue together with its topic, without waiting for an owner. The caller has authorized and validated
+    /// `config`. Returns false without a change if that is not possible, for example because one of the two exists.
+    fn create_with_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        config: &'a GroupConfig,
+        (partitions, topic_config): (u32, &'a HashMap<String, String>),
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let (_, topic) = self.admin.validate_topic(name.as_str(), partitions, topic_config)?;
+            let has_group = self.metadata.mirror().table().group(name).is_some();
+            // Compaction must be checked against the other queues that list the topic.
+            if has_group
+                || self.metadata.topic_id_of(name.as_str()).is_some()
+                || topic.cleanup.policy.compacts()
+                || self.metadata.feature_level(ctx).await? < QUEUE_CHANGES_LEVEL
+                || self.configs.name_usage(ctx, name).await? != (false, false)
+            {
+                return Ok(false);
+            }
+            authorize(ctx, Permission::Create, Resource::Topic(name.as_str()))?;
+            self.admin.check_config_level(ctx, topic_config).await?;
+            let mut config = config.clone();
+            self.configs.complete_config(ctx, name, None, &mut config).await?;
+            let action = format!("create queue {name}");
+            let change = QueueChange::Create { name: name.clone(), config, topic: Some((partitions, topic)) };
+            match self.catalog.change_queue(ctx, &action, change).await? {
+                Ok(()) => Ok(true),
+                Err(Rejection::Exists { .. } | Rejection::Tombstoned { .. }) => Ok(false),
+                Err(rejection) => Err(RequestError::rejected(&action, &rejection)),
+            }
+        })
+    }
+}

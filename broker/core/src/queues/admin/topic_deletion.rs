@@ -1,0 +1,135 @@
+//! Deletes topics that queues may read. A queue reads the topic first, so that its counts are exact. Of what it cannot read in
+//! time, it counts the offsets.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use futures::future::{BoxFuture, join_all};
+
+use super::QueueAdmin;
+use crate::{
+    access::{Permission, RequestContext, Resource, permits},
+    api::{DeletedTopic, DeletionSpec},
+    error::RequestError,
+    queues::catalog::definition::Definition,
+};
+
+/// The longest that a deletion waits for queues. It must also succeed when they cannot read, for example on full disks.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// The longest that it then waits for the remaining queues to look up the ends of the topic.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Queues that are waited for at once.
+const CONCURRENCY: usize = 16;
+
+impl QueueAdmin {
+    /// Deletes a topic and its data permanently. The messages that queues have in it count as dropped.
+    ///
+    /// # Errors
+    /// `UNKNOWN_TOPIC`, or the topic is internal, claimed or a queue's own.
+    pub fn delete_topic<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a str,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.read_before_deletion(ctx, BTreeSet::from([name])).await;
+            self.admin.delete_topic(ctx, name).await
+        })
+    }
+
+    /// Deletes topics, keeping their data until they are purged. Queues count their messages until then. Returns one result
+    /// for each spec.
+    ///
+    /// # Errors
+    /// `INVALID_ARGUMENT`, `STALE_OPERATOR_EPOCH`, or the quorum is unavailable.
+    pub fn delete_topics<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        specs: Vec<DeletionSpec>,
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<Vec<Result<DeletedTopic, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            if !dry_run {
+                let names: BTreeSet<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
+                self.read_before_deletion(ctx, names).await;
+            }
+            self.control.delete_topics(ctx, specs, dry_run).await
+        })
+    }
+
+    /// Gives the queues of those topics that the caller may delete some time to read them.
+    fn read_before_deletion<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        mut topics: BTreeSet<&'a str>,
+    ) -> BoxFuture<'a, ()> {
+        topics.retain(|topic| permits(ctx, Permission::Delete, Resource::Topic(topic)));
+        Box::pin(async move {
+            if topics.is_empty() {
+                return;
+            }
+            let reading = step_context(ctx, TIMEOUT);
+            if let Err(error) = self.metadata.refresh_metadata(&reading).await {
+                tracing::debug!(%error, "cannot look for new queues before a topic is deleted");
+            }
+            let readers = self.queues_reading(&topics);
+            let mut behind = Vec::new();
+            for queues in readers.chunks(CONCURRENCY) {
+                let mut done = Vec::new();
+                if !reading.deadline.passed() {
+                    let mut reads = Vec::new();
+                    for queue in queues {
+                        reads.push(self.read_to_end(&reading, queue));
+                    }
+                    done = reading.deadline.bound(join_all(reads)).await.unwrap_or_default();
+                }
+                for (i, queue) in queues.iter().enumerate() {
+                    if done.get(i) != Some(&true) {
+                        behind.push(queue);
+                    }
+                }
+            }
+            let counting = step_context(ctx, COUNT_TIMEOUT);
+            let mut counts = Vec::new();
+            for queue in behind {
+                counts.push(self.note_ends(&counting, queue));
+            }
+            if counting.deadline.bound(join_all(counts)).await.is_err() {
+                tracing::warn!("a topic is being deleted before its queues have counted all of its messages");
+            }
+        })
+    }
+
+    /// The queues that read any of these topics, including those that are read-only on them.
+    fn queues_reading(&self, topics: &BTreeSet<&str>) -> Vec<Definition> {
+        let readers = |topic: &&str| self.metadata.all_readers(&self.metadata.mirror().table(), topic);
+        let names: BTreeSet<_> = topics.iter().flat_map(readers).collect();
+        let all = names.iter().filter_map(|name| self.catalog.definition(name).ok());
+        all.filter(|queue| queue.topics.iter().any(|topic| topics.contains(&*topic.name))).collect()
+    }
+
+    /// Returns whether the queue has read everything.
+    fn read_to_end<'a>(&'a self, ctx: &'a RequestContext, queue: &'a Definition) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let read = self.configs.wait_until_read(ctx, queue).await;
+            if let Err(error) = &read {
+                tracing::debug!(queue = %queue.name(), %error, "a queue has not read a topic that is being deleted");
+            }
+            read.is_ok()
+        })
+    }
+
+    /// Makes the queue's coordinator look up where its partitions end, including open transactions.
+    fn note_ends<'a>(&'a self, ctx: &'a RequestContext, queue: &'a Definition) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.fetch_accounts(ctx, queue).await {
+                tracing::warn!(queue = %queue.name(), %error, "a queue may not count all messages of a topic that is being deleted");
+            }
+        })
+    }
+}
+
+/// The context of a step before the deletion, which leaves at least half of the caller's time.
+fn step_context(ctx: &RequestContext, timeout: Duration) -> RequestContext {
+    let wait = ctx.deadline.remaining().map_or(timeout, |left| timeout.min(left / 2));
+    RequestContext::system(ctx.deadline.at_most(wait))
+}

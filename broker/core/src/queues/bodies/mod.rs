@@ -1,0 +1,40 @@
+//! Reads messages at a queue's coordinator.
+
+mod cache;
+pub(super) mod chunk;
+pub(super) mod offloaded;
+pub(super) mod read;
+
+use std::sync::Arc;
+
+use tidemill_types::PartitionId;
+
+use self::cache::BodyCache;
+use super::machines::Machines;
+use crate::{fetch::Reads, memory::Pool, ownership::Ownership, routing::Router};
+
+/// Reads the records of messages, and caches them for their delivery.
+pub(super) struct Bodies {
+    ownership: Arc<Ownership>,
+    router: Arc<Router>,
+    reads: Arc<Reads>,
+    machines: Arc<Machines>,
+    cache: BodyCache,
+}
+
+impl Bodies {
+    pub(super) fn new(
+        pool: Pool,
+        ownership: Arc<Ownership>,
+        router: Arc<Router>,
+        reads: Arc<Reads>,
+        machines: Arc<Machines>,
+    ) -> Self {
+        Self { cache: BodyCache::new(pool), ownership, router, reads, machines }
+    }
+
+    /// Drops the cached records of a partition before `log_start`.
+    pub(super) fn forget(&self, id: PartitionId, log_start: u64) {
+        self.cache.forget(id, log_start);
+    }
+}

@@ -1,0 +1,35 @@
+//! Waits for the dead letters of a queue that is about to be deleted.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_types::GroupName;
+
+use super::{QueueCalls, requests::Describe};
+use crate::access::RequestContext;
+
+/// The longest wait. The messages move later if it ends first.
+pub(in crate::queues) const TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between two requests for the number of messages that are being moved.
+const POLL: Duration = Duration::from_millis(20);
+
+impl QueueCalls {
+    /// Waits briefly, on any broker, until the queue has no message that is being moved.
+    pub(in crate::queues) fn await_dead_letters<'a>(
+        &'a self,
+        ctx: &RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, ()> {
+        let wait = ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2));
+        let ctx = ctx.with_deadline(ctx.deadline.at_most(wait));
+        Box::pin(async move {
+            while self.call_queue(&ctx, name, Describe).await.is_ok_and(|stats| stats.moving > 0) {
+                if ctx.deadline.passed() {
+                    tracing::debug!(queue = %name, "a queue that is to be deleted still has dead letters");
+                    return;
+                }
+                tokio::time::sleep(POLL).await;
+            }
+        })
+    }
+}

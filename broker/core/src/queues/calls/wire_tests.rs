@@ -1,0 +1,209 @@
+//! The bytes that released brokers send and expect. A rolling update depends on them.
+//!
+//! `transactions/wire_tests.rs` explains the encoding. A value with private fields is decoded from its bytes.
+
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use tidemill_queue::{Action, Admission, Length, SettleError, SkipReason};
+use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
+
+use super::{
+    requests::*,
+    wire::{self, Browse, Receive, decode, encode},
+};
+use crate::api::{AcquireRequest, DeleteConditions, Header, Record, ShareHolder};
+
+/// Encoded as `8, 5`.
+const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
+/// Encoded as `6, 7`.
+const HOLDER: ShareHolder = ShareHolder { member: 6, session: 7 };
+/// The bytes of [`records`].
+const RECORDS: &[u8] = &[1, 1, 1, b'k', 1, 1, b'v', 1, 1, b'h', 1, 1, b'x', 20];
+/// A `ReceivedMessage` with its `DeadLetter`.
+const MESSAGE: &[u8] = &[
+    1, b'i', 1, b'r', 1, b't', 5, 42, 1, 1, b'k', 1, b'v', 1, 1, b'h', 0, 20, 22, 3, 4, 1, 1, b'd', 1, 1,
+    b'q', 1, b'u', 6, 44, 7, 1, b'y', 1, 1, b'e',
+];
+const STATS: &[u8] = &[1, 2, 3, 4, 5, 1, 12, 7, 8, 9];
+const TALLY: &[u8] = &[11, 12, 13, 14, 15, 16, 17, 18, 19];
+
+fn name(name: &str) -> GroupName {
+    GroupName::new(name).unwrap()
+}
+
+fn records() -> Vec<Record> {
+    let headers = vec![Header { key: "h".to_owned(), value: Some("x".into()) }];
+    vec![Record { key: Some("k".into()), value: Some("v".into()), headers, timestamp_ms: 10 }]
+}
+
+fn parsed<T: DeserializeOwned>(bytes: &[u8]) -> T {
+    postcard::from_bytes(bytes).unwrap()
+}
+
+/// The bytes of a request, after the version, the revision and the timeout.
+fn bytes(request: impl WireForm) -> Vec<u8> {
+    let all =
+        encode(&wire::Request { revision: 9, timeout_ms: 300, operation: request.into_wire() }).unwrap();
+    all.strip_prefix(&[1, 9, 0xac, 2]).unwrap().to_vec()
+}
+
+/// The bytes of a request to a queue's coordinator, after the prefix that all of them share.
+fn operation<R>(request: R) -> Vec<u8>
+where
+    ToQueue<R>: WireForm,
+{
+    bytes(ToQueue(name("q"), request)).strip_prefix(&[0, 1, b'q']).unwrap().to_vec()
+}
+
+/// Decodes the response to `R`, and checks that this broker would send the same bytes.
+fn other_response<R: WireForm>(released: &[u8]) -> R::Response {
+    let decoded = decode(released).unwrap();
+    assert_eq!(encode(&decoded).unwrap(), released);
+    R::read_response(decoded).unwrap()
+}
+
+fn response<R>(released: &[u8]) -> <ToQueue<R> as WireForm>::Response
+where
+    ToQueue<R>: WireForm,
+{
+    other_response::<ToQueue<R>>(released)
+}
+
+#[test]
+fn requests_for_messages_keep_their_bytes() {
+    let receive = Receive {
+        topic: TopicId(8),
+        max_messages: 2,
+        max_bytes: 3,
+        wait_ms: 4,
+        lease_ms: Some(5),
+        attempt: 6,
+    };
+    assert_eq!(operation(receive), [0, 8, 2, 3, 4, 1, 5, 6]);
+    let release = Action::Release { delay_ms: Some(4), error: Some("e".to_owned()), not_started: true };
+    let settle = Settle { items: vec![(parsed(&[8, 5, 21, 6]), release)], visibility_rules: false };
+    assert_eq!(operation(settle), [1, 1, 8, 5, 21, 6, 1, 1, 4, 1, 1, b'e', 1, 0]);
+    assert_eq!(operation(Peek(5)), [7, 5]);
+    assert_eq!(operation(Put { id: 9, records: records() }), [&[11, 9], RECORDS].concat());
+
+    let update = [3, 4, 1, 8, 5, 6, 21, 1, 7, 0, 2, 1, 10, 0, 1, 6, 8, 5, 21, 0, 1, 0];
+    assert_eq!(operation(UpdateLink { id: 9, update: parsed(&update) }), [&[15, 9], &update[..]].concat());
+    let poll = parsed(&[3, 4, 1, 8, 5, 6, 21, 2]);
+    assert_eq!(operation(PollLink { id: 9, poll }), [16, 9, 3, 4, 1, 8, 5, 6, 21, 2]);
+}
+
+#[test]
+fn requests_to_manage_a_queue_keep_their_bytes() {
+    assert_eq!(operation(Describe), [2]);
+    assert_eq!(operation(Purge), [3]);
+    assert_eq!(operation(Redrive { destination: Some(name("d")), max: 7 }), [4, 1, 1, b'd', 7]);
+    assert_eq!(operation(Needed(PARTITION)), [5, 8, 5]);
+    assert_eq!(operation(Forget), [6]);
+    assert_eq!(operation(Account), [9]);
+    assert_eq!(operation(Admit(TopicId(8))), [10, 8]);
+    assert_eq!(operation(StoreRecord), [12]);
+    assert_eq!(operation(Inspect { renew: true }), [13, 1]);
+    let conditions = DeleteConditions { if_unused: true, if_empty: false };
+    assert_eq!(operation(DeleteTemporary { id: 9, conditions }), [14, 9, 1, 0]);
+    assert_eq!(operation(Measure), [17]);
+    assert_eq!(operation(PurgeWaiting), [18]);
+    assert_eq!(operation(parsed::<Browse>(&[1, 8, 5, 21, 2, 3])), [19, 1, 8, 5, 21, 2, 3]);
+    let redrive = RedriveChosen { positions: parsed(&[1, 8, 5, 21]), destination: Some(name("d")) };
+    assert_eq!(operation(redrive), [20, 1, 8, 5, 21, 1, 1, b'd']);
+    assert_eq!(operation(DeleteChosen(parsed(&[1, 8, 5, 21]))), [21, 1, 8, 5, 21]);
+    assert_eq!(operation(CopyStarts(vec![(PARTITION, 21)])), [22, 1, 8, 5, 21]);
+}
+
+#[test]
+fn requests_for_share_groups_keep_their_bytes() {
+    assert_eq!(operation(OpenShare), [8, 0]);
+    let (partitions, wait) = (vec![PARTITION], Duration::new(4, 9));
+    let acquire =
+        AcquireRequest { holder: HOLDER, number: 1, partitions, max_records: 2, max_bytes: 3, wait };
+    assert_eq!(operation(acquire), [8, 1, 6, 7, 1, 1, 8, 5, 2, 3, 4, 9]);
+    let actions =
+        vec![(21..=22, Action::Reject { error: None }), (23..=23, Action::Extend { lease_ms: Some(4) })];
+    assert_eq!(
+        operation(SettleShare(HOLDER, vec![(PARTITION, actions)])),
+        [8, 2, 6, 7, 1, 8, 5, 2, 21, 22, 2, 0, 23, 23, 3, 1, 4]
+    );
+    assert_eq!(operation(ReleaseShare(HOLDER)), [8, 3, 6, 7]);
+    assert_eq!(operation(ReadShare), [8, 4]);
+    assert_eq!(operation(ResetShare(vec![(PARTITION, 21)])), [8, 5, 1, 8, 5, 21]);
+}
+
+#[test]
+fn requests_to_other_targets_keep_their_bytes() {
+    let append = Append { partition: PARTITION, window_ms: 7, records: records() };
+    assert_eq!(bytes(append), [&[1, 8, 5, 7], RECORDS].concat());
+    assert_eq!(other_response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
+    assert_eq!(bytes(GroupUsage(name("g"))), [2, 1, b'g']);
+    assert_eq!(other_response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
+    assert_eq!(bytes(CatchUp(SessionId(3))), [3, 3]);
+    other_response::<CatchUp>(&[1, 0]);
+}
+
+#[test]
+fn short_responses_keep_their_bytes() {
+    response::<Forget>(&[1, 0]);
+    response::<StoreRecord>(&[1, 0]);
+    response::<CopyStarts>(&[1, 0]);
+    assert_eq!(response::<Settle>(&[1, 2, 2, 0, 1, 1]), [Ok(()), Err(SettleError::Gone)]);
+    assert_eq!(response::<Purge>(&[1, 4, 9]), 9);
+    assert_eq!(response::<PurgeWaiting>(&[1, 4, 9]), 9);
+    assert_eq!(response::<Redrive>(&[1, 4, 9]), 9);
+    assert_eq!(response::<DeleteTemporary>(&[1, 4, 9]), 9);
+    assert_eq!(response::<Needed>(&[1, 5, 1, 2, 3, 21]).1, 21);
+    assert_eq!(response::<Admit>(&[1, 10, 1]), Admission::Undelayed);
+    assert_eq!(response::<Put>(&[1, 11, 21, 2]), (21, 2));
+    assert_eq!(response::<UpdateLink>(&[1, 13, 1, 7, 2, 9, 1]).available, 9);
+    assert_eq!(response::<Measure>(&[1, 15, 2, 3]), Length { messages: 2, bytes: 3 });
+    assert_eq!(response::<RedriveChosen>(&[1, 17, 2, 0, 1, 4]), [Ok(()), Err(SkipReason::NoDestination)]);
+    assert_eq!(response::<DeleteChosen>(&[1, 17, 1, 1, 1]), [Err(SkipReason::Leased)]);
+}
+
+#[test]
+fn responses_for_share_groups_keep_their_bytes() {
+    response::<OpenShare>(&[1, 8, 0]);
+    response::<ReleaseShare>(&[1, 8, 0]);
+    response::<ResetShare>(&[1, 8, 0]);
+    let batch = response::<AcquireRequest>(&[1, 8, 1, 1, 8, 5, 21, 22, 3, 1, b'b']).remove(0);
+    assert_eq!((batch.partition, batch.offsets, batch.deliveries), (PARTITION, 21..=22, 3));
+    assert_eq!(response::<SettleShare>(&[1, 8, 2, 1, 1, 0]), [Err(SettleError::Expired)]);
+    let offset = response::<ReadShare>(&[1, 8, 3, 1, 8, 5, 42, 1, 3]).remove(0);
+    assert_eq!((offset.partition, offset.start, offset.lag), (PARTITION, Offset(21), Some(3)));
+}
+
+#[test]
+fn responses_with_messages_keep_their_bytes() {
+    let released = [&[1, 1, 1], MESSAGE, &[30, 0, 1]].concat();
+    for received in [response::<Receive>(&released), response::<Peek>(&released)] {
+        let message = &received.messages[0];
+        assert_eq!((message.id.as_str(), message.receipt.as_str(), message.topic.as_str()), ("i", "r", "t"));
+        assert_eq!((message.offset, message.sent_ms, message.first_received_ms), (Offset(21), 10, 11));
+        assert_eq!((received.lease, received.read_error), (Duration::from_secs(30), None));
+    }
+    // A read error only adds bytes to the end.
+    let failed = response::<Receive>(&[&released[..], &[1, 1, b'x']].concat());
+    assert_eq!(failed.read_error.as_deref(), Some("x"));
+
+    response::<PollLink>(&[&[1, 14, 1, 1, 30, 1, 7, 6, 8, 5, 21, 1, 3], RECORDS].concat());
+    let page = response::<Browse>(&[&[1, 16, 1, 1, b'p', 2, 1, 1, b'e'], MESSAGE, &[1, 1, b'n']].concat());
+    assert_eq!((page.messages[0].position.as_str(), page.next.as_deref()), ("p", Some("n")));
+}
+
+#[test]
+fn counts_keep_their_bytes() {
+    let stats = response::<Describe>(&[&[1, 3], STATS].concat());
+    assert_eq!(
+        [stats.available, stats.in_flight, stats.delayed, stats.moving, stats.unread],
+        [1, 2, 3, 4, 5]
+    );
+    assert_eq!([stats.acknowledged, stats.dead_lettered, stats.dropped], [7, 8, 9]);
+    let accounts = response::<Account>(&[&[1, 9], STATS, TALLY, &[20, 21]].concat());
+    assert_eq!((accounts.stats, accounts.blocked, accounts.overflowed), (stats, 20, 21));
+    let inspected =
+        response::<Inspect>(&[&[1, 12, 1, 1, b'k', 1, b'v'], STATS, TALLY, &[20, 21, 3]].concat());
+    assert_eq!((inspected.accounts, inspected.consumers), (accounts, 3));
+}

@@ -1,0 +1,204 @@
+//! A queue as the metadata defines it.
+
+use std::sync::Arc;
+
+use tidemill_queue::{GeneratedName, OptionError, Options, keys, visible_settings};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, Settings, TopicId,
+};
+
+use super::{Catalog, temporary::Host};
+use crate::{
+    access::RequestContext,
+    api::{QueueInfo, QueueTopic},
+    error::{RequestError, quoted},
+    metadata::Topic,
+    names::group_name,
+};
+
+/// A queue as of one moment.
+pub(in crate::queues) struct Definition {
+    pub(in crate::queues) record: Arc<GroupRecord>,
+    pub(in crate::queues) options: Arc<Options>,
+    /// Those of its topics that exist. A temporary queue has a stand-in, which is not in the metadata.
+    pub(in crate::queues) topics: Vec<Topic>,
+    /// No earlier than the revision of the metadata that it was read from.
+    pub(in crate::queues) revision: u64,
+    /// Set for a temporary queue.
+    pub(in crate::queues) host: Option<Host>,
+}
+
+pub(in crate::queues) fn is_queue(record: &GroupRecord) -> bool {
+    record.config.mode != GroupMode::Stream
+}
+
+/// The names of the topics that a queue reads.
+pub(in crate::queues) fn topic_names<'a>(
+    queue: &'a GroupName,
+    options: &'a Options,
+) -> impl Iterator<Item = &'a str> {
+    let own = options.topics.is_empty().then(|| queue.as_str());
+    options.topics.iter().map(tidemill_types::TopicName::as_str).chain(own)
+}
+
+/// The queue that the default exchange gives a dead letter with this routing key.
+pub(in crate::queues) fn dead_letter_queue(options: &Options, key: &str) -> String {
+    match &options.dead_letter_namespace {
+        Some(namespace) if GeneratedName::parse(key).is_none() => {
+            tidemill_routing::scoped_name(namespace, key)
+        }
+        _ => key.to_owned(),
+    }
+}
+
+pub(in crate::queues) fn unknown_queue(name: &GroupName) -> RequestError {
+    RequestError::new(ErrorCode::UnknownQueue, format!("queue {} does not exist", quoted(name.as_str())))
+}
+
+pub(in crate::queues) fn parse_options(settings: &Settings) -> Result<Options, RequestError> {
+    Options::parse(settings).map_err(|e| match &e {
+        OptionError::UnknownKey(_) => RequestError::field(
+            ErrorCode::UnknownConfigKey,
+            "settings",
+            &e.to_string(),
+            &Options::KEYS.join(", "),
+        ),
+        OptionError::Invalid { key, allowed, .. } => {
+            RequestError::new(ErrorCode::InvalidArgument, e.to_string()).with_field(key, allowed)
+        }
+    })
+}
+
+/// Validates the settings of a group, whichever its mode.
+pub(in crate::queues) fn validate(name: &GroupName, config: &GroupConfig) -> Result<Options, RequestError> {
+    crate::names::check_not_generated(name)?;
+    if config.mode == GroupMode::Stream {
+        let Some((key, _)) = config.settings.iter().find(|(key, _)| key.starts_with("queue.")) else {
+            return Ok(Options::default());
+        };
+        let why = format!("{} is a setting of queues", quoted(key));
+        return Err(RequestError::field(
+            ErrorCode::InvalidArgument,
+            "settings",
+            &why,
+            "mode queue or fifo-queue",
+        ));
+    }
+    let options = parse_options(&config.settings)?;
+    if options.topics.is_empty() {
+        crate::names::user_topic_name("name", name.as_str())?;
+    }
+    match &options.dead_letter_topic {
+        Some(dead) if topic_names(name, &options).any(|topic| topic == dead.as_str()) => {
+            let field = tidemill_queue::keys::DEAD_LETTER_TOPIC;
+            Err(RequestError::invalid(field, quoted(dead.as_str()), "a topic that the queue does not read"))
+        }
+        _ => Ok(options),
+    }
+}
+
+impl Definition {
+    pub(in crate::queues) fn of(catalog: &Catalog, record: Arc<GroupRecord>) -> Self {
+        let options = Arc::new(Options::stored(&record.config.settings));
+        let topics = topic_names(&record.name, &options)
+            .filter_map(|name| catalog.metadata.topic(name).ok())
+            .collect();
+        Self { record, options, topics, revision: catalog.metadata.mirror().table().revision().0, host: None }
+    }
+
+    pub(in crate::queues) fn name(&self) -> &GroupName {
+        &self.record.name
+    }
+
+    pub(in crate::queues) fn is_fifo(&self) -> bool {
+        self.record.config.mode == GroupMode::FifoQueue
+    }
+
+    pub(in crate::queues) fn partitions(&self) -> impl Iterator<Item = PartitionId> {
+        self.topics.iter().flat_map(Topic::partitions)
+    }
+
+    pub(in crate::queues) fn topic(&self, id: TopicId) -> Option<&Topic> {
+        self.topics.iter().find(|topic| topic.id == id)
+    }
+
+    pub(super) fn info(&self, catalog: &Catalog) -> QueueInfo {
+        let topic = |t: &Topic| QueueTopic { name: t.name.to_string(), id: t.id, partitions: t.count.get() };
+        let created_ms =
+            self.topics.first().and_then(|t| Some(catalog.metadata.mirror().table().topic(t.id)?.created_ms));
+        QueueInfo {
+            name: self.name().to_string(),
+            fifo: self.is_fifo(),
+            topics: self.topics.iter().filter(|_| !self.is_temporary()).map(topic).collect(),
+            settings: visible_settings(&self.record.config.settings),
+            options: self.options.clone(),
+            version: self.record.version,
+            created_ms: created_ms.unwrap_or(0),
+            paused: is_paused(&self.record),
+        }
+    }
+}
+
+pub(in crate::queues) fn is_paused(queue: &GroupRecord) -> bool {
+    queue.config.settings.get(keys::PAUSED).is_some()
+}
+
+impl Catalog {
+    /// A stored or temporary queue, as far as this broker knows.
+    pub(in crate::queues) fn definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
+        // A generated name needs no grant, so it must never lead to a stored queue.
+        if GeneratedName::parse(name.as_str()).is_some() {
+            return self.temporary_definition(name).ok_or_else(|| unknown_queue(name));
+        }
+        self.stored_definition(name).or_else(|unknown| self.temporary_definition(name).ok_or(unknown))
+    }
+
+    /// A stored queue as this broker's mirror has it.
+    pub(in crate::queues) fn stored_definition(&self, name: &GroupName) -> Result<Definition, RequestError> {
+        let record = self.metadata.mirror().table().group(name).filter(|record| is_queue(record)).cloned();
+        Ok(Definition::of(self, record.ok_or_else(|| unknown_queue(name))?))
+    }
+
+    /// A queue, even if it or its topic was created through another broker a moment ago.
+    pub(in crate::queues) async fn find_queue(
+        &self,
+        ctx: &RequestContext,
+        name: &str,
+    ) -> Result<Definition, RequestError> {
+        let name = group_name(name)?;
+        match self.definition(&name) {
+            Ok(queue) if !queue.topics.is_empty() => return Ok(queue),
+            _ => self.metadata.refresh_metadata(ctx).await?,
+        }
+        self.definition(&name)
+    }
+
+    /// All queues in the mirror, in order of name.
+    pub(in crate::queues) fn queue_records(&self) -> Vec<Arc<GroupRecord>> {
+        self.metadata.mirror().table().groups().filter(|g| is_queue(g)).cloned().collect()
+    }
+
+    /// The queues in the mirror that read a topic, except those that are read-only on it.
+    pub(in crate::queues) fn queues_of_topic(&self, topic: &str) -> Vec<GroupName> {
+        let Some(readers) = self.metadata.readers(topic) else { return Vec::new() };
+        readers.queues().map(|(queue, _)| queue.name.clone()).collect()
+    }
+
+    /// A temporary queue, or else the queue as the quorum has it now.
+    pub(in crate::queues) async fn current_definition(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+    ) -> Result<Definition, RequestError> {
+        if let Some(queue) = self.temporary_definition(name) {
+            return Ok(queue);
+        }
+        self.metadata.refresh_metadata(ctx).await?;
+        self.definition(name)
+    }
+
+    /// Whether this broker's mirror shows the queue as paused.
+    pub(in crate::queues) fn is_paused(&self, name: &GroupName) -> bool {
+        self.metadata.mirror().table().group(name).is_some_and(|queue| is_paused(queue))
+    }
+}

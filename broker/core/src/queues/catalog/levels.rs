@@ -1,0 +1,54 @@
+//! The feature levels that queues need.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use tidemill_queue::{DELIVERY_LEVEL, Options, keys};
+use tidemill_types::{GroupConfig, GroupRecord, QUEUE_ID_LEVEL, meta::QUEUE_CHANGES_LEVEL};
+
+use super::Catalog;
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
+
+/// How long the counts wait for the quorum to report the feature level.
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Catalog {
+    /// Whether the cluster is known to allow the tally of a queue with this ID. Only feature level 11 assigns IDs.
+    pub(in crate::queues) fn allows_tally(&self, queue_id: u64) -> bool {
+        queue_id != 0 || self.tally_level.load(Ordering::Relaxed)
+    }
+
+    /// Looks up the feature level while one of these queues is too old to prove it.
+    pub(in crate::queues) async fn check_tally_level(&self, queues: &[Arc<GroupRecord>]) {
+        if self.allows_tally(0) || queues.iter().all(|queue| queue.config.settings.get(keys::ID).is_some()) {
+            return;
+        }
+        match self.metadata.feature_level(&RequestContext::system(Deadline::within(LEVEL_TIMEOUT))).await {
+            Ok(level) if level >= QUEUE_ID_LEVEL => self.tally_level.store(true, Ordering::Relaxed),
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "cannot read the feature level; will retry"),
+        }
+    }
+
+    /// The quorum is asked only until the level has been reached.
+    pub(in crate::queues) async fn check_declare_level(
+        &self,
+        ctx: &RequestContext,
+    ) -> Result<(), RequestError> {
+        self.metadata.check_level(ctx, "declared queues and their consumers", QUEUE_CHANGES_LEVEL).await
+    }
+
+    /// Refuses the settings that brokers below feature level 13 would ignore.
+    pub(in crate::queues) async fn check_delivery_level(
+        &self,
+        ctx: &RequestContext,
+        config: &GroupConfig,
+    ) -> Result<(), RequestError> {
+        let Some(key) = Options::delivery_key(&config.settings) else { return Ok(()) };
+        let setting =
+            config.settings.get(key).map_or_else(|| format!("{key}*"), |value| format!("{key}={value}"));
+        self.metadata.check_level(ctx, &format!("queues with {setting}"), DELIVERY_LEVEL).await
+    }
+}

@@ -1,0 +1,71 @@
+//! What any broker knows about queues from the metadata, and who may use them.
+
+mod command;
+pub(super) mod definition;
+pub(super) mod grants;
+mod levels;
+mod lookup;
+mod mirrored;
+mod reach;
+mod read_only;
+pub(super) mod redact;
+pub(super) mod redrive_task;
+pub(super) mod share_config;
+pub(super) mod start;
+pub(super) mod temporary;
+mod topics;
+mod unique;
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64},
+};
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tidemill_runtime::Opaque;
+
+use self::command::QueueChanges;
+use super::hosted::table::HostedQueues;
+use crate::{metadata::Metadata, node::Node, quorum::Batches, routing::Router};
+
+/// The definitions of stored and temporary queues, and the commands that change them in the metadata.
+pub struct Catalog {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    router: Arc<Router>,
+    hosted: Opaque<HostedQueues>,
+    /// Creations and deletions on their way to the quorum, and the task that sends them until it is started.
+    changes: Batches<QueueChanges>,
+    changes_task: Mutex<Option<BoxFuture<'static, ()>>>,
+    /// Whether this broker has seen a feature level that lets queues without an ID store their tally.
+    tally_level: AtomicBool,
+    /// Numbers this broker's requests.
+    requests: AtomicU64,
+}
+
+impl Catalog {
+    pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, router: Arc<Router>) -> Self {
+        let (changes, changes_task) = Batches::new(metadata.client().clone());
+        Self {
+            hosted: Opaque::new(HostedQueues::new(node.pools().temporary_queues.clone())),
+            changes,
+            changes_task: Mutex::new(Some(changes_task)),
+            tally_level: AtomicBool::new(false),
+            requests: AtomicU64::new(0),
+            node,
+            metadata,
+            router,
+        }
+    }
+
+    /// The temporary queues on this broker.
+    pub(super) fn hosted(&self) -> &HostedQueues {
+        &self.hosted
+    }
+
+    /// The task that sends changes to the quorum. Only the first call returns it.
+    pub(super) fn take_changes_task(&self) -> Option<BoxFuture<'static, ()>> {
+        self.changes_task.lock().take()
+    }
+}

@@ -1,0 +1,230 @@
+//! Stores a queue's configuration in such a way that the change applies only to later sends.
+//!
+//! ```text
+//! filter, delay, start      the coordinator first reads what was sent, under the old settings
+//! TTL, delivery limit       the old values are stored with the change, and apply to earlier messages
+//! a new queue               gets an ID, which no state of an earlier queue with its name has
+//! ```
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_partition_log::OffsetSpec;
+use tidemill_queue::{EarlierLimits, Options, keys};
+use tidemill_types::{
+    ErrorCode, GroupConfig, GroupMode, GroupName, QUEUE_ID_LEVEL, StartAt, Version, meta::Rejection,
+};
+
+use super::GroupConfigs;
+use crate::{
+    access::RequestContext,
+    api::{Isolation, QueueStats},
+    error::RequestError,
+    queues::{
+        calls::requests::{Describe, Forget},
+        catalog::definition::{Definition, is_queue},
+        state_topic,
+    },
+};
+
+/// Attempts to change a queue that others change at the same time.
+pub(in crate::queues) const ATTEMPTS: u32 = 10;
+/// How long a change waits for the queue to read its topics, and for the coordinator to learn of it.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between two checks of whether the queue has read its topics.
+const POLL: Duration = Duration::from_millis(50);
+
+impl GroupConfigs {
+    /// Replaces the validated configuration of a group of any mode, if `version` is its current one. `config` has no
+    /// internal settings, except [`keys::SUBSCRIBED`] for a new queue.
+    pub(in crate::queues) fn store_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        version: Version,
+        mut config: GroupConfig,
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
+            let mut affects_messages = false;
+            if config.mode != GroupMode::Stream {
+                let old = self.queue_at_version(ctx, name, version).await?;
+                affects_messages = self.complete_config(ctx, name, old.as_ref(), &mut config).await?;
+            }
+            let version =
+                self.groups.store_group_config(ctx, name.clone(), Some(version), Some(config)).await?;
+            if affects_messages && let Err(error) = self.update_coordinator(ctx, name).await {
+                tracing::warn!(queue = %name, %error, "the coordinator has not confirmed the queue's new settings");
+            }
+            Ok(version)
+        })
+    }
+
+    /// Adds the internal settings to the configuration of a queue. Returns whether it treats messages differently than `old`.
+    pub(in crate::queues) fn complete_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        old: Option<&'a Definition>,
+        config: &'a mut GroupConfig,
+    ) -> BoxFuture<'a, Result<bool, RequestError>> {
+        Box::pin(async move {
+            let (old_options, mut affects_messages) = (old.map(|old| &*old.options), false);
+            self.catalog.check_delivery_level(ctx, config).await?;
+            self.check_dead_letter_compaction(old_options, config)?;
+            match old {
+                Some(old) => affects_messages = self.prepare_change(ctx, old, config).await?,
+                None => self.prepare_creation(ctx, name, config).await?,
+            }
+            self.catalog.mark_trimmed(name, old_options, config);
+            self.catalog.mark_newest(name, old_options, config);
+            self.catalog.mark_reach(ctx, old_options, config);
+            self.catalog.mark_read_only(ctx, name, old.map(|old| &*old.record), config).await?;
+            Ok(affects_messages)
+        })
+    }
+
+    /// The queue whose configuration has this version, or `None` if the name has no configuration or that of a consumer group.
+    async fn queue_at_version(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        version: Version,
+    ) -> Result<Option<Definition>, RequestError> {
+        self.metadata.refresh_metadata(ctx).await?;
+        let record = self.metadata.mirror().table().group(name).cloned();
+        let current = record.as_ref().map_or(Version(0), |record| record.version);
+        if current != version {
+            let mismatch = Rejection::VersionMismatch { current };
+            return Err(RequestError::rejected(&format!("configure group {name}"), &mismatch));
+        }
+        Ok(record.filter(|record| is_queue(record)).map(|record| Definition::of(&self.catalog, record)))
+    }
+
+    /// Returns once the coordinator acts on every earlier change of the metadata.
+    async fn update_coordinator(&self, ctx: &RequestContext, name: &GroupName) -> Result<(), RequestError> {
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
+        self.metadata.refresh_metadata(ctx).await?;
+        self.calls.call_queue(ctx, name, Forget).await
+    }
+
+    async fn prepare_creation(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        config: &mut GroupConfig,
+    ) -> Result<(), RequestError> {
+        if self.metadata.feature_level(ctx).await? >= QUEUE_ID_LEVEL {
+            config.settings.set(keys::ID, Some(self.catalog.unique_number().to_string()));
+        } else if self.metadata.topic(state_topic::NAME).is_ok() {
+            // Without an ID, the coordinator has to see that the name is free before it is taken again.
+            self.calls.call_queue(ctx, name, Forget).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds the internal settings to `config`. Returns whether it treats messages differently than the old one.
+    async fn prepare_change(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        config: &mut GroupConfig,
+    ) -> Result<bool, RequestError> {
+        let stored = &queue.record.config;
+        // The change makes a deletion that is checking its conditions fail, so the queue stops closing.
+        let is_kept = |key: &str| key.starts_with(keys::INTERNAL_PREFIX) && !key.starts_with(keys::CLOSING);
+        for (key, value) in stored.settings.iter().filter(|(key, _)| is_kept(key)) {
+            config.settings.set(key, Some(value.to_owned()));
+        }
+        let (old, new) = (&*queue.options, Options::stored(&config.settings));
+        self.check_bound_topic(queue, &new)?;
+        Box::pin(self.check_new_limits(ctx, queue, &new)).await?;
+        if old.filter != new.filter || old.delay_ms != new.delay_ms {
+            self.wait_until_read(ctx, queue).await?;
+        } else if stored.start_at.unwrap_or(StartAt::Earliest) != config.start_at.unwrap_or(StartAt::Earliest)
+        {
+            // This opens the topics, which fixes where the queue starts in them.
+            self.calls.call_queue(ctx, queue.name(), Describe).await?;
+        }
+        if EarlierLimits::after_change(old, &new, 0).is_some() {
+            let level = self.metadata.feature_level(ctx).await?;
+            if level >= QUEUE_ID_LEVEL {
+                let earlier = EarlierLimits::after_change(old, &new, self.node.clock().realtime_ms());
+                config.settings.set(keys::EARLIER, earlier.as_ref().map(ToString::to_string));
+            } else {
+                let stats = self.wait_until_read(ctx, queue).await?;
+                if stats.available + stats.in_flight + stats.delayed + stats.moving > 0 {
+                    let action =
+                        format!("apply stricter limits to queue {} while it holds messages", queue.name());
+                    let too_low = Rejection::FeatureLevel { needed: QUEUE_ID_LEVEL, level };
+                    return Err(RequestError::rejected(&action, &too_low));
+                }
+            }
+        }
+        Ok(*old != new)
+    }
+
+    /// Waits until the queue has read every record that was appended before the call, and returns its counts.
+    pub(in crate::queues) async fn wait_until_read(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Result<QueueStats, RequestError> {
+        let patience =
+            ctx.deadline.at_most(ctx.deadline.remaining().map_or(TIMEOUT, |left| TIMEOUT.min(left / 2)));
+        let queries: Vec<_> = queue.partitions().map(|id| (id, OffsetSpec::Latest)).collect();
+        let ends = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;
+        let ends = ends.into_iter().collect::<Result<Vec<_>, _>>()?;
+        loop {
+            let stable = self.reads.partition_offsets(ctx, &queries).await;
+            let stable = stable.into_iter().collect::<Result<Vec<_>, _>>()?;
+            let is_stable = stable.iter().zip(&ends).all(|(stable, end)| stable >= end);
+            let stats = self.calls.call_queue(ctx, queue.name(), Describe).await?;
+            if is_stable && stats.unread == 0 {
+                return Ok(stats);
+            }
+            if patience.passed() {
+                let name = queue.name();
+                let why = match is_stable {
+                    true => format!("queue {name} has not read {} earlier records yet", stats.unread),
+                    false => format!("an open transaction keeps queue {name} from reading earlier records"),
+                };
+                let allowed =
+                    "the current settings until it has read them, because the change must not apply to them";
+                return Err(RequestError::field(ErrorCode::InvalidArgument, "settings", &why, allowed));
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Makes the queue's deduplication window forget every ID, by changing the keys that later sends get.
+    pub(in crate::queues) async fn reset_deduplication(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+    ) -> Result<(), RequestError> {
+        let has_window = queue
+            .topics
+            .iter()
+            .any(|topic| self.catalog.queue_window(topic, queue.is_fifo(), &queue.options).is_some());
+        if !has_window || self.metadata.feature_level(ctx).await? < QUEUE_ID_LEVEL {
+            return Ok(());
+        }
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            self.metadata.refresh_metadata(ctx).await?;
+            let record = self.catalog.stored_definition(queue.name())?.record;
+            let mut config = record.config.clone();
+            config.settings.set(keys::DEDUP_SALT, Some(self.catalog.unique_number().to_string()));
+            match self
+                .groups
+                .store_group_config(ctx, record.name.clone(), Some(record.version), Some(config))
+                .await
+            {
+                Ok(_) => return self.metadata.refresh_metadata(ctx).await,
+                Err(e) if e.code() == ErrorCode::Conflict && attempts < ATTEMPTS => {}
+                Err(e) => return Err(e),
+            }
+        }
+    }
+}

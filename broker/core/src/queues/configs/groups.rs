@@ -1,0 +1,165 @@
+//! Configures, declares and deletes groups of every mode. A group's configuration may define a queue, so each of these
+//! operations also applies the rules of queues.
+
+use futures::future::BoxFuture;
+use tidemill_group::Declare;
+use tidemill_types::{ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, Version};
+
+use super::{GroupConfigs, change::ATTEMPTS};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::GroupSpec,
+    error::RequestError,
+    names::check_not_generated,
+    queues::catalog::{grants::sees_topic, redact::redact},
+    tenants::Addition,
+};
+
+impl GroupConfigs {
+    /// Replaces a group's configuration, or removes it if `config` is `None`. Returns the new version, which is 0 after a
+    /// removal. With `version`, it succeeds only if that is the current one.
+    ///
+    /// # Errors
+    /// `CONFLICT`, an invalid setting, a change of mode or one that would lose messages, or `UNKNOWN_GROUP` if there is nothing to remove.
+    pub fn configure_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: GroupName,
+        version: Option<Version>,
+        config: Option<GroupConfig>,
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+            let Some(config) = config else {
+                if let Some(record) = self.groups.group_config(ctx, &name).await? {
+                    self.check_group_deletion(record)?;
+                }
+                return self.groups.store_group_config(ctx, name, version, None).await;
+            };
+            let mut attempts = 0;
+            loop {
+                attempts += 1;
+                self.check_group_config(ctx, &name, &config).await?;
+                if config.mode == GroupMode::Stream {
+                    return self.groups.store_group_config(ctx, name, version, Some(config)).await;
+                }
+                let current = self.metadata.mirror().table().group(&name).map_or(Version(0), |g| g.version);
+                match self.store_config(ctx, &name, version.unwrap_or(current), config.clone()).await {
+                    Err(e) if e.code() == ErrorCode::Conflict && version.is_none() && attempts < ATTEMPTS => {
+                    }
+                    stored => return stored,
+                }
+            }
+        })
+    }
+
+    /// Checks a configuration as [`Self::configure_group`] and [`Self::declare_group`] do, and stores nothing. Returns the
+    /// current version.
+    ///
+    /// # Errors
+    /// An invalid name or setting, a change of mode or one that would lose messages, a tenant's limit, or
+    /// `FEATURE_LEVEL_TOO_LOW`.
+    pub fn validate_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+        config: &'a GroupConfig,
+    ) -> BoxFuture<'a, Result<Version, RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(name.as_str())).await?;
+            self.check_group_config(ctx, name, config).await?;
+            check_not_generated(name)?;
+            if self.catalog.host_session(name).is_some() {
+                let why = format!("{name} is a temporary queue, which cannot be configured");
+                return Err(RequestError::field(ErrorCode::InvalidArgument, "name", &why, "another name"));
+            }
+            if config.mode != GroupMode::Stream {
+                if let Ok(queue) = self.catalog.stored_definition(name) {
+                    self.complete_config(ctx, name, Some(&queue), &mut config.clone()).await?;
+                } else {
+                    let addition = Addition { name: name.as_str(), partitions: 0, is_queue: true };
+                    self.writes
+                        .tenants()
+                        .check_room(ctx, &format!("create queue {name}"), &[addition])
+                        .await?;
+                }
+            }
+            let version = self.metadata.mirror().table().group(name).map(|group| group.version);
+            Ok(version.unwrap_or(Version(0)))
+        })
+    }
+
+    /// Claims a group and applies its desired state. Returns the version of its configuration and whether anything changed.
+    ///
+    /// # Errors
+    /// Another claim holds the group, or another broker coordinates it.
+    pub fn declare_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        spec: GroupSpec,
+    ) -> BoxFuture<'a, Result<(Version, bool), RequestError>> {
+        Box::pin(async move {
+            let GroupSpec { group, claim, from_uid, topics, config } = spec;
+            self.metadata.admit_admin(ctx, Permission::Manage, Resource::Group(group.as_str())).await?;
+            for topic in &topics {
+                authorize(ctx, Permission::Describe, Resource::Topic(topic.as_str()))?;
+            }
+            self.check_group_config(ctx, &group, &config).await?;
+            let declare =
+                Declare { group: group.clone(), claim, from_uid, topics: topics.into_iter().collect() };
+            let declared = self.groups.claim_group(ctx, declare).await?;
+            let queue_start = config.start_at.filter(|_| config.mode != GroupMode::Stream);
+            let (mut version, merged) = self.groups.merge_group_config(ctx, &group, config).await?;
+            let configured = merged.is_some();
+            if let Some(config) = merged {
+                version = self.store_config(ctx, &group, version, config).await?;
+            }
+            self.sends.fix_declared_start(ctx, &group, queue_start).await?;
+            Ok((version, declared || configured))
+        })
+    }
+
+    /// Deletes a group's offsets and then its configuration. It also deletes a group that has only a configuration left.
+    ///
+    /// # Errors
+    /// `UNKNOWN_GROUP`, the group has members or a claim or is a queue with its own topic, or another broker coordinates it.
+    pub fn delete_group<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        group: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(), RequestError>> {
+        Box::pin(async move {
+            self.metadata.admit_admin(ctx, Permission::Delete, Resource::Group(group.as_str())).await?;
+            let deleted = self.groups.delete_group_state(ctx, group).await;
+            if deleted.as_ref().is_err_and(|e| e.code() != ErrorCode::UnknownGroup) {
+                return deleted;
+            }
+            match self.groups.group_config(ctx, group).await? {
+                Some(record) => {
+                    self.check_group_deletion(record)?;
+                    self.groups.remove_group_config(ctx, group).await
+                }
+                None => deleted,
+            }
+        })
+    }
+
+    /// The configuration of a group of any mode, if it has one, without the topics that the caller may not describe.
+    ///
+    /// # Errors
+    /// The quorum is unavailable.
+    pub fn describe_group_config<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<Option<GroupRecord>, RequestError>> {
+        Box::pin(async move {
+            let mut found = self.groups.group_config(ctx, name).await?;
+            if let Some(GroupRecord { config, .. }) = &mut found {
+                config.static_assignment.retain(|assigned| sees_topic(ctx, name, assigned.topic.as_str()));
+                redact(ctx, name, &mut config.settings);
+            }
+            Ok(found)
+        })
+    }
+}

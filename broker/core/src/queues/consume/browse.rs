@@ -1,0 +1,63 @@
+//! Validates a request for a page of messages, and sends it to the queue's coordinator.
+
+use futures::future::BoxFuture;
+use tidemill_queue::INSPECTION_LEVEL;
+
+use super::Consumers;
+use crate::{
+    access::{Permission, RequestContext, Resource, Work, authorize},
+    api::{BrowseQueueRequest, MessagePage},
+    error::RequestError,
+    limits::MAX_CHOSEN_MESSAGES,
+    queues::{
+        bounds::{DEFAULT_BYTES, MAX_BYTES},
+        calls::wire::Browse,
+        catalog::grants::authorize_reader,
+        position::Position,
+    },
+};
+
+const DEFAULT_MESSAGES: u32 = 100;
+
+impl Consumers {
+    /// One page of the messages that are not settled, in any state. Nothing is leased or counted. A message that stays in the
+    /// queue is on exactly one page, whatever happens to others in between.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, an invalid request, or the coordinator or a partition did not respond in time.
+    pub fn browse_queue<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: BrowseQueueRequest,
+    ) -> BoxFuture<'a, Result<MessagePage, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Read, &request.queue)?;
+            let limit = |field: &str, value: u32, default: u32, max: usize| match value {
+                0 => Ok(default),
+                _ if value as usize <= max => Ok(value),
+                _ => Err(RequestError::invalid(field, value, &format!("1 to {max}, or 0 for the default"))),
+            };
+            let max_bytes = limit("max_bytes", request.max_bytes, DEFAULT_BYTES, MAX_BYTES as usize)?;
+            let browse = Browse {
+                from: request.from.as_deref().map(|from| Position::parse("from", from)).transpose()?,
+                max_messages: limit(
+                    "max_messages",
+                    request.max_messages,
+                    DEFAULT_MESSAGES,
+                    MAX_CHOSEN_MESSAGES,
+                )?,
+                max_bytes: ctx.principal.read_limit(max_bytes),
+            };
+            let queue = self.catalog.find_queue(ctx, &request.queue).await?;
+            authorize_reader(ctx, &queue)?;
+            self.metadata.check_level(ctx, "pages of a queue's messages", INSPECTION_LEVEL).await?;
+            let page = self.calls.call_queue(ctx, queue.name(), browse).await?;
+            // The queue may have got another topic since the request was authorized.
+            for listed in &page.messages {
+                authorize(ctx, Permission::Read, Resource::Topic(&listed.message.topic))?;
+            }
+            ctx.principal.charge_work(Work::Items(page.messages.len()));
+            Ok(page)
+        })
+    }
+}

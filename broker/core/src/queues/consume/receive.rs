@@ -1,0 +1,269 @@
+//! Receiving and settling through any broker: validate, then ask the queue's coordinator.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{Action, MAX_DELAY_MS, MAX_LEASE_MS, SettleError, stable_hash};
+use tidemill_types::{ErrorCode, GroupName};
+use tokio::time::Instant;
+
+use super::Consumers;
+use crate::{
+    access::{Patience, Permission, ReadTurn, RequestContext, Resource, authorize},
+    api::{ReceiveRequest, Received, ReceivedMessage, SettleRequest, Settlement},
+    error::{RequestError, quoted},
+    limits::{MAX_FETCH_WAIT_MS, MAX_QUEUE_MESSAGES},
+    queues::{
+        bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, millis},
+        calls::{
+            requests::{Peek, PurgeWaiting, Settle, ToQueue},
+            wire::{self, Receive},
+        },
+        catalog::grants::authorize_reader,
+        headers::MAX_ERROR_BYTES,
+        receipt::{self, Receipts},
+    },
+};
+
+const MAX_PEEK: u32 = 1_000;
+/// Waits and retries end this long before the deadline, so that the caller gets an empty response or the last error, and no timeout.
+const WAIT_MARGIN: Duration = Duration::from_millis(500);
+/// How long a receive is retried after its wait.
+const RETRY_FOR: Duration = Duration::from_secs(30);
+
+fn action(index: usize, settlement: Settlement) -> Result<Action, RequestError> {
+    let cut = |mut error: String| {
+        error.truncate(error.floor_char_boundary(MAX_ERROR_BYTES));
+        error
+    };
+    Ok(match settlement {
+        Settlement::Acknowledge => Action::Acknowledge,
+        Settlement::Release { delay, error, not_started } => {
+            let delay_ms = bounded_ms(&format!("items[{index}].delay"), delay, MAX_DELAY_MS)?;
+            Action::Release { delay_ms, error: error.map(cut), not_started }
+        }
+        Settlement::Reject { error } => Action::Reject { error: error.map(cut) },
+        Settlement::Extend { lease } => {
+            Action::Extend { lease_ms: bounded_ms(&format!("items[{index}].lease"), lease, MAX_LEASE_MS)? }
+        }
+    })
+}
+
+fn refusal(error: SettleError) -> RequestError {
+    let expired =
+        || RequestError::new(ErrorCode::ReceiptExpired, format!("the receipt is no longer valid: {error}"));
+    match error {
+        SettleError::Expired => expired(),
+        SettleError::Gone => expired().with("settled", "true"),
+        SettleError::TooLong => {
+            RequestError::field(ErrorCode::InvalidArgument, "lease", &error.to_string(), "a shorter lease")
+        }
+    }
+}
+
+/// The queue may have got another topic since the request was authorized.
+fn authorize_messages(ctx: &RequestContext, received: &Received) -> Result<(), RequestError> {
+    received.messages.iter().try_for_each(|m| authorize(ctx, Permission::Read, Resource::Topic(&m.topic)))
+}
+
+/// Ties the receipts to the caller.
+fn hand_over(
+    ctx: &RequestContext,
+    queue: &GroupName,
+    mut received: Received,
+) -> Result<Received, RequestError> {
+    authorize_messages(ctx, &received)?;
+    for message in &mut received.messages {
+        let binding = receipt::binding(&ctx.principal, queue, &message.receipt);
+        message.receipt.push_str(&binding);
+    }
+    Ok(received)
+}
+
+impl Consumers {
+    /// Leases messages, and waits for the first if the request allows that. It sees every message whose send had finished
+    /// before, unless the queue is still reading a large backlog of its topic. If the future is dropped, leases that have
+    /// not left the coordinator are undone.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, also if the queue is deleted during the wait; an invalid request; or no coordinator responded in time.
+    pub fn receive_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: ReceiveRequest,
+    ) -> BoxFuture<'a, Result<Received, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Read, &request.queue)?;
+            for (field, value, max) in [
+                ("max_messages", request.max_messages as usize, MAX_QUEUE_MESSAGES),
+                ("max_bytes", request.max_bytes as usize, MAX_BYTES as usize),
+            ] {
+                if value > max {
+                    return Err(RequestError::invalid(
+                        field,
+                        value,
+                        &format!("1 to {max}, or 0 for the default"),
+                    ));
+                }
+            }
+            bounded_ms("wait", Some(request.wait), MAX_FETCH_WAIT_MS.into())?;
+            let lease_ms = bounded_ms("lease", request.lease, MAX_LEASE_MS)?;
+            request.attempt_id.as_deref().map(|id| check_id("attempt_id", id)).transpose()?;
+            let queue = self.catalog.find_queue(ctx, &request.queue).await?;
+            authorize_reader(ctx, &queue)?;
+            let _listed = ctx.polls_queue(queue.name(), queue.options.id);
+            let topic = match queue.topics.first() {
+                Some(topic) => topic.id,
+                None => self.catalog.first_topic(&queue)?.id,
+            };
+            let left = ctx.deadline.remaining().map(|left| left.saturating_sub(WAIT_MARGIN.min(left / 4)));
+            let until = Instant::now() + left.map_or(request.wait, |left| left.min(request.wait));
+            // One user's attempt must not find the leases of another's.
+            let mut attempt_id = request.attempt_id.unwrap_or_else(|| self.catalog.unique_id());
+            if ctx.principal.is_user() {
+                attempt_id = format!("{} {attempt_id}", ctx.principal.name());
+            }
+            let receive = Receive {
+                topic,
+                max_messages: request.max_messages.max(1),
+                max_bytes: if request.max_bytes == 0 { DEFAULT_BYTES } else { request.max_bytes },
+                wait_ms: 0,
+                lease_ms,
+                // With an ID of its own, a retry after a failover finds the leases of the attempt whose response was lost.
+                attempt: stable_hash(attempt_id.as_bytes()),
+            };
+            let ctx = ctx.with_deadline(ctx.deadline.at_most(request.wait + RETRY_FOR));
+            let retry_until = left.map_or(ctx.deadline, |left| ctx.deadline.at_most(left));
+            let attempt = || {
+                let wait_ms = millis(until.saturating_duration_since(Instant::now()));
+                ToQueue(queue.name().clone(), Receive { wait_ms, ..receive })
+            };
+            tokio::select! {
+                biased;
+                response = self.calls.call_responsible_until(&ctx, retry_until, attempt) => {
+                    let mut received = response?;
+                    received.paused = received.messages.is_empty() && self.catalog.is_paused(queue.name());
+                    hand_over(&ctx, queue.name(), received)
+                }
+                () = self.node.stopping().cancelled() => Err(RequestError::stopping()),
+            }
+        })
+    }
+
+    /// As [`Self::receive_messages`], but it first waits for the caller's quota of bytes out, and charges what it receives.
+    ///
+    /// # Errors
+    /// As [`Self::receive_messages`], or `QUOTA_EXCEEDED`.
+    pub fn receive_paced<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        mut request: ReceiveRequest,
+        patience: Patience,
+    ) -> BoxFuture<'a, Result<Received, RequestError>> {
+        Box::pin(async move {
+            let mut turn = ReadTurn::wait(ctx, patience).await?;
+            request.max_bytes = match request.max_bytes {
+                0 => ctx.principal.read_limit(DEFAULT_BYTES),
+                valid @ 1..=MAX_BYTES => ctx.principal.read_limit(valid),
+                invalid => invalid,
+            };
+            let received = turn.long_poll(self.receive_messages(ctx, request)).await?;
+            ctx.principal.charge_read(received.messages.iter().map(|m| m.body.len()).sum());
+            Ok(received)
+        })
+    }
+
+    /// Acknowledges, releases, rejects or extends messages, and returns one result for each once it is durable.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, an invalid request, or no coordinator responded in time. An item fails with `INVALID_RECEIPT` or
+    /// `RECEIPT_EXPIRED`.
+    pub fn settle_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        request: SettleRequest,
+    ) -> BoxFuture<'a, Result<Vec<Result<(), RequestError>>, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Read, &request.queue)?;
+            RequestError::check_count("items", request.items.len(), 1, MAX_QUEUE_MESSAGES)?;
+            let queue = self.catalog.find_queue(ctx, &request.queue).await?;
+            authorize_reader(ctx, &queue)?;
+            let receipts = Receipts::of(self.node.cluster_id(), queue.name());
+            let (mut items, mut results) = (Vec::new(), Vec::new());
+            for (i, (text, settlement)) in request.items.into_iter().enumerate() {
+                let action = action(i, settlement)?;
+                let own = receipt::unbound(&ctx.principal, queue.name(), &text);
+                results.push(
+                    own.and_then(|own| receipts.decode(own))
+                        .map(|receipt| items.push((receipt, action)))
+                        .ok_or_else(|| {
+                            let whose = if own.is_none() { " that this user has received" } else { "" };
+                            let why = format!(
+                                "{} is not a receipt of queue {}{whose}",
+                                quoted(&text),
+                                queue.name()
+                            );
+                            RequestError::field(
+                                ErrorCode::InvalidReceipt,
+                                "receipt",
+                                &why,
+                                "a receipt exactly as it was received",
+                            )
+                        }),
+                );
+            }
+            if items.is_empty() {
+                return Ok(results);
+            }
+            let settle = Settle { items, visibility_rules: request.visibility_rules };
+            let mut settled = self.calls.call_queue(ctx, queue.name(), settle).await?.into_iter();
+            let mut next = |()| settled.next().ok_or_else(wire::unexpected)?.map_err(refusal);
+            Ok(results.into_iter().map(|valid| valid.and_then(&mut next)).collect())
+        })
+    }
+
+    /// Up to `max` of the oldest messages that are not settled, about 3 MiB at most. Nothing is leased or counted, and the
+    /// receipts are empty.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `max` is not from 1 to 1000, or no coordinator responded in time.
+    pub fn peek_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+        max: u32,
+    ) -> BoxFuture<'a, Result<Vec<ReceivedMessage>, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Read, queue)?;
+            if !(1..=MAX_PEEK).contains(&max) {
+                return Err(RequestError::invalid("max_messages", max, &format!("1 to {MAX_PEEK}")));
+            }
+            let queue = self.catalog.find_queue(ctx, queue).await?;
+            authorize_reader(ctx, &queue)?;
+            let received = self.calls.call_queue(ctx, queue.name(), Peek(max)).await?;
+            authorize_messages(ctx, &received)?;
+            Ok(received.messages)
+        })
+    }
+
+    /// Removes the messages that were sent before the call, except those that are leased or being moved, and returns their
+    /// number. It needs only the grants for receiving, with which a client could remove them one by one. On full disks it
+    /// truncates the topics as `QueueAdmin::purge_queue` does. That spares no message, so it needs `manage` if there is one to spare.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`, `FEATURE_LEVEL_TOO_LOW`, `DISK_FULL`, `WRONG_STATE` while an earlier transaction stays open or with
+    /// `QUEUE_LOCKED`, or the coordinator or a partition did not respond in time.
+    pub fn purge_waiting<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+    ) -> BoxFuture<'a, Result<u64, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Read, queue)?;
+            self.catalog.check_declare_level(ctx).await?;
+            let queue = self.catalog.find_queue(ctx, queue).await?;
+            authorize_reader(ctx, &queue)?;
+            self.calls.call_queue(ctx, queue.name(), PurgeWaiting).await
+        })
+    }
+}

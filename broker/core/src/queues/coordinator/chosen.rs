@@ -1,0 +1,130 @@
+//! Redrives or deletes chosen messages. A position never names a second message, so these requests can be repeated.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tidemill_queue::{Now, PartitionQueue, Reason, SkipReason};
+use tidemill_types::GroupName;
+
+use super::{Coordinator, feed::FAR_BEHIND};
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    queues::{
+        calls::{requests::RedriveChosen, wire::Outcomes},
+        catalog::{definition::Definition, grants::authorize_redrive_target},
+        machines::activity::{Activity, disk_full},
+        position::Position,
+    },
+};
+
+/// What to do with the message at an offset. The number is its index in the request.
+type Step = Box<dyn Fn(&mut PartitionQueue, usize, u64, Now) -> Result<(), SkipReason> + Send>;
+
+/// Applies `step` to all positions in one operation, after the leases that are over have ended.
+async fn apply_to_each(
+    ctx: &RequestContext,
+    (activity, queue): (&Activity, &Definition),
+    positions: Vec<Position>,
+    step: Step,
+) -> Result<Outcomes, RequestError> {
+    let options = queue.options.clone();
+    let applied = activity.update(ctx.deadline, move |store, name, now| {
+        if let Some(state) = store.queue_mut(name) {
+            state.advance(&options, now);
+        }
+        let apply = |(i, position): (usize, Position)| {
+            let partition = store.partition_mut(name, position.partition).ok_or(SkipReason::Gone)?;
+            step(partition, i, position.offset, now)
+        };
+        positions.into_iter().enumerate().map(apply).collect::<Outcomes>()
+    });
+    applied.await
+}
+
+impl Coordinator {
+    /// A queue that this broker coordinates, once it has read its recent messages.
+    fn open_for_chosen<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        name: &'a GroupName,
+    ) -> BoxFuture<'a, Result<(Arc<Activity>, Definition), RequestError>> {
+        Box::pin(async move {
+            let activity = self.machines.activity(name, ctx.deadline).await?;
+            if activity.handle.disks_are_full() {
+                return Err(disk_full(name));
+            }
+            let (queue, _) = self.caught_up(ctx, &activity, FAR_BEHIND).await?;
+            Ok((activity, queue))
+        })
+    }
+
+    /// Runs a `DeleteChosen` at the coordinator.
+    pub(in crate::queues) async fn delete_chosen(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+        positions: Vec<Position>,
+    ) -> Result<Outcomes, RequestError> {
+        let (activity, queue) = self.open_for_chosen(ctx, name).await?;
+        let delete: Step = Box::new(|partition, _, offset, now| partition.delete(offset, now));
+        apply_to_each(ctx, (&*activity, &queue), positions, delete).await
+    }
+
+    /// Runs a [`RedriveChosen`] at the coordinator. It marks no message before all destinations are authorized.
+    pub(in crate::queues) async fn redrive_chosen(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        name: &GroupName,
+        RedriveChosen { positions, destination }: RedriveChosen,
+    ) -> Result<Outcomes, RequestError> {
+        let (activity, queue) = self.open_for_chosen(ctx, name).await?;
+        let check: Step = Box::new(|partition, _, offset, _| partition.check_waiting(offset));
+        let waiting = apply_to_each(ctx, (&*activity, &queue), positions.clone(), check).await?;
+        let mut reasons: Vec<Result<Reason, SkipReason>> = Vec::new();
+        for (position, waits) in positions.iter().zip(waiting) {
+            let id = position.partition;
+            let topic = match waits.and(queue.topic(id.topic).ok_or(SkipReason::Gone)) {
+                Ok(topic) => topic,
+                Err(why) => {
+                    reasons.push(Err(why));
+                    continue;
+                }
+            };
+            let record = Box::pin(self.bodies.body(ctx, &activity, (topic, id), position.offset)).await?;
+            reasons.push(match record.map(|record| self.redrive_target(&record, destination.as_ref())) {
+                Some(Some((target, reason))) => {
+                    // The target can come from the message's headers, which its writer chose.
+                    authorize_redrive_target(ctx, name, &target)?;
+                    Ok(reason)
+                }
+                Some(None) => Err(SkipReason::NoDestination),
+                None => Err(SkipReason::Gone),
+            });
+        }
+        let mark: Step = Box::new(move |partition, i, offset, now| {
+            let reason = reasons.get(i).copied().unwrap_or(Err(SkipReason::Gone))?;
+            partition.check_waiting(offset)?;
+            partition.mark(offset, reason, now);
+            Ok(())
+        });
+        let marked = apply_to_each(ctx, (&*activity, &queue), positions.clone(), mark).await?;
+        self.mover.start_mover(&activity);
+        let source = name.clone();
+        let moved = activity.handle.park(name.clone(), move |machine| {
+            let outcome = |(position, marked): (&Position, &Result<(), SkipReason>)| {
+                let partition = machine.store.partition(&source, position.partition);
+                let holder = partition.filter(|p| marked.is_ok() && p.contains(position.offset));
+                match holder.map(|p| p.reason(position.offset)) {
+                    None => Some(*marked),
+                    Some(Some(Reason::Redrive { .. })) => None,
+                    // The mover has returned it to the queue.
+                    Some(_) => Some(Err(SkipReason::NoDestination)),
+                }
+            };
+            positions.iter().zip(&marked).map(outcome).collect::<Option<Outcomes>>()
+        });
+        let moved = ctx.deadline.bound(moved).await.map_err(|_| RequestError::deadline_unknown())?;
+        moved.map_err(|error| RequestError::outcome_unknown(format!("the messages may still move: {error}")))
+    }
+}

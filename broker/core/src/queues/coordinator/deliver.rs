@@ -1,0 +1,377 @@
+//! Receiving and settling at the queue's coordinator.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use tidemill_queue::{Action, Grant, GrantRequest, Now, Options, SettleError, Store};
+use tidemill_record::Record;
+use tidemill_types::PartitionId;
+
+use super::{Coordinator, feed::FAR_BEHIND};
+use crate::{
+    access::RequestContext,
+    api::{Received, ReceivedMessage},
+    deadline::Deadline,
+    error::RequestError,
+    metadata::Topic,
+    queues::{
+        bounds::DEFAULT_BYTES,
+        calls::wire::Receive,
+        catalog::definition::{Definition, unknown_queue},
+        headers,
+        machines::{
+            activity::{Activity, disk_full, on_queue},
+            machine::{Changes, QueueMachine, queue_time},
+        },
+        mover::wait::Moves,
+        receipt::{Receipt, Receipts},
+        records::{self, signed},
+    },
+};
+
+/// A waiting request reads the queue's definition again, and keeps its feeds running, this often.
+const RECHECK: Duration = Duration::from_secs(5);
+/// The size of a message's ID, receipt and numbers in a response, besides its topic's name.
+const MESSAGE_OVERHEAD: usize = 128;
+
+/// Leases that have not left this broker. Dropping them undoes them, so that they do not count as deliveries.
+pub(super) struct Undelivered {
+    pub(super) activity: Arc<Activity>,
+    pub(super) grants: Vec<(PartitionId, Grant)>,
+}
+
+impl Drop for Undelivered {
+    fn drop(&mut self) {
+        if self.grants.is_empty() {
+            return;
+        }
+        let (grants, name) = (std::mem::take(&mut self.grants), self.activity.name.clone());
+        let submitted = self.activity.handle.submit(move |machine, now| {
+            for (id, grant) in &grants {
+                if let Some(partition) = machine.store.partition_mut(&name, *id) {
+                    partition.give_back(grant, queue_time(now));
+                }
+            }
+            Changes { records: machine.store.drain(&name), touched: vec![name], ..Changes::default() }
+        });
+        if let Err(error) = submitted {
+            tracing::debug!(queue = %self.activity.name, %error, "cannot undo leases; they will run out");
+        }
+    }
+}
+
+/// The result of one attempt to lease messages.
+struct Leasing {
+    leases: Undelivered,
+    lease_ms: u64,
+    /// Whether a partition is at its limit of leases.
+    full: bool,
+    /// The queue's moves before and after it.
+    moves: (Moves, Moves),
+}
+
+impl Leasing {
+    fn of(store: &mut Store, activity: Arc<Activity>, options: &Options, receive: Receive, now: Now) -> Self {
+        let fitting = receive.max_bytes as usize / activity.message_bytes.load(Ordering::Relaxed).max(1);
+        let request = GrantRequest {
+            max: fitting.clamp(1, receive.max_messages.max(1) as usize),
+            lease_ms: receive.lease_ms.unwrap_or(options.lease_ms),
+            attempt: receive.attempt,
+        };
+        let before = Moves::of(store, &activity.name);
+        let (grants, full) = store.queue_mut(&activity.name).map_or((Vec::new(), false), |state| {
+            (state.receive(request, options, now), state.partitions.values().any(|p| p.is_full(options)))
+        });
+        let moves = (before, Moves::of(store, &activity.name));
+        Self { leases: Undelivered { activity, grants }, lease_ms: request.lease_ms, full, moves }
+    }
+}
+
+/// Leases the messages that are available now.
+async fn lease_now(
+    ctx: &RequestContext,
+    activity: &Arc<Activity>,
+    options: Arc<Options>,
+    receive: Receive,
+) -> Result<Leasing, RequestError> {
+    let (holder, lease_ms) = (activity.clone(), receive.lease_ms.unwrap_or(options.lease_ms));
+    if !activity.handle.disks_are_full() {
+        let leasing = activity
+            .update(ctx.deadline, move |store, _, now| Leasing::of(store, holder, &options, receive, now));
+        return leasing.await;
+    }
+    // No lease can be stored, but a queue without messages to deliver needs none.
+    let is_ready = activity.observe(ctx.deadline, move |store, name, now| {
+        store.queue_mut(name).is_some_and(|state| {
+            state.advance(&options, now);
+            state.is_ready(&options)
+        })
+    });
+    if is_ready.await? {
+        return Err(disk_full(&activity.name));
+    }
+    let leases = Undelivered { activity: holder, grants: Vec::new() };
+    Ok(Leasing { leases, lease_ms, full: false, moves: (Moves::default(), Moves::default()) })
+}
+
+impl Coordinator {
+    pub(in crate::queues) async fn deliver(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        receive: Receive,
+    ) -> Result<Received, RequestError> {
+        let wait = ctx.deadline.at_most(Duration::from_millis(receive.wait_ms));
+        let current = || {
+            let queue = self.machines.definition_for(activity)?;
+            queue.topic(receive.topic).ok_or_else(|| unknown_queue(&activity.name))?;
+            Ok::<_, RequestError>(queue)
+        };
+        let wait = self.catch_up_to_deliver(ctx, activity, &current()?, wait).await;
+        let mut awaited: Option<Leasing> = None;
+        loop {
+            let queue = Arc::new(current()?);
+            let Leasing { leases, lease_ms, full, moves } = match awaited.take() {
+                Some(leasing) => leasing,
+                None => lease_now(ctx, activity, queue.options.clone(), receive).await?,
+            };
+            let found = !leases.grants.is_empty();
+            let ((before, after), gives_up) = (moves, !found && wait.passed());
+            // A caller that finds the queue empty expects its messages in the dead-letter topic.
+            if found || gives_up {
+                self.mover
+                    .finish_moves(ctx, activity, if found { after.if_more_than(before) } else { after })
+                    .await;
+            }
+            let messages = self.read_messages(ctx, &queue, leases, receive.max_bytes as usize).await?;
+            // An empty response would hide that messages are waiting. The caller retries.
+            if gives_up && let Some(error) = activity.bucket_error() {
+                return Err(error);
+            }
+            if !messages.is_empty() || gives_up {
+                let in_flight_limit = full && messages.is_empty();
+                let lease = Duration::from_millis(lease_ms);
+                let read_error = activity.feeds.lock().last_error();
+                return Ok(Received { messages, lease, in_flight_limit, paused: false, read_error });
+            }
+            if found {
+                // Their records no longer exist, or they are withheld.
+                continue;
+            }
+            self.follow(activity, &queue);
+            awaited = self.lease_later(ctx, activity, &queue, receive, wait.at_most(RECHECK)).await?;
+            if self.node.stopping().is_cancelled() {
+                return Err(RequestError::stopping());
+            }
+        }
+    }
+
+    /// Waits for messages, and leases them in the write that makes them available. `None` if `until` has passed, the queue has
+    /// changed or the disks are full.
+    fn lease_later<'a>(
+        self: &'a Arc<Self>,
+        ctx: &'a RequestContext,
+        activity: &'a Arc<Activity>,
+        queue: &'a Arc<Definition>,
+        receive: Receive,
+        until: Deadline,
+    ) -> BoxFuture<'a, Result<Option<Leasing>, RequestError>> {
+        let (name, options) = (activity.name.clone(), queue.options.clone());
+        let is_ready = move |machine: &QueueMachine| {
+            // A temporary queue has a state until it ends.
+            machine.store.queue(&name).map_or(machine.is_temporary(), |state| state.is_ready(&options))
+        };
+        let (coordinator, holder, read) = (self.clone(), activity.clone(), queue.clone());
+        let operation = move |machine: &mut QueueMachine, now: tidemill_group::Now| {
+            if coordinator.is_replaced(&read) || holder.handle.disks_are_full() {
+                return (Changes::default(), None);
+            }
+            let id = (holder.name.clone(), holder.queue_id);
+            on_queue(machine, id, queue_time(now), |machine, name, now| {
+                let leasing = Leasing::of(&mut machine.store, holder, &read.options, receive, now);
+                (
+                    Changes {
+                        records: machine.store.drain(&name),
+                        touched: vec![name],
+                        ..Changes::default()
+                    },
+                    leasing,
+                )
+            })
+        };
+        Box::pin(async move {
+            let ended: BoxFuture<'_, ()> = Box::pin(async {
+                // The metadata changes for many reasons, so this compares only what is cheap.
+                self.metadata.wait_until(until, || self.is_replaced(queue)).await;
+            });
+            let key = activity.name.clone();
+            Ok(activity.handle.apply_when(ctx.deadline, ended, key, is_ready, operation).await?.flatten())
+        })
+    }
+
+    /// Whether the queue or one of its topics has been changed or deleted since it was read.
+    fn is_replaced(&self, queue: &Definition) -> bool {
+        if let Some(hosted) = queue.hosted() {
+            return hosted.messages.lock().is_closed();
+        }
+        let table = self.metadata.mirror().table();
+        let same =
+            |t: &Topic| table.topic(t.id).is_some_and(|now| !now.deleting && now.partitions == t.count.get());
+        !(table.group(queue.name()).is_some_and(|now| Arc::ptr_eq(now, &queue.record))
+            && queue.topics.iter().all(same))
+    }
+
+    /// Reads the records of leased messages, and undoes the leases of those that do not fit or cannot be read.
+    async fn read_messages(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        mut leases: Undelivered,
+        max_bytes: usize,
+    ) -> Result<Vec<ReceivedMessage>, RequestError> {
+        let activity = leases.activity.clone();
+        let receipts = Receipts::of(self.node.cluster_id(), queue.name());
+        let (mut messages, mut rest, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let (mut failed, mut error, mut is_full) = (BTreeSet::new(), None, false);
+        for &(id, grant) in &leases.grants {
+            // Later messages of a partition must not overtake one that is left out.
+            if is_full || failed.contains(&id) {
+                rest.push((id, grant));
+                continue;
+            }
+            let read = match queue.topic(id.topic) {
+                Some(topic) => self
+                    .bodies
+                    .body_or_withhold(ctx, &activity, (topic, id), grant.offset)
+                    .await
+                    .map(|r| (topic, r)),
+                None => {
+                    Err(RequestError::not_ready(&format!("partition {id} of the queue is being deleted")))
+                }
+            };
+            match read {
+                Ok((topic, Some(record))) => {
+                    let size = records::size(&record) + topic.name.len() + MESSAGE_OVERHEAD;
+                    is_full = !messages.is_empty() && bytes + size > max_bytes;
+                    if is_full {
+                        rest.push((id, grant));
+                    } else {
+                        bytes += size;
+                        messages.push(self.received((queue, &receipts), (topic, id), grant, record));
+                    }
+                }
+                Ok((_, None)) => {
+                    activity
+                        .update_partition(ctx.deadline, id, move |p, now| p.discard(&[grant.offset], now))
+                        .await?;
+                }
+                Err(e) => {
+                    failed.insert(id);
+                    rest.push((id, grant));
+                    if !activity.passes_over(id, &grant) {
+                        error = Some(e);
+                    }
+                }
+            }
+        }
+        leases.grants = rest;
+        if let Some(average) = bytes.checked_div(messages.len()) {
+            activity.message_bytes.store(average, Ordering::Relaxed);
+        }
+        error.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+    }
+
+    pub(super) fn received(
+        &self,
+        (queue, receipts): (&Definition, &Receipts),
+        (topic, id): (&Topic, PartitionId),
+        grant: Grant,
+        record: Record,
+    ) -> ReceivedMessage {
+        ReceivedMessage {
+            id: headers::id_of(&record, self.node.cluster_id(), id, grant.offset),
+            receipt: receipts.encode(&Receipt { partition: id, offset: grant.offset, token: grant.token }),
+            topic: topic.name.to_string(),
+            partition: id.index,
+            offset: signed(grant.offset),
+            headers: headers::of_user(&record),
+            sent_ms: record.timestamp,
+            first_received_ms: grant.first_ms,
+            deliveries: grant.deliveries,
+            priority: headers::number(&record, headers::PRIORITY)
+                .unwrap_or(0)
+                .min(queue.options.max_priority),
+            dedup_id: headers::text(&record, headers::DEDUP_ID).map(str::to_owned),
+            dead_letter: headers::dead_letter(&record),
+            key: record.key,
+            body: record.value.unwrap_or_default(),
+        }
+    }
+
+    /// Takes the first messages of each partition in turn, and returns them in the order in which they were sent.
+    pub(in crate::queues) async fn peek(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        max: usize,
+    ) -> Result<Received, RequestError> {
+        let queue = self.catalog.definition(&activity.name)?;
+        let _ends = self.catch_up(ctx, activity, &queue, FAR_BEHIND).await;
+        let first = activity.observe(ctx.deadline, move |store, name, _| {
+            let mut first = Vec::new();
+            for (id, partition) in store.queue(name).into_iter().flat_map(|state| &state.partitions) {
+                first.extend(
+                    partition.peek(max).into_iter().enumerate().map(|(rank, grant)| (rank, *id, grant)),
+                );
+                first.sort_by_key(|(rank, ..)| *rank);
+                first.truncate(max);
+            }
+            first
+        });
+        let (receipts, mut messages, mut bytes) =
+            (Receipts::of(self.node.cluster_id(), queue.name()), Vec::new(), 0);
+        for (_, id, grant) in first.await? {
+            let Some(topic) = queue.topic(id.topic) else { continue };
+            let Some(record) = self.bodies.body(ctx, activity, (topic, id), grant.offset).await? else {
+                continue;
+            };
+            bytes += records::size(&record) + topic.name.len() + MESSAGE_OVERHEAD;
+            if bytes > DEFAULT_BYTES as usize && !messages.is_empty() {
+                break;
+            }
+            let message = self.received((&queue, &receipts), (topic, id), grant, record);
+            messages.push(ReceivedMessage { receipt: String::new(), ..message });
+        }
+        messages.sort_by_key(|message| message.sent_ms);
+        Ok(Received { messages, ..Received::default() })
+    }
+
+    pub(in crate::queues) async fn settle(
+        &self,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+        items: Vec<(Receipt, Action)>,
+        visibility_rules: bool,
+    ) -> Result<Vec<Result<(), SettleError>>, RequestError> {
+        let options = self.catalog.definition(&activity.name)?.options;
+        let settled = activity.update(ctx.deadline, move |store, name, now| {
+            let before = Moves::of(store, name);
+            if let Some(queue) = store.queue_mut(name) {
+                queue.advance(&options, now);
+            }
+            let settle = |(receipt, action): (Receipt, Action)| {
+                let partition = store.partition_mut(name, receipt.partition).ok_or(SettleError::Expired)?;
+                partition.settle((receipt.offset, receipt.token), action, visibility_rules, &options, now)
+            };
+            let results: Vec<_> = items.into_iter().map(settle).collect();
+            (results, Moves::of(store, name).if_more_than(before))
+        });
+        let (results, moves) = settled.await?;
+        self.mover.finish_moves(ctx, activity, moves).await;
+        Ok(results)
+    }
+}

@@ -1,0 +1,55 @@
+//! Reports the length of a queue, and which sends it has room for.
+
+use std::sync::Arc;
+
+use tidemill_queue::{Admission, Length};
+use tidemill_types::{GroupName, TopicId};
+
+use super::{Coordinator, counts, feed::FAR_BEHIND};
+use crate::{
+    access::RequestContext,
+    error::RequestError,
+    queues::{
+        catalog::definition::Definition,
+        machines::{activity::Activity, machine::Changes},
+    },
+};
+
+impl Coordinator {
+    /// What a queue that this broker coordinates admits in all partitions of `topic`.
+    pub(in crate::queues) async fn admission(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        topic: TopicId,
+    ) -> Result<Admission, RequestError> {
+        if !self.machines.reports().is_restricted(name) {
+            return Ok(Admission::All);
+        }
+        let activity = self.machines.activity(name, ctx.deadline).await?;
+        let found = activity.apply(ctx.deadline, move |machine, name, _| {
+            let partitions = machine.store.queue(&name).into_iter().flat_map(|queue| &queue.partitions);
+            let strictest = partitions.filter(|(id, _)| id.topic == topic).map(|(_, p)| p.admission()).max();
+            (Changes::default(), strictest.unwrap_or_default())
+        });
+        found.await
+    }
+
+    /// Runs a `Measure` at the coordinator. It stores nothing. Records that are not read yet count, but not their bytes.
+    pub(in crate::queues) async fn measure(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        activity: &Arc<Activity>,
+    ) -> Result<Length, RequestError> {
+        let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
+        let measured = activity.apply(ctx.deadline, move |machine, name, now| {
+            let mut length = machine.store.queue_mut(&name).map_or_else(Length::default, |queue| {
+                queue.advance(&options, now);
+                queue.length()
+            });
+            length.messages += counts::accounts(machine.store.queue(&name), ends.into_iter()).stats.unread;
+            (Changes::default(), length)
+        });
+        measured.await
+    }
+}

@@ -1,0 +1,82 @@
+//! What requests do at a queue's coordinator.
+
+mod browse;
+mod chosen;
+pub(super) mod counts;
+mod deliver;
+mod feed;
+mod figures;
+mod full;
+pub(super) mod inspection;
+mod length;
+mod links;
+mod maintain;
+mod mirrored;
+mod selection;
+mod share_holder;
+mod share_offsets;
+pub(super) mod share_records;
+#[cfg(test)]
+mod test_support;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use self::figures::Figures;
+use super::{bodies::Bodies, calls::QueueCalls, catalog::Catalog, machines::Machines, mover::Mover};
+use crate::{
+    admin::Admin, fetch::Reads, groups::Groups, memory::Pool, metadata::Metadata, node::Node,
+    ownership::Ownership,
+};
+
+/// Serves the requests for the queues that this broker coordinates, and feeds them with new records.
+pub(crate) struct Coordinator {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    reads: Arc<Reads>,
+    groups: Arc<Groups>,
+    admin: Arc<Admin>,
+    catalog: Arc<Catalog>,
+    calls: Arc<QueueCalls>,
+    machines: Arc<Machines>,
+    bodies: Arc<Bodies>,
+    mover: Arc<Mover>,
+    /// The memory of the feeds that read much at once.
+    large_reads: Pool,
+    figures: Mutex<Figures>,
+}
+
+impl Coordinator {
+    #[expect(clippy::too_many_arguments, reason = "the parameters list the parts that this one uses")]
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        reads: Arc<Reads>,
+        groups: Arc<Groups>,
+        admin: Arc<Admin>,
+        catalog: Arc<Catalog>,
+        calls: Arc<QueueCalls>,
+        machines: Arc<Machines>,
+        bodies: Arc<Bodies>,
+        mover: Arc<Mover>,
+    ) -> Self {
+        Self {
+            large_reads: node.pools().queue_reads.clone(),
+            figures: Mutex::default(),
+            node,
+            metadata,
+            ownership,
+            reads,
+            groups,
+            admin,
+            catalog,
+            calls,
+            machines,
+            bodies,
+            mover,
+        }
+    }
+}

@@ -1,0 +1,462 @@
+//! Connects the pure state of queues to the runner.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use tidemill_meta_client::{Changed, MetaTable};
+use tidemill_partition_log::StoredBatch;
+use tidemill_queue::{Admission, Now, Options, PartitionQueue, RETIRED, Record, Store, keys};
+use tidemill_record::{Batch, BatchBuilder, BatchHeader, Compression, Limits};
+use tidemill_types::{GroupName, GroupRecord, Offset, PartitionId, Revision, SessionId};
+
+use super::{
+    Machines,
+    activity::Activities,
+    ends::KnownEnds,
+    reports::{Report, Reports},
+    sessions::Sessions,
+};
+use crate::{
+    coordinator::machine::{Effects, Pieces, StateMachine},
+    limits,
+    memory::{Pool, Share},
+    metadata::Metadata,
+    queues::catalog::{
+        Catalog,
+        definition::{is_queue, topic_names},
+    },
+};
+
+const LIMITS: Limits = Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT };
+/// A batch takes no further record once it has this many bytes.
+const BATCH_BYTES: usize = 2 << 20;
+
+/// The limits of a partition's queue that uses `own`.
+fn memory_limits(pool: &Pool, own: tidemill_queue::Footprint) -> tidemill_queue::Footprint {
+    tidemill_queue::Footprint { index: pool.limit(own.index), deliveries: pool.limit(own.deliveries) }
+}
+
+/// Records to append, the queues whose waiting requests must be checked, and reports for other parts.
+#[derive(Default)]
+pub(crate) struct Changes {
+    pub(in crate::queues) records: Vec<Record>,
+    pub(in crate::queues) touched: Vec<GroupName>,
+    /// They are passed on once the records are durable.
+    pub(in crate::queues) reports: Vec<(GroupName, Report)>,
+}
+
+impl Effects for Changes {
+    type Key = GroupName;
+
+    fn merge(&mut self, later: Self) {
+        self.records.extend(later.records);
+        self.reports.extend(later.reports);
+        for name in later.touched {
+            if self.touched.last() != Some(&name) {
+                self.touched.push(name);
+            }
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.records.iter().map(Record::size).sum()
+    }
+
+    /// Any prefix of the records is a valid state, so a batch may end anywhere.
+    fn encode(&self, now_ms: i64) -> Result<Vec<Batch>, String> {
+        let (mut batches, mut builder) = (Vec::new(), BatchBuilder::new(LIMITS));
+        for (i, record) in self.records.iter().enumerate() {
+            let value = record.encode().map_err(|e| e.to_string())?;
+            builder.append(now_ms, None, Some(&value), &[]).map_err(|e| e.to_string())?;
+            if builder.size() >= BATCH_BYTES || i + 1 == self.records.len() {
+                let mut full = std::mem::replace(&mut builder, BatchBuilder::new(LIMITS));
+                let bytes = full.finish(Compression::None, None).map_err(|e| e.to_string())?;
+                batches.push(Batch { header: BatchHeader::parse(&bytes).map_err(|e| e.to_string())?, bytes });
+            }
+        }
+        Ok(batches)
+    }
+
+    fn touched(&self) -> impl Iterator<Item = &GroupName> {
+        self.touched.iter()
+    }
+}
+
+pub(in crate::queues) fn queue_time(now: tidemill_group::Now) -> Now {
+    Now { mono: now.mono, wall_ms: now.wall_ms }
+}
+
+/// What a queue's state keeps of its definition when it opens a partition.
+#[derive(Clone, Copy)]
+pub(in crate::queues) struct Opening {
+    pub(in crate::queues) queue_id: u64,
+    pub(in crate::queues) fifo: bool,
+    pub(in crate::queues) revision: u64,
+}
+
+/// Why a partition's state is no longer needed.
+#[derive(Clone, Copy)]
+enum Departure {
+    QueueDeleted,
+    TopicDeleted,
+    /// The queue no longer lists the topic.
+    TopicRemoved,
+}
+
+/// The queues of one partition of the state topic, or the temporary queues of this broker.
+pub(crate) struct QueueMachine {
+    pub(in crate::queues) store: Store,
+    metadata: Arc<Metadata>,
+    catalog: Arc<Catalog>,
+    pool: Pool,
+    ends: Arc<KnownEnds>,
+    active: Arc<Activities>,
+    reports: Arc<Reports>,
+    /// The options of the queues in the store, each with the record that it was parsed from.
+    options: BTreeMap<GroupName, (Arc<GroupRecord>, Options)>,
+    /// The revision of the metadata that the store was last compared with. After `None`, every queue is compared.
+    pub(super) reconciled: Option<u64>,
+    /// The queues that have to be compared even if the metadata has not changed.
+    unchecked: BTreeSet<GroupName>,
+    is_temporary: bool,
+    /// Whether the queues without an ID have been told to store their tally.
+    tallies: bool,
+    sessions: Sessions,
+    /// The memory of all queues at the last tick, and of what they have read since.
+    share: Share,
+}
+
+impl QueueMachine {
+    pub(in crate::queues) fn new(machines: &Machines) -> Self {
+        let share = Share::new(machines.pool.clone());
+        Self {
+            store: Store::default(),
+            metadata: machines.metadata.clone(),
+            catalog: machines.catalog.clone(),
+            pool: machines.pool.clone(),
+            ends: machines.ends.clone(),
+            active: machines.active.clone(),
+            reports: machines.reports.clone(),
+            options: BTreeMap::new(),
+            reconciled: None,
+            unchecked: BTreeSet::new(),
+            is_temporary: false,
+            tallies: false,
+            sessions: Sessions::default(),
+            share,
+        }
+    }
+
+    pub(in crate::queues) fn for_temporary(machines: &Machines) -> Self {
+        Self { is_temporary: true, ..Self::new(machines) }
+    }
+
+    pub(in crate::queues) fn is_temporary(&self) -> bool {
+        self.is_temporary
+    }
+
+    /// Runs an operation that adds messages to a partition, within the memory that is left. `None` if that is not open.
+    pub(in crate::queues) fn with_memory<T>(
+        &mut self,
+        name: &GroupName,
+        id: PartitionId,
+        add: impl FnOnce(&mut PartitionQueue) -> T,
+    ) -> Option<T> {
+        let partition = self.store.partition_mut(name, id)?;
+        let before = partition.memory();
+        partition.limit_memory(memory_limits(&self.pool, before));
+        let value = add(partition);
+        self.share.add(partition.memory().index.saturating_sub(before.index));
+        Some(value)
+    }
+
+    /// Opens a partition at an offset, unless it is open.
+    pub(in crate::queues) fn open(
+        &mut self,
+        name: &GroupName,
+        (id, start): (PartitionId, u64),
+        opening: Opening,
+        now: Now,
+    ) {
+        self.store.open(name, id, opening.fifo, (start, opening.revision), now);
+        if let Some(partition) = self.store.partition_mut(name, id) {
+            partition.identify(opening.queue_id, now);
+            if self.catalog.allows_tally(opening.queue_id) {
+                partition.store_tally(now);
+            }
+        }
+        self.apply_pause(name);
+        self.unchecked.insert(name.clone());
+    }
+
+    /// Pauses or resumes the queue's state as the metadata says, and returns whether that is a change. Requests do not bring
+    /// the pause with their options, because those may be older than it.
+    pub(super) fn apply_pause(&mut self, name: &GroupName) -> bool {
+        let paused = !self.is_temporary && (self.catalog.is_paused(name) || self.catalog.reads_mirror(name));
+        self.store.queue_mut(name).is_some_and(|queue| queue.set_paused(paused))
+    }
+
+    pub(in crate::queues) fn is_mirrored(&self, id: PartitionId) -> bool {
+        !self.is_temporary && self.catalog.is_mirrored(id.topic)
+    }
+
+    /// [`Self::reconcile`], which includes this queue in any case.
+    pub(in crate::queues) fn recheck(&mut self, name: &GroupName) -> Changes {
+        self.unchecked.insert(name.clone());
+        self.reconcile()
+    }
+
+    /// The queues whose definitions or topics may have changed since the last call.
+    fn take_changed(&mut self, table: &MetaTable) -> BTreeSet<GroupName> {
+        let mut names = std::mem::take(&mut self.unchecked);
+        if self.is_temporary {
+            names.extend(self.catalog.hosted().take_ended());
+            return names;
+        }
+        let since = self.reconciled.replace(table.revision().0);
+        let Some(changes) = since.and_then(|since| table.changed_since(Revision(since))) else {
+            return self.store.queues().map(|(name, _)| name.clone()).collect();
+        };
+        let is_own = |name: &GroupName| self.store.queue(name).is_some();
+        for changed in changes {
+            match changed {
+                Changed::Group(name) => names.extend(is_own(name).then(|| name.clone())),
+                // A deletion takes partitions from a queue, and an adoption or a promotion pauses or resumes it.
+                Changed::Topic(_, topic) => {
+                    names.extend(self.metadata.all_readers(table, topic.as_str()).into_iter().filter(is_own));
+                }
+            }
+        }
+        names
+    }
+
+    /// Whether a deletion is checking the queue's conditions, so that it must take no new consumer.
+    pub(in crate::queues) fn is_closing(&self, name: &GroupName) -> bool {
+        let table = self.metadata.mirror().table();
+        table.group(name).is_some_and(|queue| queue.config.settings.get(keys::CLOSING).is_some())
+    }
+
+    /// A revision of the metadata in which a broker has this session, unless the session has ended or is too new.
+    pub(in crate::queues) fn live_at(&mut self, session: SessionId, now: Now) -> Option<u64> {
+        if !self.sessions.live.contains(&session) {
+            self.end_sessions(now);
+        }
+        self.sessions.live.contains(&session).then_some(self.sessions.revision)
+    }
+
+    /// Ends the consumers and leases of the sessions that have ended. The next tick stores that.
+    fn end_sessions(&mut self, now: Now) {
+        self.sessions.refresh(&self.metadata.mirror().table());
+        if std::mem::replace(&mut self.sessions.are_applied, true) {
+            return;
+        }
+        let linked = self.store.queues().filter(|(_, queue)| queue.has_links());
+        for name in linked.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            let Sessions { live, revision, are_applied } = &mut self.sessions;
+            let found = self.store.queue_mut(&name).zip(self.options.get(&name));
+            *are_applied &=
+                found.is_some_and(|(queue, (_, options))| queue.end_sessions(live, *revision, options, now));
+        }
+    }
+
+    /// Frees the messages that have left the temporary queues.
+    fn free_messages(&self, changes: &Changes) {
+        let mut removed = BTreeMap::<&GroupName, Vec<u64>>::new();
+        for record in &changes.records {
+            removed.entry(&record.queue).or_default().extend(record.removed());
+        }
+        for (name, likely) in removed {
+            if let Some(hosted) = self.catalog.hosted().get(name)
+                && let Some(partition) = self.store.partition(name, hosted.partition())
+            {
+                hosted.messages.lock().free(partition, &likely);
+            }
+        }
+    }
+
+    /// Counts the records that the queue has not read in a deleted partition as dropped.
+    fn count_unread(&mut self, name: &GroupName, id: PartitionId) {
+        let Some(end) = self.ends.get(id) else { return };
+        if let Some(partition) = self.store.partition_mut(name, id).filter(|p| p.cursor() < end) {
+            // The partition is closed next, so no timer depends on the time.
+            partition.trim(end, Now { mono: std::time::Duration::ZERO, wall_ms: 0 });
+        }
+    }
+
+    /// Reads changed options, and forgets the partitions that no longer belong to a queue, or belong to an earlier one
+    /// with its name. A queue that continues keeps their counts.
+    pub(in crate::queues) fn reconcile(&mut self) -> Changes {
+        let metadata = self.metadata.clone();
+        let table = metadata.mirror().table();
+        let (revision, changed) = (table.revision().0, self.take_changed(&table));
+        let mut gone: Vec<(GroupName, PartitionId, Departure)> = Vec::new();
+        for name in &changed {
+            let Some(queue) = self.store.queue(name) else { continue };
+            let record = match self.is_temporary {
+                true => self.catalog.hosted().get(name).map(|hosted| hosted.record.clone()),
+                false => table.group(name).filter(|record| is_queue(record)).cloned(),
+            };
+            match &record {
+                Some(record) if self.options.get(name).is_some_and(|(old, _)| Arc::ptr_eq(old, record)) => {}
+                Some(record) => {
+                    self.options
+                        .insert(name.clone(), (record.clone(), Options::stored(&record.config.settings)));
+                }
+                None => drop(self.options.remove(name)),
+            }
+            let departure = |id: PartitionId, queue_id: u64| {
+                let Some((_, options)) = self.options.get(name).filter(|(_, options)| options.id == queue_id)
+                else {
+                    return Some(Departure::QueueDeleted);
+                };
+                // A tombstone counts as a topic, because it can be restored.
+                match table.topic(id.topic).filter(|topic| !topic.deleting) {
+                    None if id == RETIRED || self.is_temporary => None,
+                    None => Some(Departure::TopicDeleted),
+                    Some(topic) if topic_names(name, options).any(|listed| listed == topic.name.as_str()) => {
+                        None
+                    }
+                    Some(_) => Some(Departure::TopicRemoved),
+                }
+            };
+            // A mirror that is behind may not know the queue yet.
+            if queue.partitions.values().any(|p| p.revision() > revision) {
+                self.unchecked.insert(name.clone());
+            }
+            let known = queue.partitions.iter().filter(|(_, p)| p.revision() <= revision);
+            gone.extend(
+                known.filter_map(|(id, p)| departure(*id, p.queue_id()).map(|why| (name.clone(), *id, why))),
+            );
+        }
+        drop(table);
+        let mut changes = Changes::default();
+        for name in &changed {
+            // This also makes the next tick visit it, which serves its consumers and starts an expiry that it has just been given.
+            if self.apply_pause(name) {
+                changes.touched.push(name.clone());
+            }
+        }
+        for (name, id, departure) in gone {
+            match departure {
+                Departure::QueueDeleted => changes.records.extend(self.store.close(&name, id)),
+                Departure::TopicDeleted => {
+                    self.count_unread(&name, id);
+                    changes.records.extend(self.store.retire(&name, id, true));
+                }
+                Departure::TopicRemoved => changes.records.extend(self.store.retire(&name, id, false)),
+            }
+            self.active.lock().remove(&name);
+            if self.store.queue(&name).is_none() {
+                self.options.remove(&name);
+            }
+            changes.touched.push(name);
+        }
+        changes
+    }
+}
+
+impl StateMachine for QueueMachine {
+    type Effects = Changes;
+    type Cursor = GroupName;
+    const PAUSES_ON_FULL_DISKS: bool = true;
+
+    fn replay(&mut self, batch: &StoredBatch, from: Offset) -> Result<(), String> {
+        let at = |e: &dyn std::fmt::Display| format!("batch at offset {}: {e}", batch.base_offset);
+        tidemill_record::check_stored(&batch.bytes, &LIMITS).map_err(|e| at(&e))?;
+        for record in tidemill_record::records(&batch.bytes, &LIMITS).map_err(|e| at(&e))? {
+            let record = record.map_err(|e| at(&e))?;
+            if batch.base_offset.0 + i64::from(record.offset_delta) >= from.0 {
+                self.store.replay(Record::decode(&record.value.unwrap_or_default()).map_err(|e| at(&e))?);
+            }
+        }
+        Ok(())
+    }
+
+    fn start(&mut self, now: tidemill_group::Now) -> Changes {
+        self.store.start(queue_time(now));
+        self.reconcile()
+    }
+
+    /// The metadata is compared on each tick instead, which bounds the work while many queues are created.
+    async fn input_changed(&mut self) -> bool {
+        std::future::pending().await
+    }
+
+    fn apply_input(&mut self, _: tidemill_group::Now) -> Changes {
+        self.reconcile()
+    }
+
+    /// It takes all events that are not stored yet, as the snapshot that may follow requires.
+    fn tick(&mut self, now: tidemill_group::Now, _stalled: bool) -> Changes {
+        let mut changes = self.reconcile();
+        self.end_sessions(queue_time(now));
+        let tallies = self.catalog.allows_tally(0);
+        if std::mem::replace(&mut self.tallies, tallies) != tallies {
+            self.store.wake_all();
+        }
+        let mut memory = 0;
+        let records = self.store.sweep(|name, queue| {
+            if tallies {
+                queue.partitions.values_mut().for_each(|p| p.store_tally(queue_time(now)));
+            }
+            let options = self.options.get(name).map(|(_, options)| options);
+            if options.is_some_and(|options| queue.expire(options, queue_time(now))) {
+                changes.reports.push((name.clone(), Report::Abandoned));
+            }
+            if queue.partitions.values().all(|p| p.is_empty()) {
+                return;
+            }
+            for partition in queue.partitions.values_mut().filter(|p| !p.is_empty()) {
+                let used = partition.memory();
+                memory += used.index + used.deliveries;
+                partition.limit_memory(memory_limits(&self.pool, used));
+                if partition.admission() != Admission::All {
+                    changes.reports.push((name.clone(), Report::Restricted));
+                }
+            }
+            let Some(options) = options else { return };
+            queue.dispatch(options, queue_time(now));
+            changes.touched.push(name.clone());
+            if queue.partitions.values().any(|p| p.has_pending()) {
+                changes.reports.push((name.clone(), Report::MovesDue));
+            }
+        });
+        self.share.set(memory);
+        changes.records.extend(records);
+        changes
+    }
+
+    fn durable(&mut self, changes: &Changes) {
+        if self.is_temporary {
+            self.free_messages(changes);
+        }
+        for (name, report) in &changes.reports {
+            self.reports.add(name, *report);
+        }
+    }
+
+    fn snapshot_size(&self) -> Option<u64> {
+        Some(self.store.snapshot_size())
+    }
+
+    fn snapshot_part(
+        &self,
+        after: Option<&GroupName>,
+        max_bytes: usize,
+    ) -> (Pieces<'_, Changes>, Option<GroupName>) {
+        let (mut records, next) = self.store.snapshot_records(after, max_bytes);
+        let pieces = std::iter::from_fn(move || {
+            let (mut piece, mut bytes) = (Changes::default(), 0);
+            while bytes < BATCH_BYTES
+                && let Some(record) = records.next()
+            {
+                bytes += record.size();
+                piece.records.push(record);
+            }
+            (bytes > 0).then_some(piece)
+        });
+        (Box::new(pieces), next)
+    }
+}

@@ -1,0 +1,104 @@
+//! Runs the pure state of queues on the partitions of the state topic, and on one coordinator without a log for temporary queues.
+
+pub(super) mod activity;
+pub(crate) mod backup;
+mod ends;
+pub(super) mod feeds;
+pub(super) mod machine;
+mod reports;
+mod run;
+mod sessions;
+pub(super) mod withheld;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tidemill_runtime::Opaque;
+
+use self::{activity::Activities, ends::KnownEnds, machine::QueueMachine, reports::Reports};
+use super::catalog::Catalog;
+use crate::{
+    coordinator::{
+        handle::{Coordinators, Handle},
+        volatile::Volatile,
+    },
+    groups::Groups,
+    memory::Pool,
+    metadata::Metadata,
+    node::Node,
+    ownership::Ownership,
+};
+
+/// The state machines of the queues that this broker coordinates.
+pub(crate) struct Machines {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    groups: Arc<Groups>,
+    catalog: Arc<Catalog>,
+    coordinators: Coordinators<QueueMachine>,
+    /// The state machine of all temporary queues, and its runner until that is started.
+    temporary: Opaque<Handle<QueueMachine>>,
+    volatile: Opaque<Mutex<Option<Volatile<QueueMachine>>>>,
+    active: Arc<Activities>,
+    /// The memory of indexes and deliveries.
+    pool: Pool,
+    ends: Arc<KnownEnds>,
+    reports: Arc<Reports>,
+}
+
+impl Machines {
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        groups: Arc<Groups>,
+        catalog: Arc<Catalog>,
+    ) -> Self {
+        let (volatile, temporary) = Volatile::new();
+        Self {
+            coordinators: Coordinators::default(),
+            temporary: Opaque::new(temporary),
+            volatile: Opaque::new(Mutex::new(Some(volatile))),
+            active: Arc::default(),
+            pool: node.pools().queue_state.clone(),
+            ends: Arc::default(),
+            reports: Arc::default(),
+            node,
+            metadata,
+            ownership,
+            groups,
+            catalog,
+        }
+    }
+
+    /// For a test that runs the state machine of the temporary queues itself.
+    #[cfg(test)]
+    pub(super) fn with_temporary(self, handle: Handle<QueueMachine>) -> Self {
+        Self { temporary: Opaque::new(handle), ..self }
+    }
+
+    /// The state machine of all temporary queues.
+    pub(super) fn temporary(&self) -> &Handle<QueueMachine> {
+        &self.temporary
+    }
+
+    pub(super) fn ends(&self) -> &KnownEnds {
+        &self.ends
+    }
+
+    pub(super) fn reports(&self) -> &Reports {
+        &self.reports
+    }
+
+    pub(super) fn memory_used(&self) -> u64 {
+        self.pool.used()
+    }
+
+    /// Forgets what no queue needs any more.
+    pub(super) fn sweep(&self) {
+        self.active.lock().retain(|_, activity| activity.strong_count() > 0);
+        self.ends.sweep(&self.metadata.mirror().table());
+        self.reports.sweep();
+    }
+}

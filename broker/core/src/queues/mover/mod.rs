@@ -1,0 +1,40 @@
+//! Moves messages out of a queue at its coordinator.
+
+pub(super) mod due;
+mod letter;
+mod partition;
+mod routed;
+mod stuck;
+pub(super) mod wait;
+
+use std::sync::Arc;
+
+use self::stuck::StuckMoves;
+use super::{bodies::Bodies, catalog::Catalog, machines::Machines, sends::Sends};
+use crate::{metadata::Metadata, node::Node, produce::Writes};
+
+/// Moves dead letters and redriven messages out of the queues that this broker coordinates.
+pub(crate) struct Mover {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    writes: Arc<Writes>,
+    catalog: Arc<Catalog>,
+    machines: Arc<Machines>,
+    bodies: Arc<Bodies>,
+    sends: Arc<Sends>,
+    stuck_moves: StuckMoves,
+}
+
+impl Mover {
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        writes: Arc<Writes>,
+        catalog: Arc<Catalog>,
+        machines: Arc<Machines>,
+        bodies: Arc<Bodies>,
+        sends: Arc<Sends>,
+    ) -> Self {
+        Self { stuck_moves: StuckMoves::default(), node, metadata, writes, catalog, machines, bodies, sends }
+    }
+}

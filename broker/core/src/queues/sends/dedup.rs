@@ -1,0 +1,258 @@
+//! Deduplicated writes at a partition's owner. One task for each partition checks the window and appends, so no two requests
+//! can both find a key new. Requests that arrive during an append share the next one.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tidemill_partition_log::{PartitionLog, ProduceError};
+use tidemill_queue::MAX_DEDUP_WINDOW_MS;
+use tidemill_record::{Batch, BatchBuilder, BatchError, BatchHeader, Compression, Limits};
+use tidemill_types::{Epoch, ErrorCode, Offset, PartitionId, Subcode};
+use tokio::sync::{mpsc, oneshot};
+
+use super::{
+    Sends,
+    window::{Window, parse_key},
+};
+use crate::{
+    access::RequestContext,
+    api::Record,
+    error::RequestError,
+    limits,
+    memory::{Charge, Pool, Share},
+    metadata::Topic,
+    queues::records::{append, encoded_size, unsigned},
+};
+
+/// Requests that may wait for one partition.
+const MAX_WAITING: usize = 4_096;
+/// Requests share an append up to this many bytes.
+const ENTRY_BYTES: usize = 4 << 20;
+/// Longest wait for this broker to finish taking the partition over.
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// For each record its offset, and whether it was a duplicate.
+type Outcome = Result<Vec<(u64, bool)>, RequestError>;
+
+struct Job {
+    topic: Topic,
+    window_ms: u64,
+    records: Vec<(u128, Record)>,
+    bytes: usize,
+    reply: oneshot::Sender<Outcome>,
+    _charge: Charge,
+}
+
+/// The running tasks, each with the epoch of its log.
+pub(super) struct Appenders {
+    running: Mutex<BTreeMap<PartitionId, (Epoch, mpsc::Sender<Job>)>>,
+    budget: Pool,
+}
+
+impl Appenders {
+    pub(super) fn new(budget: Pool) -> Self {
+        Self { running: Mutex::default(), budget }
+    }
+
+    pub(super) fn sweep(&self) {
+        self.running.lock().retain(|_, (_, jobs)| !jobs.is_closed());
+    }
+}
+
+impl Sends {
+    /// Appends the records whose deduplication key, their last header, is new within `window_ms`.
+    pub(in crate::queues) async fn append_new(
+        self: &Arc<Self>,
+        ctx: &RequestContext,
+        id: PartitionId,
+        window_ms: u64,
+        records: Vec<Record>,
+    ) -> Result<Vec<(u64, bool)>, RequestError> {
+        let name = self
+            .metadata
+            .live_topic_name(id.topic)
+            .ok_or_else(|| RequestError::unknown_topic(&id.topic.to_string()))?;
+        let topic = self.metadata.client_topic(&name)?.with_id(Some(id.topic))?;
+        let bytes = records.iter().map(encoded_size).sum();
+        let keyed = |record: Record| Some((parse_key(record.headers.last()?.value.as_deref()?)?, record));
+        let records: Option<Vec<_>> = records.into_iter().map(keyed).collect();
+        let records =
+            records.ok_or_else(|| RequestError::missing("records", "a deduplication key in each record"))?;
+        let log = self
+            .ownership
+            .ready_log(&topic, topic.partition(id.index)?, Epoch(0), ctx.deadline.at_most(TAKEOVER_TIMEOUT))
+            .await?;
+        let busy =
+            || RequestError::overloaded("too many deduplicated writes are waiting; nothing was written");
+        let charge = ctx
+            .deadline
+            .at_most(self.node.config().produce_wait())
+            .bound(self.appenders.budget.charge(None, bytes));
+        let (reply, outcome) = oneshot::channel();
+        let window_ms = window_ms.min(MAX_DEDUP_WINDOW_MS);
+        let job = Job { topic, window_ms, records, bytes, reply, _charge: charge.await.map_err(|_| busy())? };
+        self.appender(log).try_send(job).map_err(|_| busy())?;
+        let outcome = ctx.deadline.bound(outcome).await.map_err(|_| RequestError::deadline_unknown())?;
+        outcome.map_err(|_| RequestError::outcome_unknown("the partition moved"))?
+    }
+
+    fn appender(self: &Arc<Self>, log: Arc<PartitionLog>) -> mpsc::Sender<Job> {
+        let mut running = self.appenders.running.lock();
+        // A task of a later epoch also serves a request that has found an earlier log.
+        if let Some((_, jobs)) =
+            running.get(&log.id()).filter(|(epoch, jobs)| *epoch >= log.epoch() && !jobs.is_closed())
+        {
+            return jobs.clone();
+        }
+        let (jobs, inbox) = mpsc::channel(MAX_WAITING);
+        running.insert(log.id(), (log.epoch(), jobs.clone()));
+        tokio::spawn(Appender { sends: self.clone(), log, window: None }.run(inbox));
+        jobs
+    }
+}
+
+struct Appender {
+    sends: Arc<Sends>,
+    log: Arc<PartitionLog>,
+    window: Option<Window>,
+}
+
+impl Appender {
+    async fn run(mut self, mut inbox: mpsc::Receiver<Job>) {
+        let mut next = None;
+        loop {
+            let idle = Duration::from_millis(self.window.as_ref().map_or(1_000, |window| window.length_ms));
+            let first = match next.take() {
+                Some(job) => job,
+                None => tokio::select! {
+                    biased;
+                    Some(job) = inbox.recv() => job,
+                    // No data ever arrives at this offset, so the wait ends with the log.
+                    () = self.log.wait_for_data(Offset(i64::MAX)) => return,
+                    () = tokio::time::sleep(idle) => return,
+                },
+            };
+            let (mut bytes, mut jobs) = (first.bytes, vec![first]);
+            while let Ok(job) = inbox.try_recv() {
+                bytes += job.bytes;
+                if bytes > ENTRY_BYTES {
+                    next = Some(job);
+                    break;
+                }
+                jobs.push(job);
+            }
+            let shared = Box::pin(self.write(&jobs)).await;
+            // A full window must not refuse a request of duplicates because of its neighbours.
+            if jobs.len() > 1
+                && shared.as_ref().is_err_and(|e| {
+                    e.has_subcode(Subcode::QUEUE_FULL) || e.is_over_limit() || e.is_read_only()
+                })
+            {
+                for job in jobs {
+                    let outcome = Box::pin(self.write(std::slice::from_ref(&job))).await;
+                    drop(job.reply.send(outcome));
+                }
+                continue;
+            }
+            let mut outcomes = shared.map(Vec::into_iter);
+            for job in jobs {
+                let outcome = outcomes.as_mut().map_err(|e| e.clone());
+                // A send fails only if the caller has stopped waiting.
+                drop(job.reply.send(outcome.map(|all| all.by_ref().take(job.records.len()).collect())));
+            }
+        }
+    }
+
+    /// Writes the new records of all jobs as one entry.
+    async fn write(&mut self, jobs: &[Job]) -> Outcome {
+        let (topic, id) = (&jobs[0].topic, self.log.id());
+        self.sends.writes.check_not_paused(topic)?;
+        let mode = self.log.write_mode();
+        if mode.is_mirror() {
+            // A window would miss the keys that are copied from now on.
+            self.window = None;
+            return Err(self.sends.writes.append_error(topic, id, &ProduceError::ReadOnly(mode)));
+        }
+        let length_ms = jobs.iter().map(|job| job.window_ms).max().unwrap_or(0);
+        let window = match self.window.take().filter(|window| window.length_ms >= length_ms) {
+            Some(window) => window,
+            None => {
+                let (now_ms, share) =
+                    (self.sends.node.clock().realtime_ms(), Share::new(self.sends.window_pool.clone()));
+                Window::load(&self.log, length_ms, now_ms, share).await.map_err(|e| {
+                    RequestError::not_ready(&format!(
+                        "cannot read the deduplication window of {}: {e}",
+                        topic.name
+                    ))
+                })?
+            }
+        };
+        let (window, now_ms) = (self.window.insert(window), self.sends.node.clock().realtime_ms());
+        window.expire(now_ms);
+        // A new record is known by its position among the new ones until they have offsets.
+        let (mut positions, mut new, mut placed) = (BTreeMap::<u128, u64>::new(), Vec::new(), Vec::new());
+        for job in jobs {
+            for (key, record) in &job.records {
+                if let Some(offset) = window.find(*key, now_ms.saturating_sub_unsigned(job.window_ms)) {
+                    placed.push((offset, true, false));
+                } else if let Some(position) = positions.get(key) {
+                    placed.push((*position, true, true));
+                } else {
+                    positions.insert(*key, new.len() as u64);
+                    placed.push((new.len() as u64, false, true));
+                    new.push(record);
+                }
+            }
+        }
+        let mut base = 0;
+        if !new.is_empty() {
+            self.sends.writes.check_storage(topic)?;
+            if !window.accepts(new.len(), now_ms.saturating_sub_unsigned(length_ms)) {
+                let why = format!(
+                    "the deduplication window of {} is full with {} IDs; nothing was written. Send again after some have \
+                     expired, shorten the window, or raise memory-bytes of the brokers",
+                    topic.name,
+                    window.len()
+                );
+                return Err(RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL));
+            }
+            let batches = batches(&new, topic.max_batch).map_err(|e| RequestError::batch(0, &e))?;
+            let bytes = batches.iter().map(|batch| batch.bytes.len() as u64).sum();
+            let started = std::time::Instant::now();
+            let written = match self.log.produce(batches).await {
+                Ok(written) => written,
+                Err(e) => {
+                    let error = self.sends.writes.append_error(topic, id, &e);
+                    self.window.take_if(|_| error.code() == ErrorCode::OutcomeUnknown);
+                    return Err(error);
+                }
+            };
+            base = unsigned(written.base_offset);
+            positions.into_iter().for_each(|(key, at)| window.insert(key, base + at, written.append_time_ms));
+            self.sends.node.metrics().produce_records.inc_by(new.len() as u64);
+            self.sends.node.metrics().produce_bytes.inc_by(bytes);
+            self.sends.node.metrics().write_latencies.count(started.elapsed());
+        }
+        self.sends.writes.check_still_wanted(topic)?;
+        self.sends.node.metrics().queues.duplicates.inc_by((placed.len() - new.len()) as u64);
+        Ok(placed
+            .into_iter()
+            .map(|(at, duplicate, is_new)| (at + if is_new { base } else { 0 }, duplicate))
+            .collect())
+    }
+}
+
+/// Encodes records as batches of at most `max_batch` bytes. Each record fits one alone.
+fn batches(records: &[&Record], max_batch: usize) -> Result<Vec<Batch>, BatchError> {
+    let empty = || BatchBuilder::new(Limits { batch: limits::MAX_PRODUCE_BYTES, ..Limits::DEFAULT });
+    let (mut batches, mut builder) = (Vec::new(), empty());
+    for (i, record) in records.iter().enumerate() {
+        append(&mut builder, record)?;
+        // The offset and time within the batch take up to 16 more bytes.
+        if records.get(i + 1).is_none_or(|next| builder.size() + encoded_size(next) + 16 > max_batch) {
+            let bytes = std::mem::replace(&mut builder, empty()).finish(Compression::None, None)?;
+            batches.push(Batch { header: BatchHeader::parse(&bytes)?, bytes });
+        }
+    }
+    Ok(batches)
+}

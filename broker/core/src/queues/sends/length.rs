@@ -1,0 +1,70 @@
+//! Writes routed messages within the length limits of their queue.
+
+use tidemill_queue::Overflow;
+
+use super::Sends;
+use crate::{
+    access::RequestContext,
+    api::Record,
+    error::RequestError,
+    metadata::Topic,
+    produce::{Demand, LengthCheck, queue_full},
+    queues::{
+        calls::wire,
+        catalog::definition::Definition,
+        headers::{self, header},
+    },
+};
+
+impl Sends {
+    /// Writes routed messages in order to `topic`, the first topic of a stored queue, and returns a result for each. Those that
+    /// the queue has no room for fail with `QUEUE_FULL`; with `reject-publish-dlx` they also become dead letters. The caller has
+    /// authorized the request.
+    pub(super) async fn publish_within_limits(
+        &self,
+        ctx: &RequestContext,
+        (queue, topic): (&Definition, &Topic),
+        mut records: Vec<Record>,
+    ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
+        self.writes.check_storage(topic)?;
+        let _other_queues =
+            self.writes.admit_records(topic, &records, Some(queue.name()), ctx.deadline).await?;
+        let (mut admitted, mut _permit) = (vec![true; records.len()], None);
+        let overflow = queue.options.on_overflow().filter(|overflow| *overflow != Overflow::DropHead);
+        if overflow.is_some() {
+            let size = |record: &Record| record.value.as_ref().map_or(0, |body| body.len() as u64);
+            let demand = Demand {
+                sizes: records.iter().map(size).collect(),
+                ..Demand::of(queue.name(), &queue.options)
+            };
+            let (fitting, permit) = self.writes.rooms().admit_each(&demand, ctx.deadline).await?;
+            (admitted, _permit) = (fitting, Some(permit));
+        }
+        let writes_all = overflow != Some(Overflow::Reject);
+        let mut decisions = admitted.iter().copied();
+        records.retain_mut(|record| {
+            let fits = decisions.next() == Some(true);
+            if !fits && writes_all {
+                record
+                    .headers
+                    .push(header(headers::REFUSED_BY, &headers::recipient(queue.name(), &queue.options)));
+            }
+            fits || writes_all
+        });
+        let mut written = match records.is_empty() {
+            true => Vec::new().into_iter(),
+            false => self
+                .messages
+                .publish_with(&ctx.elevated(), &topic.name, records, LengthCheck::Done)
+                .await?
+                .into_iter(),
+        };
+        let result = |fits: bool| {
+            if fits || writes_all {
+                written.next().ok_or_else(wire::unexpected)?.offset?;
+            }
+            if fits { Ok(()) } else { Err(queue_full(queue.name())) }
+        };
+        Ok(admitted.into_iter().map(result).collect())
+    }
+}

@@ -1,0 +1,74 @@
+//! Sending through any broker, and deduplication and trimming at the owner of a partition.
+
+mod admission;
+mod checks;
+pub(crate) mod copies;
+mod dedup;
+mod length;
+mod put;
+mod send;
+mod start;
+pub(super) mod trim;
+mod window;
+
+use std::sync::Arc;
+
+use self::{admission::Admissions, dedup::Appenders, start::Started};
+use super::{calls::QueueCalls, catalog::Catalog};
+use crate::{
+    memory::Pool, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
+};
+
+/// Stores messages in queues, and frees the records that no queue needs any more.
+pub struct Sends {
+    node: Arc<Node>,
+    metadata: Arc<Metadata>,
+    ownership: Arc<Ownership>,
+    writes: Arc<Writes>,
+    messages: Arc<Messages>,
+    catalog: Arc<Catalog>,
+    calls: Arc<QueueCalls>,
+    /// The memory of deduplication windows. It is separate, so that one queue's backlog cannot stop the sends to others.
+    window_pool: Pool,
+    admissions: Admissions,
+    appenders: Appenders,
+    started: Started,
+}
+
+impl Sends {
+    pub(super) fn new(
+        node: Arc<Node>,
+        metadata: Arc<Metadata>,
+        ownership: Arc<Ownership>,
+        writes: Arc<Writes>,
+        messages: Arc<Messages>,
+        catalog: Arc<Catalog>,
+        calls: Arc<QueueCalls>,
+    ) -> Self {
+        Self {
+            window_pool: node.pools().deduplication.clone(),
+            admissions: Admissions::default(),
+            appenders: Appenders::new(node.pools().deduplicated_writes.clone()),
+            started: Started::default(),
+            node,
+            metadata,
+            ownership,
+            writes,
+            messages,
+            catalog,
+            calls,
+        }
+    }
+
+    pub(super) fn memory_used(&self) -> u64 {
+        self.window_pool.used()
+    }
+
+    /// Forgets the queues and partitions that get no sends.
+    pub(super) fn sweep(&self) {
+        self.appenders.sweep();
+        self.started.sweep();
+        self.admissions.sweep();
+        self.writes.rooms().sweep();
+    }
+}

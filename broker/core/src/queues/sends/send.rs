@@ -1,0 +1,374 @@
+//! Sending messages, and publishing with an idempotency key, through any broker.
+
+use std::collections::BTreeMap;
+
+use futures::future::{BoxFuture, join_all};
+use sha2::{Digest, Sha256};
+use tidemill_queue::{MAX_DELAY_MS, MAX_PRIORITY};
+use tidemill_record::{HEADER_BYTES, partition_for_key};
+use tidemill_types::{ErrorCode, PartitionId};
+
+use super::{
+    Sends,
+    checks::{check_timing, marks_messages},
+};
+use crate::{
+    access::{Permission, RequestContext, Resource, authorize},
+    api::{OutgoingMessage, Published, Record, SentMessage},
+    error::{RequestError, quoted},
+    limits,
+    messages::publish,
+    metadata::Topic,
+    names::user_topic_name,
+    produce::trace,
+    queues::{
+        bounds::{bounded_ms, check_id},
+        calls::{requests::Append, wire},
+        catalog::{definition::Definition, grants::authorize_sender},
+        headers::{self, header},
+        receipt::hex,
+        records::{encoded_size, signed, unsigned},
+    },
+    routing::with_retry_deadline,
+    topic_settings::DEDUP_WINDOW,
+};
+
+/// One request to a partition's owner takes no further record after this many bytes.
+const APPEND_BYTES: usize = 1 << 20;
+/// Headers of a message, which leaves room for the reserved ones.
+const MAX_HEADERS: usize = limits::MAX_HEADERS - 16;
+
+/// A record's partition, and its offset with whether it was a duplicate.
+type Placed = (u32, Result<(u64, bool), RequestError>);
+
+/// The header that the window compares. `kind` keeps IDs from different sources apart.
+fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
+    let hash = Sha256::new().chain_update([kind]).chain_update((scope.len() as u64).to_be_bytes());
+    header(headers::DEDUP_KEY, &hex(&hash.chain_update(scope).chain_update(id).finalize()[..16]))
+}
+
+/// Validates a message. Returns its record, and whether that has a deduplication key.
+fn record(
+    queue: &Definition,
+    i: usize,
+    message: OutgoingMessage,
+    now_ms: i64,
+) -> Result<(Record, bool), RequestError> {
+    let OutgoingMessage { body, key, headers: mut all, delay, ttl, priority, dedup_id } = message;
+    let field = |name: &str| format!("messages[{i}].{name}");
+    if all.len() > MAX_HEADERS {
+        RequestError::check_count(&field("headers"), all.len(), 0, MAX_HEADERS)?;
+    }
+    if let Some(reserved) = all.iter().find(|h| h.key.starts_with(headers::PREFIX)) {
+        let allowed = format!("names that do not begin with {}", headers::PREFIX);
+        return Err(RequestError::invalid(&field("headers"), quoted(&reserved.key), &allowed));
+    }
+    if queue.is_fifo() && key.is_none() {
+        return Err(RequestError::missing(&field("key"), "the message group, because the queue is FIFO"));
+    }
+    let max_priority = queue.options.max_priority.max(MAX_PRIORITY);
+    if priority > max_priority {
+        return Err(RequestError::invalid(&field("priority"), priority, &format!("0 to {max_priority}")));
+    }
+    for (name, header_name, duration) in [("delay", headers::DELAY, delay), ("ttl", headers::TTL, ttl)] {
+        if duration.is_some() {
+            all.extend(bounded_ms(&field(name), duration, MAX_DELAY_MS)?.map(|ms| header(header_name, &ms)));
+        }
+    }
+    if priority > 0 {
+        all.push(header(headers::PRIORITY, &priority));
+    }
+    if marks_messages(queue) {
+        all.push(header(headers::SENT_TO, &queue.options.id));
+    }
+    let id = dedup_id.or_else(|| queue.options.dedup_content.then(|| hex(&Sha256::digest(&body))));
+    if let Some(id) = &id {
+        check_id(&field("dedup_id"), id)?;
+        let scope = key.as_deref().filter(|_| queue.options.dedup_per_group).unwrap_or_default();
+        let compared = match queue.options.dedup_salt {
+            0 => dedup_key(0, scope, id.as_bytes()),
+            salt => dedup_key(3, &[&salt.to_be_bytes()[..], scope].concat(), id.as_bytes()),
+        };
+        all.extend([header(headers::DEDUP_ID, id), compared]);
+    }
+    Ok((Record { key, value: Some(body), headers: all, timestamp_ms: now_ms }, id.is_some()))
+}
+
+/// The largest message, as a batch of its own. It must also fit a dead-letter topic with the same limit.
+pub(super) fn max_message_bytes(topic: &Topic) -> usize {
+    topic.max_batch - headers::MOVE_BYTES.min(topic.max_batch / 2)
+}
+
+fn check_fits(topic: &Topic, i: usize, record: &Record) -> Result<(), RequestError> {
+    if topic.compacted && record.key.is_none() {
+        let field = format!("messages[{i}].key");
+        return Err(RequestError::field(ErrorCode::KeyRequired, &field, "the topic is compacted", "a key"));
+    }
+    let max = max_message_bytes(topic);
+    let size = HEADER_BYTES + encoded_size(record);
+    if size <= max {
+        return Ok(());
+    }
+    let allowed = format!("at most {max} bytes; raise max.message.bytes of topic {} for more", topic.name);
+    let why = format!("the message takes {size} bytes");
+    Err(RequestError::field(ErrorCode::MessageTooLarge, &format!("messages[{i}]"), &why, &allowed))
+}
+
+/// A message that the queue would skip must not be reported as sent.
+fn check_filter(queue: &Definition, topic: &Topic, i: usize, record: &Record) -> Result<(), RequestError> {
+    let has_header = |name: &str, value: &[u8]| {
+        record.headers.iter().any(|h| h.key == name && h.value.as_deref() == Some(value))
+    };
+    if queue.options.filter.matches(record.key.as_deref(), has_header) {
+        return Ok(());
+    }
+    let why = format!("the filter of queue {} does not match the message", queue.name());
+    let allowed =
+        format!("a key and headers that match; to let filters route it, produce to topic {}", topic.name);
+    Err(RequestError::field(ErrorCode::InvalidArgument, &format!("messages[{i}]"), &why, &allowed))
+}
+
+/// The error for the whole request if nothing was stored.
+fn total_failure(placed: &[Placed]) -> Option<RequestError> {
+    let errors: Vec<&RequestError> =
+        placed.iter().map(|(_, result)| result.as_ref().err()).collect::<Option<_>>()?;
+    errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())
+}
+
+impl Sends {
+    /// Stores messages in a queue's first topic, and returns one result for each. After a message fails, all later ones
+    /// for the same partition fail too.
+    ///
+    /// # Errors
+    /// `UNKNOWN_QUEUE`; a message is invalid, and nothing was stored; or every message failed.
+    pub fn send_messages<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        queue: &'a str,
+        messages: Vec<OutgoingMessage>,
+    ) -> BoxFuture<'a, Result<Vec<Result<SentMessage, RequestError>>, RequestError>> {
+        Box::pin(async move {
+            ctx.require_queue(Permission::Write, queue)?;
+            RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
+            let queue = self.catalog.find_queue(ctx, queue).await?;
+            authorize_sender(ctx, &queue)?;
+            if queue.is_temporary() {
+                return Box::pin(self.send_temporary(ctx, &queue, messages)).await;
+            }
+            let topic = self.catalog.first_topic(&queue)?;
+            messages
+                .iter()
+                .enumerate()
+                .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
+            self.check_admission(ctx, (&queue, topic.id), &messages).await?;
+            let now_ms = self.node.clock().realtime_ms();
+            let built =
+                messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
+            let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
+            let mut window_ms = None;
+            if let Some(first) = has_id.iter().position(|has| *has) {
+                window_ms = Some(
+                    self.catalog.queue_window(&topic, queue.is_fifo(), &queue.options).ok_or_else(|| {
+                        let allowed = format!(
+                            "a queue with {} or a topic with {DEDUP_WINDOW}",
+                            tidemill_queue::keys::DEDUP_WINDOW
+                        );
+                        let field = format!("messages[{first}].dedup_id");
+                        RequestError::field(
+                            ErrorCode::InvalidArgument,
+                            &field,
+                            "there is no deduplication window",
+                            &allowed,
+                        )
+                    })?,
+                );
+                // The others get a key too, so that the request can be retried as a whole.
+                let request = self.catalog.unique_id();
+                for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
+                    record.headers.push(dedup_key(1, request.as_bytes(), &(i as u64).to_be_bytes()));
+                }
+            }
+            records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
+            records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
+            trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
+            // Otherwise `publish` would add the trace context to the messages that have no room for it.
+            let untraced =
+                ctx.trace.as_ref().map(|_| Box::new(RequestContext { trace: None, ..ctx.clone() }));
+            let ctx = untraced.as_deref().unwrap_or(ctx);
+            self.fix_start(ctx, &queue).await?;
+            let placed: Vec<Placed> = match window_ms {
+                Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
+                None => {
+                    let lost =
+                        || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
+                    let place = |p: Published| {
+                        (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
+                    };
+                    Box::pin(self.messages.publish(ctx, &topic.name, records))
+                        .await?
+                        .into_iter()
+                        .map(place)
+                        .collect()
+                }
+            };
+            self.check_still_taken(&queue, &topic)?;
+            let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
+            let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
+            let sent = |((partition, result), has_id): (Placed, bool)| {
+                let (offset, duplicate) = result?;
+                if duplicate && has_id && was_purged {
+                    let why = "the message is a duplicate of one that has just been purged; send it again";
+                    return Err(RequestError::new(ErrorCode::NotWritten, why));
+                }
+                let id = headers::id_at(
+                    self.node.cluster_id(),
+                    PartitionId { topic: topic.id, index: partition },
+                    offset,
+                );
+                Ok(SentMessage { id, partition, offset: signed(offset), duplicate: duplicate && has_id })
+            };
+            Ok(placed.into_iter().zip(has_id).map(sent).collect())
+        })
+    }
+
+    /// [`Messages::publish`](crate::Messages::publish), except that repeating the request with the same `key` within the topic's deduplication window
+    /// writes nothing twice, and returns the original offsets.
+    ///
+    /// # Errors
+    /// As [`Messages::publish`](crate::Messages::publish); `UNSUPPORTED` if the topic has no deduplication window.
+    pub fn publish_once<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        topic: &'a str,
+        key: &'a str,
+        mut records: Vec<Record>,
+    ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
+        Box::pin(async move {
+            authorize(ctx, Permission::Write, Resource::Topic(topic))?;
+            user_topic_name("topic", topic)?;
+            check_id("idempotency_key", key)?;
+            RequestError::check_count("records", records.len(), 1, limits::MAX_RECORDS)?;
+            let topic = self.metadata.existing_topic(ctx, "topic", topic).await?;
+            let mut window_ms =
+                self.catalog.topic_window(&topic).or_else(|| self.catalog.longest_window(&topic));
+            if window_ms.is_none() {
+                self.metadata.refresh_metadata(ctx).await?;
+                window_ms = self.catalog.longest_window(&topic);
+            }
+            let window_ms = window_ms.ok_or_else(|| {
+                let (why, allowed) =
+                    ("the topic has no deduplication window", format!("a topic with {DEDUP_WINDOW}"));
+                RequestError::field(ErrorCode::Unsupported, "idempotency_key", why, &allowed)
+            })?;
+            for (i, record) in records.iter_mut().enumerate() {
+                record.headers.push(dedup_key(2, key.as_bytes(), &(i as u64).to_be_bytes()));
+            }
+            trace::add_to_all(ctx, &mut records, topic.max_batch);
+            publish::validate(&topic, &mut records, self.node.clock().realtime_ms())?;
+            self.writes.check_record_timing(&topic, &records)?;
+            let placed = Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?;
+            let published =
+                |(partition, at): Placed| Published { partition, offset: at.map(|(o, _)| Some(signed(o))) };
+            Ok(placed.into_iter().map(published).collect())
+        })
+    }
+
+    async fn send_temporary(
+        &self,
+        ctx: &RequestContext,
+        queue: &Definition,
+        messages: Vec<OutgoingMessage>,
+    ) -> Result<Vec<Result<SentMessage, RequestError>>, RequestError> {
+        let topic = queue.topics.first().ok_or_else(wire::unexpected)?;
+        let (now_ms, mut records) = (self.node.clock().realtime_ms(), Vec::with_capacity(messages.len()));
+        for (i, message) in messages.into_iter().enumerate() {
+            if message.dedup_id.is_some() {
+                let (field, why) =
+                    (format!("messages[{i}].dedup_id"), "a temporary queue does not deduplicate");
+                return Err(RequestError::field(ErrorCode::InvalidArgument, &field, why, "no ID"));
+            }
+            check_timing(queue, topic, i, &message)?;
+            let (record, _) = record(queue, i, message, now_ms)?;
+            check_fits(topic, i, &record)?;
+            records.push(record);
+        }
+        trace::add_to_all(ctx, &mut records, max_message_bytes(topic));
+        let offsets = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
+        if let Some(Err(error)) = offsets.first() {
+            return Err(error.clone());
+        }
+        let (cluster, partition) = (self.node.cluster_id(), PartitionId { topic: topic.id, index: 0 });
+        let sent = |offset: u64| {
+            let id = headers::id_at(cluster, partition, offset);
+            SentMessage { id, partition: 0, offset: signed(offset), duplicate: false }
+        };
+        Ok(offsets.into_iter().map(|offset| offset.map(sent)).collect())
+    }
+
+    /// Writes records whose last header is their deduplication key. One without a key is routed by that, so that its
+    /// duplicates meet it.
+    async fn append_once(
+        &self,
+        ctx: &RequestContext,
+        topic: &Topic,
+        window_ms: u64,
+        records: Vec<Record>,
+    ) -> Result<Vec<Placed>, RequestError> {
+        let ctx = &with_retry_deadline(ctx);
+        let _permits = self.writes.admit_records(topic, &records, None, ctx.deadline).await?;
+        let (mut routes, mut parts) = (Vec::new(), BTreeMap::<u32, Vec<Record>>::new());
+        for record in records {
+            let key = record.key.as_deref().or_else(|| record.headers.last()?.value.as_deref());
+            let index = partition_for_key(key.unwrap_or_default(), topic.count);
+            routes.push(index);
+            parts.entry(index).or_default().push(record);
+        }
+        let mut writes = Vec::new();
+        for (index, records) in parts {
+            let partition = PartitionId { topic: topic.id, index };
+            writes.push(
+                async move { (index, self.append_in_order(ctx, partition, window_ms, &records).await) },
+            );
+        }
+        let mut results: BTreeMap<_, _> =
+            join_all(writes).await.into_iter().map(|(i, r)| (i, r.into_iter())).collect();
+        let place = |index| Some((index, results.get_mut(&index)?.next()?));
+        let placed: Vec<Placed> =
+            routes.into_iter().map(place).collect::<Option<_>>().ok_or_else(wire::unexpected)?;
+        total_failure(&placed).map_or(Ok(placed), Err)
+    }
+
+    async fn append_in_order(
+        &self,
+        ctx: &RequestContext,
+        partition: PartitionId,
+        window_ms: u64,
+        records: &[Record],
+    ) -> Vec<Result<(u64, bool), RequestError>> {
+        let mut results = Vec::with_capacity(records.len());
+        while results.len() < records.len() {
+            let (rest, mut bytes) = (&records[results.len()..], 0);
+            let fitting = rest.iter().take_while(|record| {
+                bytes += encoded_size(record);
+                bytes <= APPEND_BYTES
+            });
+            let part = &rest[..fitting.count().max(1)];
+            let error = match self
+                .calls
+                .call_responsible(ctx, || Append { partition, window_ms, records: part.to_vec() })
+                .await
+            {
+                Ok(placed) if placed.len() == part.len() => {
+                    results.extend(placed.into_iter().map(Ok));
+                    continue;
+                }
+                Ok(_) => wire::unexpected(),
+                Err(error) => error,
+            };
+            let unsent = format!("the record was not written, because an earlier one failed: {error}");
+            results.resize(results.len() + part.len(), Err(error));
+            results.resize(records.len(), Err(RequestError::new(ErrorCode::NotWritten, unsent)));
+        }
+        results
+    }
+}

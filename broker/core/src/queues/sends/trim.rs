@@ -1,0 +1,162 @@
+//! Delete on acknowledgement: a partition's owner frees the records that no queue needs any more.
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
+
+use futures::{StreamExt, stream};
+use tidemill_partition_log::{LogState, PartitionLog};
+use tidemill_types::{Offset, PartitionId};
+use tokio::time::Instant;
+
+use super::{Sends, window};
+use crate::{
+    error::RequestError,
+    queues::{calls::requests::Needed, records::signed, step::step_context},
+    tenants::Origin,
+};
+
+/// How often partitions with closed ledgers are checked.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause between those checks doubles up to this while no further ledger closes.
+const MAX_PAUSE: Duration = Duration::from_secs(16);
+/// How often the last ledger is included. Emptying it costs a new one, so this is rare.
+const WHOLE_INTERVAL: Duration = Duration::from_secs(300);
+/// The same while the disks, the topic or its tenant are full. No new record will then close the last ledger.
+const WHOLE_INTERVAL_WHEN_FULL: Duration = Duration::from_secs(4);
+/// Partitions that are checked at once.
+const CONCURRENCY: usize = 4;
+
+/// When a partition is checked next.
+struct Schedule {
+    /// Where its last ledger began at the latest check.
+    last_ledger: Offset,
+    pause: Duration,
+    closed_at: Instant,
+    /// When the last ledger was last included.
+    whole_at: Instant,
+}
+
+impl Schedule {
+    fn new(now: Instant) -> Self {
+        Self { last_ledger: Offset(0), pause: INTERVAL, closed_at: now, whole_at: now }
+    }
+
+    /// The offset before which records may be deleted now, if a check is due.
+    fn due(&mut self, now: Instant, log_start: Offset, last_ledger: Offset, is_full: bool) -> Option<Offset> {
+        if now >= self.whole_at + if is_full { WHOLE_INTERVAL_WHEN_FULL } else { WHOLE_INTERVAL } {
+            self.whole_at = now;
+            return Some(Offset(i64::MAX));
+        }
+        let rolled = last_ledger != self.last_ledger;
+        if last_ledger <= log_start || !(rolled || now >= self.closed_at) {
+            return None;
+        }
+        self.pause = if rolled { INTERVAL } else { (2 * self.pause).min(MAX_PAUSE) };
+        (self.last_ledger, self.closed_at) = (last_ledger, now + self.pause);
+        Some(last_ledger)
+    }
+}
+
+pub(in crate::queues) async fn run(sends: &Arc<Sends>) {
+    let mut schedules: BTreeMap<PartitionId, Schedule> = BTreeMap::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let mut logs = sends.ownership.owned().logs();
+        logs.retain(|log| {
+            log.high_watermark() > log.log_start() && sends.catalog.deletes_on_ack(log.id().topic)
+        });
+        logs.sort_by_key(|log| log.id());
+        schedules.retain(|id, _| logs.binary_search_by_key(id, |log| log.id()).is_ok());
+        let (now, mut checks) = (Instant::now(), Vec::new());
+        for log in
+            logs.into_iter().filter(|log| log.state() == LogState::Serving && !log.write_mode().is_mirror())
+        {
+            let schedule = schedules.entry(log.id()).or_insert_with(|| Schedule::new(now));
+            if let Some(limit) =
+                schedule.due(now, log.log_start(), log.last_ledger_start(), is_full(sends, &log))
+            {
+                checks.push(check(sends, log, limit));
+            }
+        }
+        stream::iter(checks).buffer_unordered(CONCURRENCY).collect::<()>().await;
+    }
+}
+
+fn is_full(sends: &Sends, log: &PartitionLog) -> bool {
+    let is_refused = |topic: String| sends.writes.tenants().check_storage(&topic, Origin::Client).is_err();
+    log.disks_are_full()
+        || log.is_full()
+        || sends.metadata.topic_name_of(log.id().topic).is_some_and(is_refused)
+}
+
+async fn check(sends: &Arc<Sends>, log: Arc<PartitionLog>, limit: Offset) {
+    if let Err(error) = Box::pin(free(sends, &log, limit)).await {
+        tracing::debug!(partition = %log.id(), %error, "cannot delete acknowledged records; will retry");
+    }
+}
+
+async fn free(sends: &Arc<Sends>, log: &Arc<PartitionLog>, limit: Offset) -> Result<(), RequestError> {
+    let (ctx, id) = (&step_context(), log.id());
+    // A queue that was created before this point keeps everything that it has not read.
+    sends.metadata.refresh_metadata(ctx).await?;
+    let Some(name) =
+        sends.metadata.live_topic_name(id.topic).filter(|_| sends.catalog.deletes_on_ack(id.topic))
+    else {
+        return Ok(());
+    };
+    let (topic, readers) = (sends.metadata.topic(&name)?, sends.catalog.queues_of_topic(&name));
+    if readers.is_empty() {
+        return Ok(());
+    }
+    let failed = |e| sends.ownership.read_error(&topic, id, &e);
+    let (mut needed, mut end) = (Vec::<Range<Offset>>::new(), log.high_watermark().min(limit));
+    for queue in &readers {
+        let (runs, from) = sends.calls.call_queue(ctx, queue, Needed(id)).await?;
+        needed.extend(runs.ranges().map(|run| signed(run.start)..signed(run.end)));
+        end = end.min(signed(from));
+    }
+    // A new owner rebuilds the deduplication window from the log.
+    if let Some(window_ms) = sends.catalog.longest_window(&topic) {
+        let since_ms = sends.node.clock().realtime_ms().saturating_sub_unsigned(window_ms);
+        end = end.min(window::appended_after(log, since_ms).await.map_err(failed)?);
+    }
+    // C4: a recovery point that is being saved may have these messages as not acknowledged.
+    if sends.ownership.logs().tier.holds_history() {
+        return Ok(());
+    }
+    let floor = needed.iter().map(|run| run.start).fold(end, Offset::min);
+    if floor > log.log_start() {
+        log.advance_log_start(floor).await.map_err(failed)?;
+    }
+    if floor < end {
+        log.retain(needed, end).await.map_err(failed)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn closed_ledgers_are_checked_soon_and_the_last_one_rarely() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(start);
+        let mut due = |seconds, last_ledger| {
+            schedule
+                .due(start + Duration::from_secs(seconds), Offset(5), Offset(last_ledger), false)
+                .map(|limit| limit.0)
+        };
+        assert_eq!([due(0, 5), due(100, 5), due(102, 9), due(104, 9)], [None, None, Some(9), Some(9)]);
+        assert_eq!([due(106, 9), due(107, 12), due(300, 12)], [None, Some(12), Some(i64::MAX)]);
+    }
+
+    #[test]
+    fn on_full_disks_the_last_ledger_is_checked_soon() {
+        let start = Instant::now();
+        let mut schedule = Schedule::new(start);
+        let due = [2, 4, 6, 8].map(|seconds| {
+            schedule.due(start + Duration::from_secs(seconds), Offset(5), Offset(5), true).is_some()
+        });
+        assert_eq!(due, [false, true, false, true]);
+    }
+}
