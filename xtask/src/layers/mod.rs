@@ -1,8 +1,10 @@
 //! `cargo xtask layers`: dependencies go downwards through the layers of ARCHITECTURE.md, and some packages stay
-//! behind the crate that hides them. Inside the broker's core, imports between modules point one way too.
+//! behind the crate that hides them. Inside the broker's core, imports between modules point one way too, and no type
+//! has too many methods.
 
 mod core_modules;
 mod imports;
+mod methods;
 mod resolved;
 mod rules;
 mod table;
