@@ -100,13 +100,13 @@ impl Account {
         self.waiting.values().any(|waiter| self.holder_allows(waiter.claim()))
     }
 
-    /// The bytes that count against the guarantee and the reserve.
-    fn counted(&self) -> u64 {
-        self.lanes[Lane::Main as usize] + self.lanes[Lane::Overdraft as usize]
+    fn main(&self) -> u64 {
+        self.lanes[Lane::Main as usize]
     }
 
+    /// An overdraft is all borrowed, so that the other holders keep the guarantee.
     fn borrowed(&self) -> u64 {
-        self.counted().saturating_sub(self.spec.guaranteed)
+        self.main().saturating_sub(self.spec.guaranteed) + self.lanes[Lane::Overdraft as usize]
     }
 
     fn lease_after(&self, claim: Claim<'_>) -> u64 {
@@ -191,8 +191,8 @@ impl Accounts {
     pub(crate) fn room(&self, pool: usize) -> u64 {
         let account = &self.pools[pool];
         let unborrowed = self.reserve.saturating_sub(self.borrowed);
-        let lendable = account.spec.guaranteed.saturating_sub(account.counted()) + unborrowed;
-        lendable.min(account.spec.capacity.saturating_sub(account.lanes[Lane::Main as usize]))
+        let lendable = account.spec.guaranteed.saturating_sub(account.main()) + unborrowed;
+        lendable.min(account.spec.capacity.saturating_sub(account.main()))
     }
 
     /// The fair limit of a holder that has `own` bytes: half of an empty pool, and less the more the others have. The last
@@ -200,7 +200,7 @@ impl Accounts {
     pub(crate) fn fair_limit(&self, pool: usize, own: u64) -> u64 {
         let account = &self.pools[pool];
         let capacity = account.spec.capacity;
-        let left = capacity.saturating_sub(account.counted().saturating_sub(own));
+        let left = capacity.saturating_sub(account.main().saturating_sub(own));
         let fair = (left.saturating_sub(capacity / 4) / 3 * 2).max(left / 32);
         fair.min((own + self.room(pool)) / 3 * 2).min(account.spec.per_holder)
     }
