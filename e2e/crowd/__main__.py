@@ -17,12 +17,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster import WAIT_LIMIT_SECONDS
-from crowd.admin import Admin, open_channel
+from crowd.admin import Admin, connected_channel
 from crowd.client import Client, Crowd, Role
 from crowd.memory import SCRAPE_SECONDS, PoolWatch, ProcessWatch
 from crowd.population import ROLES
 from crowd.report import Report, Violation
-from crowd.servers import Servers, start_servers
+from crowd.servers import start_servers
 
 WARNINGS_PER_SERVER = 8
 # Only turns a hang into a violation. A client may need one wait limit to find that messages are lost.
@@ -79,12 +79,8 @@ def watch_pools_while(pools: PoolWatch, condition: Callable[[], bool], limit: fl
         time.sleep(0.2)
 
 
-def run_crowd(servers: Servers, report: Report, arguments: argparse.Namespace) -> None:
-    print(f"{sum(role.count * role.size for role in arguments.roles)} clients for {arguments.duration:.0f} s")
-    crowd = Crowd(servers.brokers, Admin(open_channel(servers.brokers[0].grpc)), report)
-    processes = ProcessWatch(servers, report, row_seconds=min(max(arguments.duration / 30, 10), 60))
-    processes.start()
-    pools = PoolWatch(servers.brokers, report)
+def run_crowd(crowd: Crowd, pools: PoolWatch, arguments: argparse.Namespace) -> None:
+    report = crowd.report
     clients = start_clients(crowd, arguments.roles, arguments.seed)
 
     watch_pools_while(pools, lambda: True, arguments.duration)
@@ -105,8 +101,6 @@ def run_crowd(servers: Servers, report: Report, arguments: argparse.Namespace) -
 
     print(f"The clients have gone at {report.elapsed():.0f} s.")
     pools.wait_until_idle()
-    processes.finish()
-    pools.print_peaks()
 
 
 def print_warnings(logs: Path) -> None:
@@ -126,11 +120,18 @@ def main() -> bool:
         tempfile.TemporaryDirectory(prefix="tidemill-crowd-") as folder,
         start_servers(arguments.tidemill, Path(folder), arguments.bookies) as servers,
     ):
+        print(f"{sum(role.count * role.size for role in arguments.roles)} clients for {arguments.duration:.0f} s")
         report = Report()
+        crowd = Crowd(servers.brokers, Admin(connected_channel(servers.brokers[0].grpc)), report)
+        pools = PoolWatch(servers, report)
+        processes = ProcessWatch(servers, report, row_seconds=min(max(arguments.duration / 30, 10), 60))
+        processes.start()
         try:
-            run_crowd(servers, report, arguments)
+            run_crowd(crowd, pools, arguments)
         except KeyboardInterrupt:
             report.violation(Violation.INTERRUPTED, "test", "the last checks did not run")
+        processes.finish()
+        pools.print_peaks()
         if report.has_violations():
             print_warnings(servers.data_dir / "logs")
         if arguments.logs:

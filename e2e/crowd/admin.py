@@ -26,6 +26,12 @@ def open_channel(address: str) -> grpc.Channel:
     return grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)])
 
 
+def connected_channel(address: str) -> grpc.Channel:
+    channel = open_channel(address)
+    grpc.channel_ready_future(channel).result(TIMEOUT)
+    return channel
+
+
 class Admin:
     def __init__(self, channel: grpc.Channel) -> None:
         self._admin = AdminStub(channel)

@@ -10,15 +10,16 @@ import threading
 import time
 import urllib.request
 from collections import defaultdict
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from cluster import WAIT_LIMIT_SECONDS
+from crowd.admin import connected_channel
 from crowd.report import Report, Violation
-from crowd.servers import MEMORY_CAP, MIB, Broker, Servers
+from crowd.servers import MEMORY_CAP, MIB, Servers
 
 SAMPLE_SECONDS = 0.2
-SCRAPE_SECONDS = 5
+SCRAPE_SECONDS = 3
 POOL_SERIES = re.compile(r'^tidemill_broker_memory_(used|capacity)_bytes\{[^}]*\bpool="([^"]+)"[^}]*\} (\S+)$', re.M)
 
 
@@ -118,12 +119,19 @@ def disk_usage(folder: Path) -> int:
 class PoolWatch:
     """Follows the brokers' pools, and compares them with their levels at the time of its creation."""
 
-    def __init__(self, brokers: list[Broker], report: Report) -> None:
-        self._brokers = brokers
+    def __init__(self, servers: Servers, report: Report) -> None:
+        self._brokers = brokers = servers.brokers
+        self._processes = {broker.name: Process(servers.pids[broker.name]) for broker in brokers}
+        # By broker: the most anonymous memory at any scrape, and its pools at that time.
+        self._fullest: dict[str, tuple[int, dict[str, int]]] = {}
         self._report = report
         self._capacity: dict[str, int] = {}
         self._peak: defaultdict[str, int] = defaultdict(int)
-        self._idle = self.scrape()
+        # Brokers connect to each other when they first need to, and stay connected. These connections take their place.
+        with ExitStack() as peers:
+            for broker in brokers * (len(brokers) - 1):
+                peers.enter_context(connected_channel(broker.grpc))
+            self._idle = self.scrape()
         for broker in brokers:
             if not any(name == broker.name for name, _ in self._idle):
                 report.violation(Violation.NO_POOL_METRICS, broker.name, "no tidemill_broker_memory_used_bytes")
@@ -146,6 +154,11 @@ class PoolWatch:
                 else:
                     used[broker.name, pool] = size
                     self._peak[pool] = max(self._peak[pool], size)
+            process = self._processes[broker.name]
+            process.sample()
+            if process.current > self._fullest.get(broker.name, (0, {}))[0]:
+                pools = {pool: size for (name, pool), size in used.items() if name == broker.name}
+                self._fullest[broker.name] = process.current, pools
         return used
 
     def wait_until_idle(self) -> None:
@@ -157,10 +170,19 @@ class PoolWatch:
             self._report.violation(Violation.POOL_NOT_IDLE, pool, text)
 
     def print_peaks(self) -> None:
-        if self._peak:
-            print(f"\n{'pool':<28}{'highest use seen':>18}{'capacity':>12}  (MiB)")
+        if not self._peak:
+            return
+
+        def print_row(label: str, sizes: list[int | None]) -> None:
+            print(f"{label:<20}" + "".join(" " * 10 if size is None else f"{size / MIB:>10.1f}" for size in sizes))
+
+        fullest = self._fullest.values()
+        print("\nPools in MiB. A broker's column is from the scrape at which it had the most anonymous memory.")
+        print(f"{'pool':<20}" + "".join(f"{title:>10}" for title in ["capacity", "highest", *self._fullest]))
         for pool, peak in sorted(self._peak.items()):
-            print(f"{pool:<28}{peak / MIB:>18.2f}{self._capacity.get(pool, 0) / MIB:>12.2f}")
+            print_row(pool, [self._capacity.get(pool), peak, *(pools.get(pool) for _, pools in fullest)])
+        print_row("all pools", [None, None, *(sum(pools.values()) for _, pools in fullest)])
+        print_row("anonymous memory", [None, None, *(memory for memory, _ in fullest)])
 
     def _above_idle(self) -> dict[tuple[str, str], int]:
         pools = self.scrape().items()
