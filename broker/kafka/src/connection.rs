@@ -22,7 +22,7 @@ use tidemill_kafka_wire::{
 };
 use tokio::{
     io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader},
-    sync::{Semaphore, mpsc},
+    sync::{Semaphore, mpsc, oneshot},
     time::timeout,
 };
 
@@ -220,12 +220,25 @@ impl Connection {
                 }
                 let produce = ProduceRequest::read(&mut body).inspect_err(|_| request.fail())?;
                 let elements = reserve_elements(self.session.memory(), body.elements()).await;
-                // Once they are submitted, the bytes are charged as unacknowledged writes instead.
-                let pending = dispatch::produce(call, produce).await;
-                place.send(match elements {
+                let queued = |pending| match elements {
                     Some(elements) => Queued::Other(holding(elements, pending)),
                     None => Queued::Write(pending),
-                });
+                };
+                // Once they are submitted, the bytes are charged as unacknowledged writes instead.
+                if produce.acks == 0 {
+                    // It can wait for disk space without a limit, and the writer must not take the connection for idle.
+                    let (submitted, pending) = oneshot::channel::<Pending>();
+                    place.send(queued(Box::pin(async move {
+                        match pending.await {
+                            Ok(pending) => pending.await,
+                            Err(_) => Ok(Reply::default()),
+                        }
+                    })));
+                    // The send fails only if the connection is ending.
+                    drop(submitted.send(dispatch::produce(call, produce).await));
+                } else {
+                    place.send(queued(dispatch::produce(call, produce).await));
+                }
                 principal.charge_work(Work::Items(body.elements()));
                 continue;
             }

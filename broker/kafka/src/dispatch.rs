@@ -81,18 +81,20 @@ fn announce(response: &mut ApiVersionsResponse, feature: &str, level: i16) {
 
 /// Submits the writes of a produce request. The result waits for their acknowledgements.
 pub(crate) async fn produce(call: Call, request: ProduceRequest) -> Pending {
-    let (call, acks) = (call.with_timeout(request.timeout_ms), request.acks);
+    if request.acks == 0 {
+        // It has no timeout, because its client would not learn of one.
+        let submitted = produce::submit(&call, request).await;
+        return Box::pin(async move {
+            // Closing the connection is the only way to make such a client refresh its metadata.
+            let failure = produce::finish_unacknowledged(&call, submitted).await;
+            failure.map_or_else(|| Ok(Reply::default()), |why| Err(Closed::Unacknowledged(why)))
+        });
+    }
+    let call = call.with_timeout(request.timeout_ms);
     let submitted = produce::submit(&call, request).await;
     Box::pin(async move {
         let response = produce::finish(&call, submitted).await;
-        if acks != 0 {
-            return Ok(Reply::charged::<ProduceRequest>(&call.meter, &call.header, response));
-        }
-        // Closing the connection is the only way to make such a client refresh its metadata.
-        match response.topics.into_iter().flat_map(|t| t.partitions).find_map(|p| p.message) {
-            Some(why) => Err(Closed::Unacknowledged(why)),
-            None => Ok(Reply::default()),
-        }
+        Ok(Reply::charged::<ProduceRequest>(&call.meter, &call.header, response))
     })
 }
 

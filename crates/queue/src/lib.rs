@@ -26,7 +26,8 @@ mod timers;
 mod timing;
 
 pub use consumers::{
-    ConsumerState, Granted, Held, Link, MAX_CONSUMERS, Poll, Polled, Refusal, Role, Taken, Update, Updated,
+    ConsumerRoom, ConsumerState, Granted, Held, Link, MAX_CONSUMERS, Poll, Polled, Refusal, Role, Taken,
+    Update, Updated, Vacancy,
 };
 pub use earlier::EarlierLimits;
 pub use event::{Event, FormatError, Move, Reason, Record};

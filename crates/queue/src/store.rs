@@ -17,7 +17,8 @@ use crate::{
 /// A record takes no further event once it has this many bytes.
 const RECORD_BYTES: usize = 512 << 10;
 
-/// Stands for the partitions that a queue no longer reads. It has their counts and no messages. No topic has its ID.
+/// Stands for the partitions that a queue no longer reads. It has their counts, those of refused messages, and no messages.
+/// No topic has its ID.
 pub const RETIRED: PartitionId = PartitionId { topic: TopicId(0), index: 0 };
 
 /// Stands for a queue's consumers in a [`Record`]. No topic has its ID.
@@ -269,6 +270,24 @@ impl Store {
         let mut records: Vec<Record> = self.close(name, id).into_iter().collect();
         pack(name, RETIRED, sum.snapshot(), &mut records);
         self.queues.entry(name.clone()).or_default().partitions.insert(RETIRED, Box::new(sum));
+        records
+    }
+
+    /// Counts messages as accepted and dropped that the queue had no room for, and whose senders were not told. They belong to
+    /// no partition, so they go to [`RETIRED`]. Returns the records that store this.
+    pub fn count_refused(&mut self, name: &GroupName, messages: u64) -> Vec<Record> {
+        let mut records = Vec::new();
+        let Some(partitions) = self.queues.get_mut(name).map(|queue| &mut queue.partitions) else {
+            return records;
+        };
+        let Some(open) = partitions.values().next_back().filter(|p| p.stores_tally()) else { return records };
+        let mut sum = match partitions.get(&RETIRED) {
+            Some(sum) => sum.clone(),
+            None => Box::new(PartitionQueue::new(Header::default(), self.rules)),
+        };
+        sum.count_refused(open, messages);
+        pack(name, RETIRED, sum.snapshot(), &mut records);
+        partitions.insert(RETIRED, sum);
         records
     }
 

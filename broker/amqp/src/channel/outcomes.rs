@@ -160,7 +160,7 @@ impl Outcomes {
                 self.connection.shared.metrics.nacked.inc();
                 return;
             }
-            // The queue's limit asks for this.
+            // The queue's limit asks for this, or nobody reads the queue. The core has counted it.
             Mode::Plain if error.has_subcode(Subcode::QUEUE_FULL) => return,
             Mode::Plain => {
                 precondition_failed(format!("a message was not stored: {error}")).caused_by(BasicPublish::ID)

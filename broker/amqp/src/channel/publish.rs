@@ -8,7 +8,7 @@ use tidemill_broker_core::{
 };
 use tidemill_types::user::{Permission, ResourceKind};
 
-use super::{Channel, deliveries::Deliveries};
+use super::{Channel, deliveries::Deliveries, outcomes::Mode};
 use crate::{
     connection::Share,
     exceptions::{exception, exchange_exception, precondition_failed},
@@ -30,6 +30,10 @@ impl Channel {
             return Err(Exception::new(ReplyCode::NotImplemented, "immediate=true"));
         }
         self.complete(&mut content.properties)?;
+        self.publisher.set_told(self.outcomes.mode != Mode::Plain);
+        if content.properties.correlation_id.is_some() && content.properties.reply_to.is_none() {
+            self.publisher.note_reply();
+        }
         if self.transaction.is_some() && content.body.len() <= FRAME_MAX as usize {
             // A transaction may stay open for long, and must not keep read buffers alive.
             content.body = Bytes::copy_from_slice(&content.body);

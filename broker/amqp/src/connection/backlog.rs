@@ -70,6 +70,10 @@ impl Backlog {
         }
     }
 
+    pub(super) fn unfinished_bytes(&self) -> usize {
+        self.unfinished.load(Relaxed)
+    }
+
     pub(super) async fn room(&self) {
         while self.is_full() {
             self.freed.notified().await;

@@ -38,7 +38,7 @@ use crate::{
 
 /// Time from the first byte to `connection.open-ok`, as in RabbitMQ.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the channels may work on their remaining commands after the last frame was read.
+/// How long the channels may work on their remaining commands without finishing one, after the last frame was read.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the broker's own `connection.close` waits for that, so that the last confirms come before it.
 const FINISH_BEFORE_CLOSE: Duration = Duration::from_secs(1);
@@ -190,7 +190,11 @@ async fn work(
 ) {
     let overdue = async {
         ending.begun.cancelled().await;
-        sleep(FINISH_TIMEOUT).await;
+        let mut before = usize::MAX;
+        while connection.backlog.unfinished_bytes() < before {
+            before = connection.backlog.unfinished_bytes();
+            sleep(FINISH_TIMEOUT).await;
+        }
     };
     tokio::select! {
         biased;

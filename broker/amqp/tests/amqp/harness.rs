@@ -25,11 +25,11 @@ pub(crate) struct Cluster {
     pub(crate) quorum: MetaClient,
     meta_address: SocketAddr,
     meta: Option<MetaHandle>,
-    bookie: BookieHandle,
+    bookie: Option<(BookieHandle, Supervisor)>,
     sup: Supervisor,
     brokers: RefCell<Vec<Supervisor>>,
     runtime: Runtime,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 pub(crate) struct Node {
@@ -51,25 +51,32 @@ pub(crate) fn start() -> (Cluster, Node) {
         let config = MetaConfig { data_dir: dir.path().join("meta"), listen, ..MetaConfig::default() };
         let meta = tidemill_meta::start(config, &sup, &Metrics::new()).await.unwrap();
         let voters = vec![meta.addr().to_string()];
-        let config = BookieConfig {
-            data_dirs: vec![dir.path().join("bookie")],
-            listen,
-            name: "bookie-0".to_owned(),
-            meta: voters.clone(),
-            segment_bytes: 32 << 20,
-            ..BookieConfig::default()
-        };
-        let bookie = tidemill_bookie::start(config, &sup, &Metrics::new()).await.unwrap();
+        let bookie = start_bookie(&dir, meta.addr()).await;
         let quorum = MetaClient::connect(MetaClientConfig::new(voters.clone()), &sup);
         quorum.initialize(ClusterId(uuid::Uuid::new_v4()), &voters).await.unwrap();
         (sup, meta, bookie, quorum)
     }));
-    let (meta_address, meta) = (meta.addr(), Some(meta));
+    let bookie_health = bookie.1.health().clone();
+    let (meta_address, meta, bookie) = (meta.addr(), Some(meta), Some(bookie));
     let cluster =
-        Cluster { quorum, meta_address, meta, bookie, sup, brokers: RefCell::default(), runtime, _dir: dir };
+        Cluster { quorum, meta_address, meta, bookie, sup, brokers: RefCell::default(), runtime, dir };
     cluster.run(cluster.sup.health().ready());
+    cluster.run(bookie_health.ready());
     let node = cluster.broker("a");
     (cluster, node)
+}
+
+async fn start_bookie(dir: &TempDir, meta: SocketAddr) -> (BookieHandle, Supervisor) {
+    let config = BookieConfig {
+        data_dirs: vec![dir.path().join("bookie")],
+        listen: ANY_PORT.parse().unwrap(),
+        name: "bookie-0".to_owned(),
+        meta: vec![meta.to_string()],
+        segment_bytes: 32 << 20,
+        ..BookieConfig::default()
+    };
+    let sup = Supervisor::new(Health::new());
+    (tidemill_bookie::start(config, &sup, &Metrics::new()).await.unwrap(), sup)
 }
 
 async fn open_context(context: &FrontContext) -> RequestContext {
@@ -89,6 +96,19 @@ impl Cluster {
     pub(crate) fn run<T>(&self, work: impl Future<Output = T>) -> T {
         let work = Box::pin(work);
         self.runtime.block_on(async { tokio::time::timeout(PATIENCE, work).await.expect("it took too long") })
+    }
+
+    pub(crate) fn stop_bookie(&mut self) {
+        if let Some((bookie, sup)) = self.bookie.take() {
+            self.runtime.block_on(Box::pin(async {
+                bookie.stop().await;
+                sup.stop().await;
+            }));
+        }
+    }
+
+    pub(crate) fn restart_bookie(&mut self) {
+        self.bookie = Some(self.run(start_bookie(&self.dir, self.meta_address)));
     }
 
     pub(crate) fn broker(&self, name: &str) -> Node {
@@ -133,7 +153,9 @@ impl Drop for Cluster {
             for broker in &brokers {
                 broker.stop().await;
             }
-            self.bookie.stop().await;
+        }));
+        self.stop_bookie();
+        self.runtime.block_on(Box::pin(async {
             if let Some(meta) = meta {
                 meta.stop().await;
             }

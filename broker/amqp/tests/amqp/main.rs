@@ -1,6 +1,7 @@
 //! The AMQP listener on a cluster in one process. The client is built on the wire crate, so it can also send what no library would.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test")]
 
+mod back_pressure;
 mod bad_frames;
 mod client;
 mod connections;

@@ -11,6 +11,7 @@ use std::{
 use tidemill_memory::Holder;
 use tidemill_transaction::Connection;
 use tidemill_types::trace::TraceContext;
+use tokio_util::sync::CancellationToken;
 
 use crate::{access::principal::Principal, deadline::Deadline};
 
@@ -45,6 +46,8 @@ pub struct RequestContext {
     pub(crate) operation: Option<Arc<str>>,
     /// When the caller stops waiting.
     pub deadline: Deadline,
+    /// Set for routed messages. Those that are not acknowledged at the deadline are retried until it is cancelled.
+    pub(crate) give_up: Option<CancellationToken>,
     /// The caller's network address, if known.
     pub remote: Option<SocketAddr>,
     /// The caller's connection, which is charged for memory and can be closed.
@@ -71,6 +74,7 @@ impl RequestContext {
             operation: None,
             listener,
             deadline,
+            give_up: None,
             remote: None,
             holder: None,
             client: None,

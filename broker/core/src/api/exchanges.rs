@@ -141,7 +141,7 @@ pub enum PublishEvent {
         /// What became of it.
         outcome: PublishOutcome,
     },
-    /// Messages wait for memory, for disk space or for the broker's session, and are retried until that is over.
+    /// Messages wait for memory, for disk space, for their destination or for the broker's session, and are retried until that is over.
     Blocked(RequestError),
     /// Nothing waits for that any more.
     Unblocked,

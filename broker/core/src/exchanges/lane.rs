@@ -3,16 +3,24 @@
 
 use std::{
     collections::{HashMap, VecDeque},
-    sync::Arc,
+    convert::Infallible,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use parking_lot::Mutex;
-use tidemill_types::{ErrorCode, Subcode, exchange::Destination, trace::TraceContext};
+use tidemill_queue::{GeneratedName, Sharing};
+use tidemill_types::{BookieState, ErrorCode, MemberRole, exchange::Destination, trace::TraceContext};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::{
-    Exchanges,
+    BLOCKED_AFTER, Exchanges,
     progress::{CopyResult, Progress},
+    retry::Sender,
 };
 use crate::{
     access::RequestContext,
@@ -20,18 +28,17 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     names::{is_generated_queue_name, without_secret},
-    produce::trace,
+    produce::{Full, trace},
     queues::sends::copies::{Sink, Target, Writer},
-    routing::leaves_doubt,
+    routing::{BACKOFF, leaves_doubt},
 };
 
 /// A batch takes no further copy after this many bytes.
 const BATCH_BYTES: usize = 1 << 20;
-/// How long one batch is retried while its destination has no owner or too few bookies.
+/// How long one batch is retried while its destination has no owner or too few bookies, if its client is told the outcome.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause before a batch that found no memory or disk space is written again.
-const BLOCKED_PAUSE: Duration = Duration::from_millis(250);
-/// How long such batches are retried after the publisher is dropped.
+/// How long batches that wait for memory, disk space or their destination are retried after the publisher is
+/// dropped, and after its latest copy was stored. While disks are full, those of a client that is not told have no limit.
 const LINGER: Duration = Duration::from_secs(30);
 
 /// What the copies of a message share.
@@ -44,8 +51,8 @@ pub(super) struct Accepted {
     /// Set if the client has named the queues.
     pub(super) sender: Option<RequestContext>,
     pub(super) hook: Option<CopyHook>,
-    /// Whether a copy that a full queue refuses counts as dropped.
-    pub(super) drops_when_full: bool,
+    /// Whether the client learns its outcome.
+    pub(super) is_told: bool,
     /// Added to each copy that has room for it. It takes no part in routing.
     pub(super) trace: Option<Arc<TraceContext>>,
 }
@@ -56,24 +63,32 @@ struct Waiting {
     target: Target,
 }
 
+/// A publisher that was dropped.
+#[derive(Clone, Copy)]
+struct Closed {
+    retry_until: Deadline,
+    is_told: bool,
+}
+
 /// What a publisher shares with the tasks of its lanes.
 pub(super) struct Lanes {
     pub(super) exchanges: Arc<Exchanges>,
     pub(super) progress: Progress,
     /// The destinations that have a task, each with the copies after its batch.
     waiting: Mutex<HashMap<Destination, VecDeque<Waiting>>>,
-    retry_until: Mutex<Deadline>,
-}
-
-/// Whether nothing was written for a reason that passes, and that the client should wait for.
-fn blocks(error: &RequestError) -> bool {
-    matches!(error.code(), ErrorCode::DiskFull | ErrorCode::Overloaded)
-        && !error.has_subcode(Subcode::QUEUE_FULL)
+    closed: Mutex<Option<Closed>>,
+    first_destination: OnceLock<Destination>,
+    /// See [`Sender::serves_others`].
+    pub(super) serves_others: AtomicBool,
 }
 
 /// Whether the destination may have been deleted, or deleted and created again.
 fn is_missing(error: &RequestError) -> bool {
     matches!(error.code(), ErrorCode::UnknownTopic | ErrorCode::TopicTombstoned | ErrorCode::UnknownQueue)
+}
+
+fn is_reply_queue(destination: &Destination) -> bool {
+    GeneratedName::parse(destination.name()).is_some_and(|parts| parts.sharing == Sharing::Reply)
 }
 
 /// A publisher must not learn the generated name of a queue that a binding has led it to.
@@ -86,7 +101,14 @@ fn for_publisher(error: RequestError, target: &Target) -> RequestError {
 
 impl Lanes {
     pub(super) fn new(exchanges: Arc<Exchanges>, progress: Progress) -> Self {
-        Self { exchanges, progress, waiting: Mutex::default(), retry_until: Mutex::new(Deadline::NONE) }
+        Self {
+            exchanges,
+            progress,
+            waiting: Mutex::default(),
+            closed: Mutex::default(),
+            first_destination: OnceLock::new(),
+            serves_others: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn add(self: &Arc<Self>, message: &Arc<Accepted>, targets: Vec<Target>) {
@@ -98,14 +120,17 @@ impl Lanes {
                 continue;
             }
             let destination = copy.target.destination().clone();
+            if *self.first_destination.get_or_init(|| destination.clone()) != destination {
+                self.serves_others.store(true, Ordering::Relaxed);
+            }
             lanes.insert(destination.clone(), VecDeque::from([copy]));
             tokio::spawn(self.clone().run(destination));
         }
     }
 
-    /// No client waits any more.
-    pub(super) fn close(&self) {
-        *self.retry_until.lock() = Deadline::within(LINGER);
+    /// No client waits any more. With `is_told`, it knows that its unfinished messages may be lost.
+    pub(super) fn close(&self, is_told: bool) {
+        *self.closed.lock() = Some(Closed { retry_until: Deadline::within(LINGER), is_told });
     }
 
     async fn run(self: Arc<Self>, destination: Destination) {
@@ -130,37 +155,80 @@ impl Lanes {
         Some(lane.drain(..count).collect())
     }
 
+    /// Whether the client has gone, and assumes that its messages are stored.
+    fn is_forgotten(&self) -> bool {
+        self.closed.lock().is_some_and(|closed| !closed.is_told)
+    }
+
+    fn has_full_disks(&self) -> bool {
+        let table = self.exchanges.metadata.mirror().table();
+        table.members_of(MemberRole::Bookie).any(|bookie| bookie.state == BookieState::Ro)
+    }
+
     fn may_retry(&self) -> bool {
-        !self.retry_until.lock().passed() && !self.exchanges.node.stopping().is_cancelled()
+        let is_due = self.closed.lock().is_some_and(|closed| closed.retry_until.passed());
+        !self.exchanges.node.stopping().is_cancelled()
+            && (!is_due || (self.is_forgotten() && self.has_full_disks()))
+    }
+
+    /// Whether a copy that has failed with `error` is written again.
+    fn waits(&self, destination: &Destination, copy: &Waiting, error: &RequestError) -> bool {
+        let serves_others = self.serves_others.load(Ordering::Relaxed) || is_reply_queue(destination);
+        Sender { is_told: copy.message.is_told, serves_others }.waits(error) && self.may_retry()
     }
 
     /// Reports a result for every copy of the batch, or passes the copy to another lane.
     async fn store(self: &Arc<Self>, destination: &Destination, mut batch: Vec<Waiting>) {
         let (mut blocked, mut has_refreshed) = (None, false);
+        let (mut backoff, start) = (BACKOFF.start(), Instant::now());
         loop {
-            let ctx = RequestContext::system(Deadline::within(WRITE_TIMEOUT));
-            let results = self.attempt(&ctx, destination, &batch, has_refreshed).await;
+            let mut ctx = RequestContext::system(Deadline::within(WRITE_TIMEOUT));
+            let give_up = ctx.give_up.insert(CancellationToken::new()).clone();
+            let results = tokio::select! {
+                biased;
+                results = self.attempt(&ctx, destination, &batch, has_refreshed) => results,
+                never = self.supervise(ctx.deadline, &batch, &give_up) => match never {},
+            };
             let (mut finished, mut again, mut is_stale) =
                 (Vec::with_capacity(batch.len()), Vec::new(), false);
+            let mut dropped = None;
             for (copy, result) in batch.into_iter().zip(results) {
-                let result = result.map_err(|error| for_publisher(error, &copy.target));
-                match &result {
-                    Err(error) if blocks(error) && self.may_retry() => {
-                        blocked.get_or_insert_with(|| self.progress.block(error));
-                        again.push(copy);
-                    }
-                    Err(error) if is_missing(error) && !has_refreshed => {
-                        is_stale = true;
-                        again.push(copy);
-                    }
+                let error = match result {
+                    Err(error) => error,
                     Ok(false) if copy.target.destinations() > 1 => {
                         self.add(&copy.message, copy.target.into_substitute().into_iter().collect());
+                        continue;
                     }
-                    Err(error) if copy.message.drops_when_full && error.has_subcode(Subcode::QUEUE_FULL) => {
-                        self.exchanges.note_dropped(&copy.target, error);
-                        finished.push((copy.message.sequence, result));
+                    Ok(is_stored) => {
+                        finished.push((copy.message.sequence, Ok(is_stored)));
+                        continue;
                     }
-                    _ => finished.push((copy.message.sequence, result)),
+                };
+                let follows_retry = !again.is_empty() && error.code() == ErrorCode::NotWritten;
+                if follows_retry || self.waits(destination, &copy, &error) {
+                    if error.code() == ErrorCode::DiskFull || start.elapsed() >= BLOCKED_AFTER {
+                        blocked
+                            .get_or_insert_with(|| self.progress.block(&for_publisher(error, &copy.target)));
+                    }
+                    again.push(copy);
+                } else if is_missing(&error) && !has_refreshed {
+                    is_stale = true;
+                    again.push(copy);
+                } else {
+                    if !copy.message.is_told && (Full::of(&error).is_some() || self.is_forgotten()) {
+                        dropped.get_or_insert_with(|| (0, error.clone())).0 += 1;
+                    }
+                    finished.push((copy.message.sequence, Err(for_publisher(error, &copy.target))));
+                }
+            }
+            if let Some((messages, error)) = dropped {
+                let queue = if let Destination::Queue(name) = destination { Some(name) } else { None };
+                self.exchanges.sends.report_dropped(queue, messages, &error).await;
+            }
+            if finished.iter().any(|(_, result)| result.is_ok()) {
+                backoff.reset();
+                if let Some(closed) = self.closed.lock().as_mut() {
+                    closed.retry_until = Deadline::within(LINGER);
                 }
             }
             self.progress.finish(finished);
@@ -169,7 +237,7 @@ impl Lanes {
             }
             batch = again;
             if !is_stale {
-                tokio::time::sleep(BLOCKED_PAUSE).await;
+                tokio::time::sleep(backoff.next_delay()).await;
                 continue;
             }
             has_refreshed = true;
@@ -177,6 +245,29 @@ impl Lanes {
                 tracing::debug!(%destination, %error, "cannot check whether a destination still exists");
             }
         }
+    }
+
+    /// Decides how long a write may take beyond its deadline. One that is given up may have been stored, so it cannot be repeated.
+    /// It therefore continues while disks are full, or its client would not learn of the failure.
+    async fn supervise(
+        &self,
+        deadline: Deadline,
+        batch: &[Waiting],
+        give_up: &CancellationToken,
+    ) -> Infallible {
+        deadline.wait().await;
+        let is_told = batch.iter().all(|copy| copy.message.is_told);
+        let mut blocked = None;
+        while self.may_retry() && (!is_told || self.has_full_disks()) {
+            blocked.get_or_insert_with(|| {
+                self.progress
+                    .block(&RequestError::overloaded("a destination is unavailable, or its disks are full"))
+            });
+            tokio::time::sleep(BLOCKED_AFTER).await;
+        }
+        drop(blocked);
+        give_up.cancel();
+        std::future::pending().await
     }
 
     async fn attempt(

@@ -10,13 +10,13 @@
 mod admin;
 mod bindings;
 mod changes;
-mod dropped;
 mod inspect;
 mod lane;
 mod message;
 mod progress;
 mod publisher;
 mod request;
+mod retry;
 
 use std::{sync::Arc, time::Duration};
 
@@ -24,8 +24,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tidemill_types::{ErrorCode, Revision, Subcode};
 
+use self::changes::RoutingChanges;
 pub use self::publisher::{PublishEvents, Publisher};
-use self::{changes::RoutingChanges, dropped::DropLog};
 use crate::{
     error::{RequestError, quoted},
     memory::Pool,
@@ -35,6 +35,8 @@ use crate::{
     quorum::Batches,
 };
 
+/// A wait for memory that ends within this time is ordinary back-pressure, and is not reported.
+const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 /// How often the numbers of exchanges and bindings are exported.
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -50,7 +52,6 @@ pub struct Exchanges {
     /// A revision that every broker has applied or cannot route without. Its holder asks the brokers.
     settled: tokio::sync::Mutex<Revision>,
     unfinished: Pool,
-    drop_log: DropLog,
 }
 
 impl Exchanges {
@@ -71,8 +72,13 @@ impl Exchanges {
             changes_task: Mutex::new(Some(task)),
             settled: tokio::sync::Mutex::default(),
             unfinished,
-            drop_log: DropLog::default(),
         }
+    }
+
+    /// Counts and logs records that a front has dropped because of `error`, without telling its client. If a queue's length
+    /// limit refused them, that queue's counts show them.
+    pub fn report_dropped<'a>(&'a self, records: u64, error: &'a RequestError) -> BoxFuture<'a, ()> {
+        self.sends.report_dropped(None, records, error)
     }
 }
 

@@ -30,6 +30,8 @@ struct State {
     reported: u64,
     /// The messages after the reported ones.
     unfinished: VecDeque<Unfinished>,
+    /// Their memory.
+    bytes: usize,
     /// The number of [`Blocked`] guards.
     blocked: usize,
 }
@@ -37,7 +39,7 @@ struct State {
 struct Unfinished {
     copies_left: usize,
     outcome: PublishOutcome,
-    _memory: [Charge; 2],
+    memory: Charge,
 }
 
 /// The publisher counts as blocked while one of these exists.
@@ -61,10 +63,11 @@ impl Progress {
     }
 
     /// Adds a message with this many copies, and returns its number. The first is 1.
-    pub(super) fn begin(&self, copies: usize, memory: [Charge; 2]) -> u64 {
+    pub(super) fn begin(&self, copies: usize, memory: Charge) -> u64 {
         let mut state = self.state.lock();
         let outcome = PublishOutcome::Unroutable;
-        state.unfinished.push_back(Unfinished { copies_left: copies, outcome, _memory: memory });
+        state.bytes += memory.bytes();
+        state.unfinished.push_back(Unfinished { copies_left: copies, outcome, memory });
         let sequence = state.reported + state.unfinished.len() as u64;
         self.report(&mut state);
         sequence
@@ -94,9 +97,10 @@ impl Progress {
     fn report(&self, state: &mut State) {
         let before = state.reported;
         while state.unfinished.front().is_some_and(|first| first.copies_left == 0)
-            && let Some(Unfinished { outcome, .. }) = state.unfinished.pop_front()
+            && let Some(Unfinished { outcome, memory, .. }) = state.unfinished.pop_front()
         {
             state.reported += 1;
+            state.bytes -= memory.bytes();
             match outcome {
                 PublishOutcome::Confirmed => self.metrics.confirmed.inc(),
                 PublishOutcome::Unroutable => self.metrics.unroutable.inc(),
@@ -107,6 +111,16 @@ impl Progress {
         if state.reported > before {
             self.reported.send_replace(state.reported);
         }
+    }
+
+    pub(super) fn unfinished_bytes(&self) -> usize {
+        self.state.lock().bytes
+    }
+
+    /// The number of the first message that has not been reported.
+    pub(super) fn oldest_unfinished(&self) -> Option<u64> {
+        let state = self.state.lock();
+        (!state.unfinished.is_empty()).then_some(state.reported + 1)
     }
 
     /// Resolves once the first `count` messages have been reported.
@@ -147,7 +161,7 @@ mod tests {
     #[test]
     fn every_outcome_takes_one_path_and_waits_for_the_earlier_ones() {
         let (progress, mut receiver) = Progress::new(ExchangeMetrics::default());
-        assert_eq!([2, 0, 1, 1].map(|copies| progress.begin(copies, Default::default())), [1, 2, 3, 4]);
+        assert_eq!([2, 0, 1, 1].map(|copies| progress.begin(copies, Charge::default())), [1, 2, 3, 4]);
         progress.finish(vec![(1, Ok(true)), (3, Ok(false))]);
         assert_eq!(events(&mut receiver), []);
         progress.finish(vec![(1, Ok(false))]);
@@ -155,7 +169,7 @@ mod tests {
             events(&mut receiver),
             [finished(1, Confirmed), finished(2, Unroutable), finished(3, Unroutable)]
         );
-        assert_eq!(progress.begin(0, Default::default()), 5);
+        assert_eq!(progress.begin(0, Charge::default()), 5);
         progress.finish(vec![(4, Ok(true))]);
         assert_eq!(events(&mut receiver), [finished(4, Confirmed), finished(5, Unroutable)]);
     }
@@ -165,7 +179,7 @@ mod tests {
         let (progress, mut receiver) = Progress::new(ExchangeMetrics::default());
         let full = RequestError::overloaded("full").with_subcode(Subcode::QUEUE_FULL);
         let lost = RequestError::outcome_unknown("lost");
-        progress.begin(4, Default::default());
+        progress.begin(4, Charge::default());
         progress.finish(
             [Err(full.clone()), Err(lost.clone()), Err(full), Ok(true)].map(|result| (1, result)).into(),
         );

@@ -1,6 +1,9 @@
 //! Accepts the messages of one client in order: authorizes and routes each, and hands its copies to the lanes.
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -8,7 +11,7 @@ use tidemill_types::{ErrorCode, exchange::Destination};
 use tokio::sync::mpsc;
 
 use super::{
-    Exchanges,
+    BLOCKED_AFTER, Exchanges,
     lane::{Accepted, Lanes},
     message,
     progress::Progress,
@@ -18,17 +21,15 @@ use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize, require_caller},
     api::exchanges::{PublishEvent, PublishTarget, RoutedMessage},
     error::{RequestError, quoted},
-    memory::{Charge, Pool},
+    memory::{Charge, Holder},
     produce::trace,
     queues::sends::copies::Target,
 };
 
-/// One publisher gets at most this much of the memory for unfinished messages, and at most half.
-const MAX_UNFINISHED_BYTES: u64 = 16 << 20;
+/// The most memory for the unfinished messages of one publisher.
+const MAX_UNFINISHED_BYTES: usize = 16 << 20;
 /// The memory of a copy while it waits in its lane.
 const COPY_BYTES: usize = 96;
-/// A wait for memory that ends within this time is ordinary back-pressure, and is not reported.
-const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 /// How often a waiting publisher looks at the broker's session.
 const SESSION_POLL: Duration = Duration::from_millis(50);
 
@@ -37,10 +38,11 @@ const SESSION_POLL: Duration = Duration::from_millis(50);
 /// The messages that it has accepted are stored even after it is dropped.
 pub struct Publisher {
     lanes: Arc<Lanes>,
-    unfinished: Pool,
+    /// Holds the memory of messages that do not come from a connection.
+    holder: Holder,
     /// The number of accepted messages.
     accepted: u64,
-    drops_when_full: bool,
+    is_told: bool,
 }
 
 /// What a [`Publisher`] reports. Read or drop it, because events wait here without a limit.
@@ -63,13 +65,12 @@ impl Exchanges {
     #[must_use]
     pub fn publisher(self: &Arc<Self>) -> (Publisher, PublishEvents) {
         let (progress, events) = Progress::new(self.node.metrics().exchanges.clone());
-        let unfinished = Pool::fixed(MAX_UNFINISHED_BYTES.min(self.unfinished.spec().per_holder));
         (
             Publisher {
                 lanes: Arc::new(Lanes::new(self.clone(), progress)),
-                unfinished,
+                holder: Holder::default(),
                 accepted: 0,
-                drops_when_full: false,
+                is_told: true,
             },
             PublishEvents(events),
         )
@@ -88,10 +89,18 @@ impl Exchanges {
 }
 
 impl Publisher {
-    /// Counts and logs each later copy that a full queue refuses. A front calls it if it reports the outcome `QUEUE_FULL` to its
-    /// client as a success.
-    pub fn drop_when_full(&mut self) {
-        self.drops_when_full = true;
+    /// Sets whether the client learns the outcome of each later message, which is the default.
+    ///
+    /// If it does not, copies wait for as long as their destination is unavailable or has no memory. `QUEUE_FULL` is then the
+    /// outcome only of those that are dropped for good, and they are counted and logged. The last value also applies to
+    /// the messages that are unfinished when the publisher is dropped.
+    pub fn set_told(&mut self, is_told: bool) {
+        self.is_told = is_told;
+    }
+
+    /// Notes that the publisher sends replies. A temporary queue that nobody reads then cannot block it for long.
+    pub fn note_reply(&self) {
+        self.lanes.serves_others.store(true, Ordering::Relaxed);
     }
 
     /// Accepts a message, and returns its number. The first is 1. Its outcome follows as a [`PublishEvent::Finished`].
@@ -125,13 +134,10 @@ impl Publisher {
                 ctx.principal.charge_work(Work::Inflated(traced));
             }
             let bytes = record.memory() + hidden + traced;
-            let needed = bytes + COPY_BYTES * destinations;
-            let own = self.reserve(ctx, &self.unfinished, needed).await?;
-            let shared = self.reserve(ctx, &exchanges.unfinished, needed).await?;
-            let sequence = self.lanes.progress.begin(targets.len(), [own, shared]);
-            let (drops_when_full, trace) = (self.drops_when_full, ctx.trace.clone());
-            let accepted =
-                Accepted { sequence, record, bytes, hidden_keys, sender, hook, drops_when_full, trace };
+            let memory = self.reserve(ctx, bytes + COPY_BYTES * destinations).await?;
+            let sequence = self.lanes.progress.begin(targets.len(), memory);
+            let (is_told, trace) = (self.is_told, ctx.trace.clone());
+            let accepted = Accepted { sequence, record, bytes, hidden_keys, sender, hook, is_told, trace };
             self.lanes.add(&Arc::new(accepted), targets);
             self.accepted = sequence;
             Ok(sequence)
@@ -211,16 +217,27 @@ impl Publisher {
         Ok(())
     }
 
-    async fn reserve(
-        &self,
-        ctx: &RequestContext,
-        budget: &Pool,
-        bytes: usize,
-    ) -> Result<Charge, RequestError> {
-        if let Some(charge) = budget.try_charge(None, bytes) {
+    /// Takes the memory for a message within the fair limit of its connection, or else once the publisher's earlier messages
+    /// have finished. Publishers whose destinations are unavailable therefore leave room for the others.
+    async fn reserve(&self, ctx: &RequestContext, bytes: usize) -> Result<Charge, RequestError> {
+        let Lanes { exchanges, progress, .. } = &*self.lanes;
+        let (pool, holder) = (&exchanges.unfinished, ctx.holder.as_ref().unwrap_or(&self.holder));
+        let try_spare = || {
+            let is_below_limit = progress.unfinished_bytes() + bytes <= MAX_UNFINISHED_BYTES;
+            is_below_limit.then(|| pool.try_charge_spare(Some(holder), bytes)).flatten()
+        };
+        if let Some(charge) = try_spare() {
             return Ok(charge);
         }
-        let mut waiting = pin!(budget.charge(None, bytes));
+        let mut waiting = Box::pin(async {
+            while let Some(oldest) = progress.oldest_unfinished() {
+                if let Some(charge) = try_spare() {
+                    return charge;
+                }
+                progress.reported(oldest).await;
+            }
+            pool.charge(Some(holder), bytes).await
+        });
         if let Ok(charge) = ctx.deadline.at_most(BLOCKED_AFTER).bound(waiting.as_mut()).await {
             return Ok(charge);
         }
@@ -232,6 +249,6 @@ impl Publisher {
 
 impl Drop for Publisher {
     fn drop(&mut self) {
-        self.lanes.close();
+        self.lanes.close(self.is_told);
     }
 }

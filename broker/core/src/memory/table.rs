@@ -88,7 +88,7 @@ pools! {
     /// What the Messages service has read for its streams.
     consuming: Work, 2, 16, 16, 1;
     /// Messages that were published to exchanges and are not stored yet.
-    exchanges: Work, 2, 8, 4, 1;
+    exchanges: Work, 2, 16, 4, 1;
     /// The offsets and members of consumer groups. Each user is a holder.
     groups: Work, 8, 64, 16, 0;
     /// The indexes and deliveries of queues.
@@ -97,8 +97,10 @@ pools! {
     queue_reads: Work, 1, 4, 4, 0;
     /// The bodies of messages that queues are about to deliver.
     body_cache: Cache, 4, 4, 4, 0;
-    /// Temporary queues and their messages.
-    temporary_queues: Work, 4, 16, 16, 0;
+    /// Temporary queues, without their messages.
+    temporary_queues: Work, 1, 16, 12, 1;
+    /// The messages of temporary queues. Each queue is a holder.
+    temporary_messages: Work, 1, 72, 36, 2;
     /// Deduplication ids.
     deduplication: Work, 2, 32, 16, 0;
     /// Writes that wait for their deduplication.

@@ -31,7 +31,7 @@ impl ExchangeMetrics {
             ("routed_copies", "Copies of routed messages that were stored", &self.copies),
             (
                 "routed_dropped",
-                "Copies that a full queue refused without an error for their publisher",
+                "Messages that were dropped on their way to a queue or topic without an error for their sender",
                 &self.dropped,
             ),
             (

@@ -5,6 +5,7 @@ mod batches;
 mod demand;
 mod encode;
 mod enrolling;
+mod full;
 mod idempotence;
 mod lane;
 mod pause;
@@ -24,7 +25,8 @@ use crate::{
 };
 
 pub(crate) use demand::LengthCheck;
-pub(crate) use room::{Demand, QueueCoordinators, RoomPermit, queue_full};
+pub(crate) use full::{Full, queue_full, refusing_queue, temporary_full};
+pub(crate) use room::{Demand, Measured, QueueCoordinators, RoomPermit};
 pub use unary::PendingWrite;
 
 /// Writes records to partitions.

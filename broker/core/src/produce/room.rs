@@ -7,10 +7,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tidemill_queue::{Length, Options};
-use tidemill_types::{GroupName, Subcode};
+use serde::{Deserialize, Serialize};
+use tidemill_queue::{ConsumerRoom, Length, Options, Vacancy};
+use tidemill_types::GroupName;
 use tokio::{sync::watch, time::Instant};
 
+use super::queue_full;
 use crate::{deadline::Deadline, error::RequestError};
 
 /// How long a broker relies on a length that it was told.
@@ -20,6 +22,9 @@ const ALLOWANCE_DIVISOR: u64 = 4;
 const MAX_ALLOWANCE: Length = Length { messages: 1_000, bytes: 4 << 20 };
 /// Before a refusal, it waits this long for its own writes, which the coordinator may or may not have counted.
 const OWN_WRITES: Duration = Duration::from_millis(250);
+/// How long it waits instead while the queue's consumers have room, and how often it asks again meanwhile.
+const CONSUMER_WAIT: Duration = Duration::from_secs(5);
+const CONSUMER_POLL: Duration = Duration::from_millis(5);
 /// After the coordinator has not responded, its last report holds for this long. A write must not depend on it.
 const PAUSE: Duration = Duration::from_secs(5);
 /// A queue is woken this often while it gets writes. It keeps reading for longer than that.
@@ -28,18 +33,28 @@ const WAKE_INTERVAL: Duration = Duration::from_secs(10);
 /// How writes reach the coordinators of queues, on this broker or another.
 pub(crate) trait QueueCoordinators: Send + Sync {
     /// What counts against the queue's limits, including every write that had finished before the call.
-    fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Length, RequestError>>;
+    fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Measured, RequestError>>;
 
     /// Makes the queue read new records as they arrive, for a while.
     fn wake_queue(self: Arc<Self>, queue: GroupName);
 }
 
-/// The error for a message that a queue refuses.
-pub(crate) fn queue_full(queue: &GroupName) -> RequestError {
-    let why = format!(
-        "queue {queue} is at its length limit and refuses the message. Send again after some have left"
-    );
-    RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL)
+/// What the coordinator reports about a queue with a limit. The order of the fields is the format between brokers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Measured {
+    /// What counts against the limits.
+    pub(crate) length: Length,
+    // Older brokers neither send nor expect it, and ignore bytes at the end of a response. It must stay the last field.
+    #[serde(skip_serializing_if = "has_no_room", deserialize_with = "no_room_at_the_end")]
+    pub(crate) consumers: ConsumerRoom,
+}
+
+fn has_no_room(consumers: &ConsumerRoom) -> bool {
+    *consumers == ConsumerRoom::default()
+}
+
+fn no_room_at_the_end<'de, D: serde::Deserializer<'de>>(input: D) -> Result<ConsumerRoom, D::Error> {
+    Ok(ConsumerRoom::deserialize(input).unwrap_or_default())
 }
 
 /// What this broker knows about the room in each queue with a limit.
@@ -85,12 +100,20 @@ pub(crate) struct Demand {
     pub(crate) limit: Length,
     /// The sizes of their bodies.
     pub(crate) sizes: Vec<u64>,
+    /// Whether they wait for a delay, so that no consumer can take them now.
+    pub(crate) is_delayed: bool,
 }
 
 impl Demand {
     /// A demand without messages.
     pub(crate) fn of(queue: &GroupName, options: &Options) -> Self {
-        Self { queue: queue.clone(), queue_id: options.id, limit: options.length_limit(), sizes: Vec::new() }
+        Self {
+            queue: queue.clone(),
+            queue_id: options.id,
+            limit: options.length_limit(),
+            sizes: Vec::new(),
+            is_delayed: options.delay_ms > 0,
+        }
     }
 
     fn total(&self) -> Length {
@@ -108,14 +131,15 @@ enum Fit {
 }
 
 /// Decides about each message of `demand`, and returns what they take together.
-fn decide(demand: &Demand, fit: Fit, room: Length) -> (Vec<bool>, Length) {
-    let first_fits = demand.sizes.first().is_none_or(|bytes| Length::of_one(*bytes).fits(room));
+fn decide(demand: &Demand, fit: Fit, mut room: Vacancy) -> (Vec<bool>, Length) {
     let (mut admitted, mut taken) = (Vec::with_capacity(demand.sizes.len()), Length::default());
     for bytes in &demand.sizes {
-        let with_it = taken.plus(Length::of_one(*bytes));
-        let fits = if fit == Fit::Whole { first_fits } else { with_it.fits(room) };
+        let fits =
+            admitted.first().copied().filter(|_| fit == Fit::Whole).unwrap_or_else(|| room.take(*bytes));
         if fits {
-            taken = with_it;
+            taken = taken.plus(Length::of_one(*bytes));
+        } else if room.consumers.expects_credit && admitted.first() == Some(&true) {
+            break;
         }
         admitted.push(fits);
     }
@@ -165,7 +189,8 @@ impl Rooms {
         })
     }
 
-    /// Returns for each message whether the queue has room for it.
+    /// Returns for each message whether the queue has room for it. If consumers will make room for the later ones, it decides
+    /// only about the first ones: write those, and ask again.
     pub(crate) fn admit_each<'a>(
         &'a self,
         demand: &'a Demand,
@@ -188,15 +213,15 @@ impl Rooms {
         let mut report = room.report.lock().await;
         let is_valid = Instant::now() < report.valid_until;
         let (admitted, length) = if is_valid && (report.is_unknown || demand.total().fits(report.allowance)) {
-            let (admitted, length) = decide(demand, fit, report.allowance);
+            let (admitted, length) = decide(demand, fit, Vacancy::without_consumers(report.allowance));
             report.allowance = report.allowance.minus(length);
             (admitted, length)
         } else {
             let left = self.find_room(&room, demand, fit).await;
             let assumed = if report.is_full { Length::default() } else { Length::UNLIMITED };
-            let (admitted, length) = decide(demand, fit, left.unwrap_or(assumed));
+            let (admitted, length) = decide(demand, fit, left.unwrap_or(Vacancy::without_consumers(assumed)));
             *report = Report {
-                allowance: left.map_or(assumed, |left| allowance(left.minus(length))),
+                allowance: left.map_or(assumed, |left| allowance(left.minus(length).waiting)),
                 valid_until: Instant::now() + if left.is_some() { VALIDITY } else { PAUSE },
                 is_full: admitted.last() == Some(&false),
                 is_unknown: left.is_none(),
@@ -209,22 +234,34 @@ impl Rooms {
     }
 
     /// The room that is left after this broker's writes. `None` if the coordinator does not respond.
-    async fn find_room(&self, room: &Room, demand: &Demand, fit: Fit) -> Option<Length> {
-        let mut writes = room.writing.subscribe();
-        let writing = *writes.borrow_and_update();
-        let left = self.ask(demand).await?.minus(writing);
-        if writing == Length::default() || !decide(demand, fit, left).0.contains(&false) {
-            return Some(left);
+    async fn find_room(&self, room: &Room, demand: &Demand, fit: Fit) -> Option<Vacancy> {
+        let (mut writes, start, mut has_waited) = (room.writing.subscribe(), Instant::now(), false);
+        loop {
+            let writing = *writes.borrow_and_update();
+            let reported = self.ask(demand).await?;
+            let left = reported.minus(writing);
+            if !decide(demand, fit, left).0.contains(&false) || start.elapsed() >= CONSUMER_WAIT {
+                return Some(left);
+            }
+            if writing != Length::default() && !std::mem::replace(&mut has_waited, true) {
+                let finished =
+                    async { writes.wait_for(|writing| *writing == Length::default()).await.is_ok() };
+                let wait = if has_no_room(&reported.consumers) { OWN_WRITES } else { CONSUMER_WAIT };
+                let _are_finished = tokio::time::timeout(wait, finished).await;
+            } else if left.consumers.expects_credit {
+                tokio::time::sleep(CONSUMER_POLL).await;
+            } else {
+                return Some(left);
+            }
         }
-        let finished = async { writes.wait_for(|writing| *writing == Length::default()).await.is_ok() };
-        let _are_finished = tokio::time::timeout(OWN_WRITES, finished).await;
-        let writing = *writes.borrow_and_update();
-        Some(self.ask(demand).await?.minus(writing))
     }
 
-    async fn ask(&self, demand: &Demand) -> Option<Length> {
+    async fn ask(&self, demand: &Demand) -> Option<Vacancy> {
         match self.coordinators.clone().queue_length(demand.queue.clone()).await {
-            Ok(length) => Some(demand.limit.minus(length)),
+            Ok(Measured { length, consumers }) => Some(Vacancy {
+                consumers: if demand.is_delayed { ConsumerRoom::default() } else { consumers },
+                waiting: demand.limit.minus(length),
+            }),
             Err(error) => {
                 tracing::debug!(queue = %demand.queue, %error, "cannot ask for the length of a queue");
                 None
@@ -266,10 +303,12 @@ mod tests {
     struct Reported(Mutex<(Option<u64>, u32)>);
 
     impl QueueCoordinators for Reported {
-        fn queue_length(self: Arc<Self>, _: GroupName) -> BoxFuture<'static, Result<Length, RequestError>> {
+        fn queue_length(self: Arc<Self>, _: GroupName) -> BoxFuture<'static, Result<Measured, RequestError>> {
             let mut state = self.0.lock();
             state.1 += 1;
-            let length = state.0.map(|messages| Length { messages, bytes: 0 });
+            let length = state
+                .0
+                .map(|messages| Measured { length: Length { messages, bytes: 0 }, ..Measured::default() });
             std::future::ready(length.ok_or_else(RequestError::deadline)).boxed()
         }
 
@@ -293,7 +332,7 @@ mod tests {
         let (second, _also_writing) = rooms.admit_each(&demand(5, 3), Deadline::NONE).await.unwrap();
         assert_eq!((first, second), (vec![true; 3], vec![true, false, false]));
         let refused = rooms.admit_all(&[demand(5, 3)], Deadline::NONE).await.err().unwrap();
-        assert!(refused.has_subcode(Subcode::QUEUE_FULL));
+        assert!(refused.is_length_limit());
     }
 
     #[tokio::test(start_paused = true)]

@@ -39,7 +39,7 @@ async fn inspect(node: &Node, queues: &Queues) {
         queues.sends().sweep();
         let memory = queues.machines().memory_used()
             + queues.sends().memory_used()
-            + queues.catalog().hosted().pool.used();
+            + queues.catalog().hosted().pools.used();
         node.metrics().queues.memory.set(memory.cast_signed());
         let records = queues.catalog().queue_records();
         Box::pin(queues.admin().reopen_overdue(&records)).await;

@@ -6,10 +6,10 @@ use super::{
     abandoned::discard_if_abandoned,
     calls::{
         requests::{
-            Account, Admit, Append, CatchUp, CopyStarts, DeleteChosen, DeleteTemporary, Describe, Forget,
-            GroupUsage, Handles, Inspect, LocalHandler, Measure, Needed, OpenShare, Peek, PollLink, Purge,
-            PurgeWaiting, Put, ReadShare, Redrive, RedriveChosen, ReleaseShare, Reply, ResetShare, Settle,
-            SettleShare, StoreRecord, ToQueue, UpdateLink,
+            Account, Admit, Append, CatchUp, CopyStarts, CountRefused, DeleteChosen, DeleteTemporary,
+            Describe, Forget, GroupUsage, Handles, Inspect, LocalHandler, Measure, Needed, OpenShare, Peek,
+            PollLink, Purge, PurgeWaiting, Put, ReadShare, Redrive, RedriveChosen, ReleaseShare, Reply,
+            ResetShare, Settle, SettleShare, StoreRecord, ToQueue, UpdateLink,
         },
         wire::{Browse, Receive},
     },
@@ -183,6 +183,17 @@ impl Handles<ToQueue<PollLink>> for Queues {
     ) -> Reply<'a, ToQueue<PollLink>> {
         let ToQueue(queue, PollLink { id, poll }) = request;
         Box::pin(async move { self.coordinator().poll_link(ctx, (&queue, id), poll).await })
+    }
+}
+
+impl Handles<ToQueue<CountRefused>> for Queues {
+    fn run<'a>(
+        &'a self,
+        request: ToQueue<CountRefused>,
+        ctx: &'a RequestContext,
+    ) -> Reply<'a, ToQueue<CountRefused>> {
+        let ToQueue(queue, CountRefused(messages)) = request;
+        Box::pin(async move { self.coordinator().count_refused(ctx, &queue, messages).await })
     }
 }
 

@@ -1,9 +1,11 @@
 //! `Produce`. Every write is synced on the ack quorum, whatever its `acks`.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tidemill_broker_core::{
-    PendingWrite, RequestError,
+    Deadline, PendingWrite, RequestError,
     api::{self, ExpiredProducer, Flow, Payload},
 };
 use tidemill_kafka_wire::{
@@ -26,10 +28,17 @@ use crate::{
 
 /// Partitions of one request that join a transaction at the same time.
 const CONCURRENT_PARTITIONS: usize = 64;
+/// With `acks=0`, the pause before a write that found no memory or disk space is submitted again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// How long such a write is repeated while its partition has no owner or is not ready.
+const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A write that its partition has taken.
 pub(crate) struct Write {
-    pending: PendingWrite,
+    /// `None` if a limit has dropped a write with `acks=0`.
+    pending: Option<PendingWrite>,
+    /// The number of its records, if the client is not told that they are lost.
+    unreported: Option<u64>,
     /// The connection has refused the producer's batch before this one.
     follows_refused: bool,
 }
@@ -92,6 +101,7 @@ async fn submit_one(
     }
     let records = tidemill_record::normalize(&partition.records).map_or(partition.records, Bytes::from);
     let (place, header) = ((topic, partition.index), BatchHeader::parse(&records).ok());
+    let unreported = (acks == 0).then(|| header.as_ref().map_or(1, |h| u64::from(h.count.unsigned_abs())));
     let batch = header.as_ref().and_then(Sequenced::of);
     let follows_refused = batch.is_some_and(|batch| call.refused_writes.precede(place, &batch));
     // Such a transaction begins at sequence 0 in every partition, and Kafka insists on that too.
@@ -110,15 +120,70 @@ async fn submit_one(
             ExpiredProducer::Adopt
         },
     };
-    let submitted = call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await;
+    let submitted = match unreported {
+        None => call.broker.writes().submit_produce(&call.ctx, write, flow(call)).await.map(Some),
+        Some(records) => Box::pin(submit_unacknowledged(call, write, records)).await,
+    };
     if let Some(batch) = batch.filter(|_| follows_refused || submitted.is_err()) {
         call.refused_writes.insert(place, &batch);
     }
-    submitted.map(|pending| Write { pending, follows_refused }).map_err(|e| call.abridge(refusal(&e)))
+    submitted
+        .map(|pending| Write { pending, unreported, follows_refused })
+        .map_err(|e| call.abridge(refusal(&e)))
+}
+
+/// Submits a write whose client has forgotten it. It waits for memory and disk space, and the socket is not read meanwhile.
+async fn submit_unacknowledged(
+    call: &Call,
+    write: api::ProduceRequest,
+    records: u64,
+) -> Result<Option<PendingWrite>, RequestError> {
+    let unavailable = Deadline::within(UNAVAILABLE_TIMEOUT);
+    loop {
+        let error = match call.broker.writes().submit_produce(&call.ctx, write.clone(), flow(call)).await {
+            Ok(pending) => return Ok(Some(pending)),
+            Err(error) => error,
+        };
+        let waits = match error.code() {
+            ErrorCode::DiskFull | ErrorCode::Overloaded => !error.is_length_limit(),
+            ErrorCode::NoOwner | ErrorCode::NotReady | ErrorCode::NotEnoughBookies => !unavailable.passed(),
+            _ => false,
+        };
+        if !waits {
+            return drop_unacknowledged(call, records, error).await.map(|()| None);
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Reports lost records. After a limit that the user has set, the connection continues: closing it would also lose the later
+/// writes in its socket, which may be for other topics.
+async fn drop_unacknowledged(call: &Call, records: u64, error: RequestError) -> Result<(), RequestError> {
+    call.broker.exchanges().report_dropped(records, &error).await;
+    if error.is_length_limit() || error.is_over_limit() { Ok(()) } else { Err(error) }
+}
+
+/// Waits for the writes of a request with `acks=0`. Returns why the connection has to close, if it has.
+pub(crate) async fn finish_unacknowledged(call: &Call, submitted: Submitted) -> Option<String> {
+    let mut failure = None;
+    for (_, write) in submitted.into_iter().flat_map(|(_, writes)| writes) {
+        let why = match write {
+            Ok(Write { pending: Some(pending), unreported, .. }) => {
+                let Err(error) = call.broker.writes().finish_produce(pending).await else { continue };
+                drop_unacknowledged(call, unreported.unwrap_or(0), error).await.err().map(|e| e.to_string())
+            }
+            Ok(_) => None,
+            Err(Refusal(_, why)) => Some(why),
+        };
+        failure = failure.or(why);
+    }
+    failure
 }
 
 async fn outcome(call: &Call, write: Write) -> Result<api::Produced, Refusal> {
-    let Write { pending, follows_refused } = write;
+    let Write { pending, follows_refused, .. } = write;
+    let pending =
+        pending.ok_or_else(|| refusal(&RequestError::internal("produce", "the write was dropped")))?;
     call.broker.writes().finish_produce(pending).await.map_err(|e| match e.code() {
         // Every client retries this code, and sends the earlier batch first.
         ErrorCode::UnknownProducer if follows_refused => Refusal(
@@ -135,7 +200,7 @@ pub(crate) async fn finish(call: &Call, submitted: Submitted) -> ProduceResponse
     for (name, writes) in submitted {
         let mut partitions = Vec::with_capacity(writes.len());
         for (index, write) in writes {
-            let stamped_ms = write.as_ref().ok().and_then(|write| write.pending.stamped_ms);
+            let stamped_ms = write.as_ref().ok().and_then(|write| write.pending.as_ref()?.stamped_ms);
             let result = match write {
                 Ok(write) => outcome(call, write).await,
                 Err(refused) => Err(refused),

@@ -51,6 +51,9 @@ impl Queue {
                     return leased;
                 }
                 (leased, self.consumers.turn) = (true, position + 1);
+                if let Some(leased_at) = self.consumers.windowed.get_mut(&holder) {
+                    *leased_at = now.mono;
+                }
                 match credit.saturating_sub(u32::try_from(count).unwrap_or(u32::MAX)) {
                     0 => self.consumers.credit.remove(&holder),
                     left => self.consumers.credit.insert(holder, left),
@@ -66,15 +69,9 @@ impl Queue {
         let has_credit =
             |(_, consumer): &(usize, &Consumer)| self.consumers.credit.contains_key(&consumer.holder);
         if options.single_active_consumer {
-            let active = all().min_by_key(|(position, consumer)| (Reverse(consumer.priority), *position));
-            // A consumer with a higher priority takes over once the previous one has settled its messages.
-            let is_alone = |(active, _): &(usize, &Consumer)| {
-                all().all(|(position, other)| position == *active || !self.holds_any(other.holder))
-            };
+            let active = self.active_consumer();
             return active
-                .filter(has_credit)
-                .filter(is_alone)
-                .map(|(i, c)| (i, c.holder))
+                .filter(|(_, holder)| self.consumers.credit.contains_key(holder))
                 .into_iter()
                 .collect();
         }
@@ -85,6 +82,16 @@ impl Queue {
         let served = round.partition_point(|(position, _)| *position < self.consumers.turn);
         round.rotate_left(served);
         round
+    }
+
+    /// The single active consumer, as in [`Self::next_round`]. One with a higher priority takes over once the previous one has
+    /// settled its messages.
+    pub(super) fn active_consumer(&self) -> Option<(usize, u64)> {
+        let all = || self.consumers.roster.consumers.iter().enumerate();
+        let (active, consumer) =
+            all().min_by_key(|(position, consumer)| (Reverse(consumer.priority), *position))?;
+        let is_alone = all().all(|(position, other)| position == active || !self.holds_any(other.holder));
+        is_alone.then_some((active, consumer.holder))
     }
 
     fn holds_any(&self, holder: u64) -> bool {

@@ -278,12 +278,16 @@ impl<T> Link<T> {
             return None;
         }
         let (window, mut consumers, mut has_new) = (self.window(), Vec::new(), false);
+        let mut windowed = Vec::new();
         for (id, flow) in self.flows.iter_mut().filter(|(_, flow)| !matches!(flow.phase, Phase::Ended(_))) {
             has_new |= !std::mem::replace(&mut flow.is_announced, true);
             flow.outstanding = flow.credit(window);
             let recall = flow.phase == Phase::RecallWanted;
             if recall {
                 flow.phase = Phase::RecallSent;
+            }
+            if flow.room() > window || (recall && flow.room() > 0) {
+                windowed.push(*id);
             }
             consumers.push(ConsumerState { id: *id, role: flow.role, credit: flow.outstanding, recall });
         }
@@ -292,7 +296,16 @@ impl<T> Link<T> {
         self.sending = (number, if self.settlements.is_empty() { self.changes } else { self.completed });
         self.unreported = 0;
         let (received, is_last) = (self.received.clone(), self.finished_at == Some(self.changes));
-        Some(Update { session: self.session, number, received, consumers, settlements, has_new, is_last })
+        Some(Update {
+            session: self.session,
+            number,
+            received,
+            consumers,
+            settlements,
+            has_new,
+            is_last,
+            windowed,
+        })
     }
 
     /// Applies the response to the latest update.

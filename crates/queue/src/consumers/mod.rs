@@ -14,6 +14,7 @@ mod dispatch;
 mod lifetime;
 mod link;
 mod protocol;
+mod room;
 mod update;
 
 use std::{
@@ -28,6 +29,7 @@ use tidemill_types::SessionId;
 pub use self::{
     link::{Link, Taken},
     protocol::{ConsumerState, Granted, Held, Poll, Polled, Refusal, Role, Update, Updated},
+    room::{ConsumerRoom, Vacancy},
 };
 use crate::{Event, event::Change};
 
@@ -126,6 +128,10 @@ pub(crate) struct Consumers {
     outboxes: BTreeMap<u16, Outbox>,
     /// How many more messages each holder takes, unless that is 0.
     credit: BTreeMap<u64, u32>,
+    /// In a queue with a length limit, the holders that have more room than credit, each with the time of its latest lease.
+    windowed: BTreeMap<u64, Duration>,
+    /// Since when the queue has waited for their credit without catching up.
+    behind_since: Option<Duration>,
     /// The position in the roster at which the next round begins.
     turn: usize,
     /// When the queue was last used, if this coordinator knows.
@@ -152,6 +158,7 @@ impl Consumers {
                 roster.consumers.retain(|consumer| slot_of(consumer.holder) != *slot);
                 self.outboxes.remove(slot);
                 self.credit.retain(|holder, _| slot_of(*holder) != *slot);
+                self.windowed.retain(|holder, _| slot_of(*holder) != *slot);
             }
             RosterChange::Added(consumer) => roster.consumers.push(*consumer),
             RosterChange::Removed(holders) => {

@@ -75,6 +75,14 @@ pub struct Update {
     pub has_new: bool,
     /// Whether the link may end after this update.
     pub is_last: bool,
+    /// The IDs of the consumers that have room for more messages than their window allows, in ascending order.
+    // Older brokers neither send nor expect it, and ignore bytes at the end of a request. It must stay the last field.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "empty_at_the_end")]
+    pub(super) windowed: Vec<u64>,
+}
+
+fn empty_at_the_end<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Vec<u64>, D::Error> {
+    Ok(Vec::deserialize(input).unwrap_or_default())
 }
 
 /// Why a consumer gets no more messages.

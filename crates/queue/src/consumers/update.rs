@@ -48,6 +48,7 @@ impl Queue {
                 Role::Get => refused.extend(self.get(holder, options, now).err().map(|why| (state.id, why))),
             }
         }
+        self.note_windowed(slot, update, options, now);
         if update.is_last {
             self.consumers.store_number(slot);
         }

@@ -37,6 +37,14 @@ impl PartitionQueue {
         }
     }
 
+    /// Counts messages that were dropped before they reached `open`, a partition of the same queue. Store a snapshot afterwards.
+    pub(crate) fn count_refused(&mut self, open: &Self, messages: u64) {
+        (self.queue_id, self.stores_tally) = (open.queue_id, true);
+        self.header.revision = self.header.revision.max(open.header.revision);
+        self.tally.accepted += messages;
+        self.count(Cause::Overflow, messages);
+    }
+
     /// Takes over the counts of a partition that is being closed, whose messages leave for `cause`. Store a snapshot afterwards.
     pub(crate) fn absorb(&mut self, closed: &Self, cause: Cause) {
         (self.queue_id, self.stores_tally) = (closed.queue_id, true);

@@ -32,6 +32,11 @@ impl PartitionQueue {
         self.room(options) == 0 || self.first_deliveries_left() == 0
     }
 
+    /// Whether a new message would not be leased, whoever asks for it.
+    pub(crate) fn is_stopped(&self, options: &Options) -> bool {
+        self.paused || self.is_full(options)
+    }
+
     fn room(&self, options: &Options) -> usize {
         (options.max_in_flight as usize).saturating_sub(self.leases.len())
     }

@@ -123,6 +123,9 @@ impl Queue {
     pub(crate) fn limit_length(&mut self, options: &Options, now: Now) {
         let Some(overflow) = options.on_overflow() else { return };
         let mut excess = self.length().minus(options.length_limit());
+        if self.awaits_credit(excess != Length::default(), options, now) {
+            return;
+        }
         let mut candidates = Vec::new();
         for (id, partition) in &mut self.partitions {
             let arrived_from = partition.arrived_from.take();

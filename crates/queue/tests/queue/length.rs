@@ -1,9 +1,9 @@
 //! Length limits, maximum priorities, exact times to live, and a purge that spares leased messages.
 
-use tidemill_queue::{Action, Length, Message, Overflow, Reason, keys};
+use tidemill_queue::{Action, ConsumerRoom, Length, Message, Overflow, Reason, Vacancy, keys};
 
 use crate::{
-    links::{Broker, PLAIN},
+    links::{ANY, Broker, PLAIN},
     world::{RELEASE, World, offsets},
 };
 
@@ -127,4 +127,84 @@ fn an_exact_time_to_live_does_not_wait_for_later_messages() {
         w.pass(50);
         assert_eq!(w.queue().counts().available, left);
     }
+}
+
+fn room(w: &mut World) -> (u64, bool) {
+    let room = w.store.queue(&w.name).unwrap().consumer_room(0, &w.options, w.now);
+    (room.credit, room.expects_credit)
+}
+
+#[test]
+fn a_burst_beyond_the_window_reaches_a_consumer_that_has_room() {
+    let limits = [(keys::MAX_LENGTH, "10"), (keys::MAX_LENGTH_BYTES, "100")];
+    for (limit, overflow) in limits.into_iter().flat_map(|l| [(l, "drop-head"), (l, "reject-publish-dlx")]) {
+        let (mut w, mut a) = (world(&[limit, (keys::OVERFLOW, overflow), DEAD_LETTERS]), Broker::new(1));
+        a.consume(&mut w, 1, PLAIN, 2_500);
+        send(&mut w, &vec![10; 3_000]);
+        let taken: Vec<u64> = (0..4).flat_map(|_| a.offsets(&mut w, 1)).collect();
+        assert!(taken.into_iter().eq(0..2_500), "{limit:?} {overflow}");
+        assert_eq!((w.whole().length().messages, dead_letters(&mut w).len()), (10, 490));
+    }
+}
+
+#[test]
+fn the_limit_applies_once_a_consumer_stops_reading_or_stays_behind() {
+    for reads in [false, true] {
+        let (mut w, mut a) = (world(&[(keys::MAX_LENGTH, "10")]), Broker::new(1));
+        a.consume(&mut w, 1, PLAIN, ANY);
+        send(&mut w, &vec![0; 20_000]);
+        let mut seconds = 0;
+        while w.whole().length().messages > 10 {
+            w.pass(1_000);
+            w.dispatch();
+            seconds += 1;
+            if reads {
+                a.offsets(&mut w, 1);
+            }
+        }
+        assert_eq!(seconds, if reads { 5 } else { 2 });
+    }
+}
+
+#[test]
+fn only_credit_that_a_new_message_would_use_counts_as_room() {
+    let limit = [(keys::MAX_LENGTH, "1"), (keys::OVERFLOW, "reject-publish")];
+    let (mut w, mut a) = (world(&limit), Broker::new(1));
+    assert_eq!(room(&mut w), (0, false));
+    a.consume(&mut w, 1, PLAIN, 5);
+    send(&mut w, &[0; 2]);
+    assert_eq!(room(&mut w), (3, false));
+    a.consume(&mut w, 2, PLAIN, ANY);
+    w.pass(60_000);
+    assert_eq!(room(&mut w), (1_027, true));
+    w.whole().set_paused(true);
+    assert_eq!(room(&mut w), (0, false));
+
+    let mut w = world(&[limit[0], limit[1], (keys::SINGLE_ACTIVE_CONSUMER, "true")]);
+    let mut a = Broker::new(1);
+    a.consume(&mut w, 1, PLAIN, 5);
+    a.consume(&mut w, 2, PLAIN, ANY);
+    assert_eq!(room(&mut w), (5, false));
+}
+
+#[test]
+fn a_message_that_a_consumer_takes_uses_none_of_the_limits() {
+    let consumers = ConsumerRoom { credit: 2, expects_credit: false };
+    let mut vacancy = Vacancy { consumers, waiting: Length { messages: 2, bytes: 10 } };
+    assert_eq!(
+        [99, 99, 11, 10, 1, 0, 0].map(|bytes| vacancy.take(bytes)),
+        [true, true, false, true, false, true, false]
+    );
+}
+
+#[test]
+fn refused_messages_stay_counted_after_a_failover() {
+    let mut w = world(&[(keys::MAX_LENGTH, "0"), (keys::OVERFLOW, "reject-publish")]);
+    for messages in [3, 4] {
+        let records = w.store.count_refused(&w.name, messages);
+        w.log.extend(records.iter().map(|record| record.encode().unwrap()));
+    }
+    w.fail_over();
+    let counts = w.store.partition(&w.name, tidemill_queue::RETIRED).unwrap().counts();
+    assert_eq!((counts.tally.accepted, counts.accounted(), counts.overflowed), (7, 7, 7));
 }

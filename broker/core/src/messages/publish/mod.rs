@@ -23,6 +23,7 @@ use crate::{
     api::{Published, Record},
     error::RequestError,
     limits,
+    memory::Charge,
     metadata::Topic,
     names::user_topic_name,
     produce::{LengthCheck, RoomPermit, trace},
@@ -33,6 +34,9 @@ pub(super) use self::atomic::AtomicProducers;
 
 /// Memory that a record or a header takes besides its bytes.
 const ITEM_OVERHEAD: usize = 192;
+/// Routed messages can wait for their partition without a limit, and their publisher is charged for them too. After this time
+/// they return their memory, so that an unavailable partition does not stop the writes to others.
+const ROUTED_CHARGE_TIME: Duration = Duration::from_secs(1);
 /// How long writes in progress may take to finish when the broker stops.
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
@@ -69,7 +73,7 @@ impl Messages {
         check: LengthCheck,
     ) -> BoxFuture<'a, Result<Vec<Published>, RequestError>> {
         Box::pin(async move {
-            let Routed { ctx, topic, routes, parts, permits: _permits } =
+            let Routed { ctx, topic, routes, parts, permits: _permits, routed_charge } =
                 self.route_records(ctx, topic, records, None, check).await?;
             let submitted = Submitted(parts);
             for (&index, submission) in &submitted.0 {
@@ -78,7 +82,7 @@ impl Messages {
             tokio::select! {
                 biased;
                 () = async { for s in submitted.0.values() { s.finished().await; } } => {}
-                () = ctx.deadline.wait() => {}
+                () = given_up(&ctx, routed_charge) => {}
                 () = async { self.node.stopping().cancelled().await; tokio::time::sleep(STOP_GRACE).await; } => {}
             }
 
@@ -132,9 +136,27 @@ impl Messages {
             routes.push(index);
             parts.entry(index).or_default().push(record);
         }
-        let charge = Arc::new(charge);
+        let (charge, routed_charge) =
+            if ctx.give_up.is_some() { (Arc::default(), Some(charge)) } else { (Arc::new(charge), None) };
         let submission = |(index, records)| (index, Arc::new(Submission::new(records, charge.clone())));
-        Ok(Routed { ctx, topic, routes, parts: parts.into_iter().map(submission).collect(), permits })
+        Ok(Routed {
+            ctx,
+            topic,
+            routes,
+            parts: parts.into_iter().map(submission).collect(),
+            permits,
+            routed_charge,
+        })
+    }
+}
+
+async fn given_up(ctx: &RequestContext, routed_charge: Option<Charge>) {
+    if let Some(_charge) = routed_charge {
+        ctx.deadline.at_most(ROUTED_CHARGE_TIME).wait().await;
+    }
+    ctx.deadline.wait().await;
+    if let Some(give_up) = &ctx.give_up {
+        give_up.cancelled().await;
     }
 }
 
@@ -148,6 +170,8 @@ struct Routed {
     parts: BTreeMap<u32, Arc<Submission>>,
     /// Their room in the topic's queues, until they are written.
     permits: Vec<RoomPermit>,
+    /// The memory of routed messages. That of others is in their submissions.
+    routed_charge: Option<Charge>,
 }
 
 /// Closes the submissions, and returns their outcomes in the order of the request.

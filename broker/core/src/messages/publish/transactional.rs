@@ -105,7 +105,7 @@ pub(super) async fn abort(
 /// Writes every record and advances the transaction's sequence numbers, or stops at the first failure.
 pub(super) async fn write_all(
     messages: &Messages,
-    Routed { ctx, topic, routes, parts, permits: _permits }: Routed,
+    Routed { ctx, topic, routes, parts, permits: _permits, .. }: Routed,
     transaction: &mut OpenTransaction,
 ) -> Result<Vec<Published>, RequestError> {
     let mut writes = Vec::with_capacity(parts.len());

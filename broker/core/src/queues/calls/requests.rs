@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use tidemill_queue::{Action, Admission, Length, Poll, Runs, SettleError, Update, Updated};
+use tidemill_queue::{Action, Admission, Poll, Runs, SettleError, Update, Updated};
 use tidemill_types::{GroupName, PartitionId, SessionId, TopicId};
 
 use super::wire::{
@@ -16,6 +16,7 @@ use crate::{
         Record, ShareHolder, ShareOffset, ShareSettlements,
     },
     peers::Forwarded,
+    produce::Measured,
     queues::{position::Position, receipt::Receipt},
 };
 
@@ -65,8 +66,8 @@ pub(in crate::queues) struct Forget;
 #[derive(Clone)]
 pub(in crate::queues) struct Peek(pub(in crate::queues) u32);
 
-/// Puts records in the temporary queue with this ID until one does not fit. Returns the offset of the first, and how many
-/// were put.
+/// Puts records in the temporary queue with this ID until one exceeds its length limit. Returns the offset of the first, and how
+/// many were put. It fails, and puts none, if memory is short or consumers are about to make room.
 #[derive(Clone)]
 pub(in crate::queues) struct Put {
     pub(in crate::queues) id: u64,
@@ -126,6 +127,10 @@ pub(in crate::queues) struct DeleteChosen(pub(in crate::queues) Vec<Position>);
 /// Makes the queue start where its source does in these partitions of mirror topics. It needs feature level 15.
 #[derive(Clone)]
 pub(in crate::queues) struct CopyStarts(pub(in crate::queues) Vec<(PartitionId, u64)>);
+
+/// Counts this many messages as dropped that the queue had no room for. An older broker refuses it.
+#[derive(Clone)]
+pub(in crate::queues) struct CountRefused(pub(in crate::queues) u64);
 
 /// Fixes where a share group starts in each partition.
 #[derive(Clone)]
@@ -297,7 +302,7 @@ wire_forms! {
     ToQueue<PollLink> => Leased,
         [ToQueue(queue, PollLink { id, poll })] = [Operation::Queue(queue, Q::Poll { id, poll })],
         [leased] = [Response::Leased(leased)];
-    ToQueue<Measure> => Length,
+    ToQueue<Measure> => Measured,
         [ToQueue(queue, Measure)] = [Operation::Queue(queue, Q::Measure)],
         [length] = [Response::Length(length)];
     ToQueue<PurgeWaiting> => u64,
@@ -316,6 +321,10 @@ wire_forms! {
     ToQueue<CopyStarts> => (),
         [ToQueue(queue, CopyStarts(starts))] = [Operation::Queue(queue, Q::CopyStarts(starts))],
         [()] = [Response::Done];
+    ToQueue<CountRefused> => (),
+        [ToQueue(queue, CountRefused(messages))] = [Operation::Queue(queue, Q::CountRefused(messages))],
+        [()] = [Response::Done]
+        { const REPEATABLE: bool = false; };
     ToQueue<OpenShare> => (),
         [ToQueue(queue, OpenShare)] = [Operation::Queue(queue, Q::Share(S::Open))],
         [()] = [Response::Share(ShareResponse::Done)];

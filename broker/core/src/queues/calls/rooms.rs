@@ -3,7 +3,6 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
-use tidemill_queue::Length;
 use tidemill_types::GroupName;
 
 use super::{
@@ -11,7 +10,10 @@ use super::{
     requests::{Describe, Measure},
 };
 use crate::{
-    access::RequestContext, deadline::Deadline, error::RequestError, produce::QueueCoordinators,
+    access::RequestContext,
+    deadline::Deadline,
+    error::RequestError,
+    produce::{Measured, QueueCoordinators},
     queues::step::step_context,
 };
 
@@ -19,7 +21,7 @@ use crate::{
 const LENGTH_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl QueueCoordinators for QueueCalls {
-    fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Length, RequestError>> {
+    fn queue_length(self: Arc<Self>, queue: GroupName) -> BoxFuture<'static, Result<Measured, RequestError>> {
         Box::pin(async move {
             let ctx = RequestContext::system(Deadline::within(LENGTH_TIMEOUT));
             self.call_queue(&ctx, &queue, Measure).await

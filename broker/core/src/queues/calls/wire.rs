@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use tidemill_queue::{
-    Action, Admission, Granted, Length, Poll, Runs, SettleError, SkipReason, Update, Updated,
-};
+use tidemill_queue::{Action, Admission, Granted, Poll, Runs, SettleError, SkipReason, Update, Updated};
 use tidemill_types::{GroupName, PartitionId, SessionId, Settings, TopicId};
 
 use crate::{
@@ -15,6 +13,7 @@ use crate::{
         Record, ShareHolder, ShareOffset, ShareSettlements,
     },
     error::RequestError,
+    produce::Measured,
     queues::{position::Position, receipt::Receipt},
     routing::PayloadFormat,
 };
@@ -105,6 +104,8 @@ pub(in crate::queues) enum QueueOperation {
     DeleteChosen(Vec<Position>),
     /// Needs feature level 15.
     CopyStarts(Vec<(PartitionId, u64)>),
+    /// An older broker refuses it as malformed, and the sender accepts that.
+    CountRefused(u64),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -141,7 +142,7 @@ pub(in crate::queues) enum Response {
     Inspected(Inspected),
     Updated(Updated),
     Leased(Leased),
-    Length(Length),
+    Length(Measured),
     Page(MessagePage),
     Chosen(Outcomes),
 }

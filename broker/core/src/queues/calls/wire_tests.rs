@@ -5,14 +5,17 @@
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use tidemill_queue::{Action, Admission, Length, SettleError, SkipReason};
+use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
 use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
 
 use super::{
     requests::*,
     wire::{self, Browse, Receive, decode, encode},
 };
-use crate::api::{AcquireRequest, DeleteConditions, Header, Record, ShareHolder};
+use crate::{
+    api::{AcquireRequest, DeleteConditions, Header, Record, ShareHolder},
+    produce::Measured,
+};
 
 /// Encoded as `8, 5`.
 const PARTITION: PartitionId = PartitionId { topic: TopicId(8), index: 5 };
@@ -89,6 +92,11 @@ fn requests_for_messages_keep_their_bytes() {
 
     let update = [3, 4, 1, 8, 5, 6, 21, 1, 7, 0, 2, 1, 10, 0, 1, 6, 8, 5, 21, 0, 1, 0];
     assert_eq!(operation(UpdateLink { id: 9, update: parsed(&update) }), [&[15, 9], &update[..]].concat());
+    let windowed = [&update[..], &[1, 7]].concat();
+    assert_eq!(
+        operation(UpdateLink { id: 9, update: parsed(&windowed) }),
+        [&[15, 9], &windowed[..]].concat()
+    );
     let poll = parsed(&[3, 4, 1, 8, 5, 6, 21, 2]);
     assert_eq!(operation(PollLink { id: 9, poll }), [16, 9, 3, 4, 1, 8, 5, 6, 21, 2]);
 }
@@ -113,6 +121,7 @@ fn requests_to_manage_a_queue_keep_their_bytes() {
     assert_eq!(operation(redrive), [20, 1, 8, 5, 21, 1, 1, b'd']);
     assert_eq!(operation(DeleteChosen(parsed(&[1, 8, 5, 21]))), [21, 1, 8, 5, 21]);
     assert_eq!(operation(CopyStarts(vec![(PARTITION, 21)])), [22, 1, 8, 5, 21]);
+    assert_eq!(operation(CountRefused(7)), [23, 7]);
 }
 
 #[test]
@@ -158,7 +167,10 @@ fn short_responses_keep_their_bytes() {
     assert_eq!(response::<Admit>(&[1, 10, 1]), Admission::Undelayed);
     assert_eq!(response::<Put>(&[1, 11, 21, 2]), (21, 2));
     assert_eq!(response::<UpdateLink>(&[1, 13, 1, 7, 2, 9, 1]).available, 9);
-    assert_eq!(response::<Measure>(&[1, 15, 2, 3]), Length { messages: 2, bytes: 3 });
+    let (length, consumers) =
+        (Length { messages: 2, bytes: 3 }, ConsumerRoom { credit: 4, expects_credit: true });
+    assert_eq!(response::<Measure>(&[1, 15, 2, 3]), Measured { length, ..Measured::default() });
+    assert_eq!(response::<Measure>(&[1, 15, 2, 3, 4, 1]), Measured { length, consumers });
     assert_eq!(response::<RedriveChosen>(&[1, 17, 2, 0, 1, 4]), [Ok(()), Err(SkipReason::NoDestination)]);
     assert_eq!(response::<DeleteChosen>(&[1, 17, 1, 1, 1]), [Err(SkipReason::Leased)]);
 }

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use tidemill_runtime::Opaque;
 
 use self::command::QueueChanges;
-use super::hosted::table::HostedQueues;
+use super::hosted::{messages::TemporaryPools, table::HostedQueues};
 use crate::{metadata::Metadata, node::Node, quorum::Batches, routing::Router};
 
 /// The definitions of stored and temporary queues, and the commands that change them in the metadata.
@@ -48,7 +48,7 @@ impl Catalog {
     pub(crate) fn new(node: Arc<Node>, metadata: Arc<Metadata>, router: Arc<Router>) -> Self {
         let (changes, changes_task) = Batches::new(metadata.client().clone());
         Self {
-            hosted: Opaque::new(HostedQueues::new(node.pools().temporary_queues.clone())),
+            hosted: Opaque::new(HostedQueues::new(TemporaryPools::of(node.pools()))),
             changes,
             changes_task: Mutex::new(Some(changes_task)),
             tally_level: AtomicBool::new(false),

@@ -244,7 +244,7 @@ impl GroupConfigs {
         if kept(&queue.options).fits(kept(new)) {
             return Ok(());
         }
-        let length = self.calls.call_queue(ctx, queue.name(), Measure).await?;
+        let length = self.calls.call_queue(ctx, queue.name(), Measure).await?.length;
         if length.fits(kept(new)) {
             return Ok(());
         }

@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
-use tidemill_queue::{Admission, Length};
+use tidemill_queue::Admission;
 use tidemill_types::{GroupName, TopicId};
 
 use super::{Coordinator, counts, feed::FAR_BEHIND};
 use crate::{
     access::RequestContext,
     error::RequestError,
+    produce::Measured,
     queues::{
         catalog::definition::Definition,
-        machines::{activity::Activity, machine::Changes},
+        machines::{
+            activity::{Activity, disk_full},
+            machine::Changes,
+        },
     },
 };
 
@@ -40,16 +44,34 @@ impl Coordinator {
         self: &Arc<Self>,
         ctx: &RequestContext,
         activity: &Arc<Activity>,
-    ) -> Result<Length, RequestError> {
+    ) -> Result<Measured, RequestError> {
         let (Definition { options, .. }, ends) = self.caught_up(ctx, activity, FAR_BEHIND).await?;
         let measured = activity.apply(ctx.deadline, move |machine, name, now| {
-            let mut length = machine.store.queue_mut(&name).map_or_else(Length::default, |queue| {
+            let unread = counts::accounts(machine.store.queue(&name), ends.into_iter()).stats.unread;
+            let mut measured = machine.store.queue_mut(&name).map_or_else(Measured::default, |queue| {
                 queue.advance(&options, now);
-                queue.length()
+                Measured { length: queue.length(), consumers: queue.consumer_room(unread, &options, now) }
             });
-            length.messages += counts::accounts(machine.store.queue(&name), ends.into_iter()).stats.unread;
-            (Changes::default(), length)
+            measured.length.messages += unread;
+            (Changes::default(), measured)
         });
         measured.await
+    }
+
+    /// Counts messages as dropped that a queue, which this broker coordinates, had no room for.
+    pub(in crate::queues) async fn count_refused(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        messages: u64,
+    ) -> Result<(), RequestError> {
+        let activity = self.machines.activity(name, ctx.deadline).await?;
+        if activity.handle.disks_are_full() {
+            return Err(disk_full(name));
+        }
+        let counted = activity.apply(ctx.deadline, move |machine, name, _| {
+            (Changes { records: machine.store.count_refused(&name, messages), ..Changes::default() }, ())
+        });
+        counted.await
     }
 }

@@ -70,7 +70,7 @@ impl SteppedQueue {
             owner: None,
             is_recorded: AtomicBool::new(false),
             slot: Mutex::new(None),
-            messages: Mutex::new(messages::Messages::new(&catalog.hosted().pool, 0).unwrap()),
+            messages: Mutex::new(messages::Messages::new(&catalog.hosted().pools, None, 0).unwrap()),
         });
         assert!(catalog.hosted().insert(&hosted, sharing).unwrap());
 
@@ -85,7 +85,7 @@ impl SteppedQueue {
     /// Stores a body at the next offset, without adding it to the queue's index.
     pub(super) fn store_body(&self, body: &'static [u8]) {
         let record = Record { value: Some(Bytes::from_static(body)), ..Record::default() };
-        assert!(self.hosted.messages.lock().push(messages::copy(record, NOW.wall_ms)));
+        self.hosted.messages.lock().push(vec![messages::copy(record, NOW.wall_ms)], NOW.mono).unwrap();
     }
 }
 

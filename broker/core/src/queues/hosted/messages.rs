@@ -1,6 +1,6 @@
 //! The messages of a temporary queue, and the memory that they take.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use tidemill_queue::PartitionQueue;
@@ -8,22 +8,20 @@ use tidemill_record::{Header, Record};
 
 use crate::{
     api,
-    memory::{Pool, Share},
+    memory::{Charge, Holder, Pool, Pools},
+    produce::Full,
     queues::records,
 };
 
 /// The memory of a queue without messages, besides its name and settings.
-const QUEUE_BYTES: u64 = 3 << 10;
+const QUEUE_BYTES: usize = 3 << 10;
 /// The memory of a message in the queue's map and index.
-const MESSAGE_BYTES: u64 = 112;
-/// A queue that holds this fraction of the pool takes no further message.
-const QUEUE_DIVISOR: u64 = 4;
-/// The last quarter of the pool is for queues that hold at most this fraction of it. A few queues that nobody reads then do
-/// not stop the others.
-const SMALL_QUEUE_DIVISOR: u64 = 64;
+const MESSAGE_BYTES: usize = 112;
+/// A queue counts as unread once it has refused messages for this long, and none has left.
+const UNREAD_AFTER: Duration = Duration::from_secs(10);
 
-fn size(record: &Record) -> u64 {
-    MESSAGE_BYTES + records::size(record) as u64
+fn size(record: &Record) -> usize {
+    MESSAGE_BYTES + records::size(record)
 }
 
 /// Copies the bytes, because they may be slices of a much larger buffer.
@@ -39,28 +37,46 @@ pub(in crate::queues) fn copy(record: api::Record, now_ms: i64) -> Record {
     }
 }
 
+/// The memory of temporary queues. Their messages have their own pool, so that unread ones cannot stop declarations.
+pub(in crate::queues) struct TemporaryPools {
+    queues: Pool,
+    messages: Pool,
+}
+
+impl TemporaryPools {
+    pub(in crate::queues) fn of(pools: &Pools) -> Self {
+        Self { queues: pools.temporary_queues.clone(), messages: pools.temporary_messages.clone() }
+    }
+
+    pub(in crate::queues) fn used(&self) -> u64 {
+        self.queues.used() + self.messages.used()
+    }
+}
+
 pub(in crate::queues) struct Messages {
     records: BTreeMap<u64, Record>,
     /// The offset of the next message.
     end: u64,
-    /// The memory of the queue and its records.
-    bytes: u64,
-    pool: Pool,
-    /// `None` once the queue has ended.
-    share: Option<Share>,
+    /// When it first refused a message since the last one left.
+    full_since: Option<Duration>,
+    /// The memory of the records.
+    charge: Charge,
+    /// The memory of the queue. `None` once it has ended.
+    definition: Option<Charge>,
 }
 
 impl Messages {
-    /// For a queue whose name and settings take `definition_bytes`. `None` if the pool has no room for it.
-    pub(in crate::queues) fn new(pool: &Pool, definition_bytes: usize) -> Option<Self> {
+    /// For a queue whose name and settings take `definition_bytes`. `None` if there is no room for it, or the connection that
+    /// declares it has too many.
+    pub(in crate::queues) fn new(
+        pools: &TemporaryPools,
+        declarer: Option<&Holder>,
+        definition_bytes: usize,
+    ) -> Option<Self> {
         // The queue, its record in the mirror, and its options each have a copy.
-        let bytes = QUEUE_BYTES + 3 * definition_bytes as u64;
-        if bytes > pool.room() {
-            return None;
-        }
-        let mut share = Share::new(pool.clone());
-        share.set(bytes);
-        Some(Self { records: BTreeMap::new(), end: 0, bytes, pool: pool.clone(), share: Some(share) })
+        let definition = Some(pools.queues.try_charge(declarer, QUEUE_BYTES + 3 * definition_bytes)?);
+        let charge = pools.messages.empty(Some(&Holder::default()));
+        Some(Self { records: BTreeMap::new(), end: 0, full_since: None, charge, definition })
     }
 
     pub(in crate::queues) fn get(&self, offset: u64) -> Option<Record> {
@@ -73,26 +89,28 @@ impl Messages {
 
     /// Whether the queue has ended.
     pub(in crate::queues) fn is_closed(&self) -> bool {
-        self.share.is_none()
+        self.definition.is_none()
     }
 
     /// Frees all memory, even if requests still refer to the queue.
     pub(in crate::queues) fn close(&mut self) {
-        (self.records, self.share) = (BTreeMap::new(), None);
+        (self.records, self.charge, self.definition) = (BTreeMap::new(), Charge::default(), None);
     }
 
-    /// Adds a message at [`Self::end`], unless there is no room for it.
-    pub(in crate::queues) fn push(&mut self, record: Record) -> bool {
-        let (size, capacity, used) = (size(&record), self.pool.used() + self.pool.room(), self.pool.used());
-        let is_small = self.bytes + size <= capacity / SMALL_QUEUE_DIVISOR;
-        let limit = if is_small { capacity } else { capacity - capacity / 4 };
-        if self.is_closed() || self.bytes >= capacity / QUEUE_DIVISOR || used + size > limit {
-            return false;
+    /// Adds messages from [`Self::end`] on, or none if they exceed the queue's fair part of the memory. An empty queue takes a
+    /// single message of any size that the pool has room for.
+    pub(in crate::queues) fn push(&mut self, records: Vec<Record>, now: Duration) -> Result<(), Full> {
+        let bytes = self.charge.bytes() + records.iter().map(size).sum::<usize>();
+        let resize = if records.len() == 1 { Charge::try_resize } else { Charge::try_resize_spare };
+        if self.is_closed() || !resize(&mut self.charge, bytes) {
+            let is_unread = now >= self.full_since.get_or_insert(now).saturating_add(UNREAD_AFTER);
+            return Err(if is_unread { Full::Unread } else { Full::Memory });
         }
-        self.records.insert(self.end, record);
-        self.end += 1;
-        self.resize(self.bytes + size);
-        true
+        for record in records {
+            self.records.insert(self.end, record);
+            self.end += 1;
+        }
+        Ok(())
     }
 
     /// Frees the messages that have left `partition`. It looks at `likely` first, and then at the oldest ones.
@@ -111,14 +129,8 @@ impl Messages {
 
     fn remove(&mut self, offset: u64) {
         if let Some(record) = self.records.remove(&offset) {
-            self.resize(self.bytes - size(&record));
-        }
-    }
-
-    fn resize(&mut self, bytes: u64) {
-        self.bytes = bytes;
-        if let Some(share) = &mut self.share {
-            share.set(bytes);
+            self.full_since = None;
+            self.charge.set(self.charge.bytes() - size(&record));
         }
     }
 }
@@ -129,47 +141,75 @@ mod tests {
     use tidemill_types::{GroupName, PartitionId, TopicId};
 
     use super::*;
+    use crate::{config::BrokerConfig, memory::Memory};
 
     /// A record that takes `bytes` of the pool.
     fn record(bytes: usize) -> Record {
-        let value = Some(Bytes::from(vec![0; bytes - 304]));
-        copy(api::Record { value, ..api::Record::default() }, 1)
+        let with = |len| copy(api::Record { value: Some(vec![0; len].into()), ..api::Record::default() }, 1);
+        with(bytes + 1 - size(&with(1)))
     }
 
-    fn fill(messages: &mut Messages, bytes: usize) -> u64 {
-        while messages.push(record(bytes)) {}
-        messages.end()
+    fn pools(memory_bytes: u64) -> TemporaryPools {
+        TemporaryPools::of(Memory::new(&BrokerConfig { memory_bytes, ..BrokerConfig::default() }).pools())
+    }
+
+    /// A new queue with as many messages as it takes.
+    fn full(pools: &TemporaryPools, bytes: usize) -> Messages {
+        let (mut messages, record) =
+            (Messages::new(pools, Some(&Holder::default()), 0).unwrap(), record(bytes));
+        while messages.push(vec![record.clone()], Duration::ZERO).is_ok() {}
+        messages
     }
 
     #[test]
-    fn full_queues_leave_room_for_small_ones() {
-        let pool = Pool::fixed(1 << 20);
-        let mut queues: Vec<Messages> = (0..5).map(|_| Messages::new(&pool, 0).unwrap()).collect();
-        let held: Vec<u64> = queues[..4].iter_mut().map(|queue| fill(queue, 32 << 10)).collect();
-        assert_eq!(held, [8, 8, 7, 0]);
-        assert_eq!(fill(&mut queues[4], 1 << 10), 17);
-        assert_eq!(fill(&mut queues[3], 1 << 10), 13, "only its part of the last quarter");
-        queues[0].close();
-        assert!(!queues[0].push(record(1 << 10)));
-        drop(queues);
-        assert_eq!(pool.used(), 0);
+    fn a_queue_takes_a_quarter_of_the_budget() {
+        assert!(full(&pools(256 << 20), 11 << 10).end() > 6_000);
+    }
+
+    #[test]
+    fn unread_queues_leave_room_for_declarations_and_replies() {
+        let pools = pools(64 << 20);
+        let mut unread: Vec<Messages> = (0..64).map(|_| full(&pools, 10 << 10)).collect();
+        let replies: Vec<Messages> = (0..20).map(|_| full(&pools, 1 << 10)).collect();
+        assert!(replies.iter().all(|queue| queue.end() >= 10));
+        unread[0].close();
+        assert!(unread[0].push(vec![record(1 << 10)], Duration::ZERO).is_err());
+        drop((unread, replies));
+        assert_eq!(pools.used(), 0);
+    }
+
+    #[test]
+    fn a_connection_that_leaks_queues_leaves_room_for_others() {
+        let (pools, greedy) = (pools(64 << 20), Holder::default());
+        let _leaked: Vec<Messages> = std::iter::from_fn(|| Messages::new(&pools, Some(&greedy), 0)).collect();
+        assert!(Messages::new(&pools, Some(&Holder::default()), 0).is_some());
+    }
+
+    #[test]
+    fn a_full_queue_counts_as_unread_until_a_message_leaves() {
+        let mut messages = full(&pools(64 << 20), 10 << 10);
+        let offer = |messages: &mut Messages, now| messages.push(vec![record(1 << 20)], now);
+        assert_eq!(offer(&mut messages, UNREAD_AFTER / 2), Err(Full::Memory));
+        assert_eq!(offer(&mut messages, UNREAD_AFTER), Err(Full::Unread));
+        messages.remove(0);
+        assert_eq!(offer(&mut messages, UNREAD_AFTER), Err(Full::Memory));
     }
 
     #[test]
     fn messages_are_freed_however_they_leave() {
         let (name, id) = (GroupName::new("q").unwrap(), PartitionId { topic: TopicId(1), index: 0 });
-        let (pool, mut store, now) = (Pool::fixed(1 << 20), Store::default(), Now::default());
-        let mut messages = Messages::new(&pool, 0).unwrap();
+        let (pool, mut store, now) = (pools(64 << 20), Store::default(), Now::default());
+        let mut messages = Messages::new(&pool, None, 0).unwrap();
         store.open(&name, id, false, (0, 0), now);
         let partition = store.partition_mut(&name, id).unwrap();
         let indexed: Vec<Message> = (0..4).map(|offset| Message { offset, ..Message::default() }).collect();
-        assert!(indexed.iter().all(|_| messages.push(record(1_000))));
+        assert!(indexed.iter().all(|_| messages.push(vec![record(1_000)], Duration::ZERO).is_ok()));
         partition.index(&indexed, 0, 4, &Options::default(), now);
 
         partition.discard(&[2], now);
         partition.purge(1, now);
         messages.free(partition, &[2, 3]);
         assert_eq!([0, 1, 2, 3].map(|offset| messages.get(offset).is_some()), [false, true, false, true]);
-        assert_eq!(pool.used(), QUEUE_BYTES + 2_000);
+        assert_eq!(pool.used(), QUEUE_BYTES as u64 + 2_000);
     }
 }

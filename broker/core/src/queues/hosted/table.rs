@@ -13,14 +13,14 @@ use tidemill_types::{
     Version,
 };
 
-use super::messages::Messages;
-use crate::{error::RequestError, memory::Pool};
+use super::messages::{Messages, TemporaryPools};
+use crate::error::RequestError;
 
 /// The temporary queues of this broker.
 pub(in crate::queues) struct HostedQueues {
     table: Mutex<Table>,
     /// The memory of the queues and their messages.
-    pub(in crate::queues) pool: Pool,
+    pub(in crate::queues) pools: TemporaryPools,
 }
 
 #[derive(Default)]
@@ -33,8 +33,8 @@ struct Table {
 }
 
 impl HostedQueues {
-    pub(in crate::queues) fn new(pool: Pool) -> Self {
-        Self { table: Mutex::default(), pool }
+    pub(in crate::queues) fn new(pools: TemporaryPools) -> Self {
+        Self { table: Mutex::default(), pools }
     }
 
     /// A queue on this broker, even if the quorum has not granted its name yet.

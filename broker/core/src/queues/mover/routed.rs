@@ -12,7 +12,7 @@ use futures::future::{BoxFuture, join_all};
 use tidemill_queue::{Pending, Reason};
 use tidemill_record::{HEADER_BYTES, Record as Stored};
 use tidemill_routing::{Deaths, Envelope};
-use tidemill_types::{ErrorCode, PartitionId, Subcode, exchange::Destination};
+use tidemill_types::{ErrorCode, PartitionId, exchange::Destination};
 
 use super::{
     letter::Letter,
@@ -22,6 +22,7 @@ use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
+    produce::Full,
     queues::{
         catalog::definition::dead_letter_queue,
         machines::activity::Producer,
@@ -79,11 +80,13 @@ impl PartitionMover<'_> {
     ) -> BoxFuture<'b, Result<Option<(u64, RequestError)>, RequestError>> {
         Box::pin(async move {
             let Round { mut plan, others, without_move, cycles } = self.plan_round(ctx, pending).await?;
+            // Two temporary queues that send each other their dead letters would wait for each other.
+            let holds_up_others = others.len() > 1 || plan.target.is_some() || self.queue.is_temporary();
             let (mut waiting, mut stored) = (others.into_values(), BTreeSet::new());
             while waiting.len() > 0 {
                 let mut writes = Vec::new();
                 for (sink, copies) in waiting.by_ref().take(CONCURRENCY) {
-                    writes.push(self.write_others(sink, copies));
+                    writes.push(self.write_others(sink, copies, holds_up_others));
                 }
                 for offsets in join_all(writes).await {
                     stored.extend(offsets?);
@@ -236,29 +239,39 @@ impl PartitionMover<'_> {
         readers.iter().any(|queue| deaths.is_cycle(queue.as_str()))
     }
 
-    /// Writes copies until each is stored, or its destination is gone or full. Returns the offsets of the messages whose copy
-    /// was stored. It retries here, because a new round would write to all other destinations again.
+    /// Writes copies until each is stored, or its destination is gone or at its length limit. With `holds_up_others`, it also
+    /// gives up a temporary queue that nobody reads. Returns the offsets of the messages whose copy was stored. It retries here,
+    /// because a new round would write to all other destinations again.
     fn write_others(
         &self,
         sink: Arc<Sink>,
         mut copies: Copies,
+        holds_up_others: bool,
     ) -> BoxFuture<'_, Result<Vec<u64>, RequestError>> {
         Box::pin(async move {
             let mut stored = Vec::new();
             loop {
                 let records = copies.iter().map(|(_, record)| record.clone()).collect();
                 let results = self.mover.sends.store_copies(&step_context(), &sink, records, false).await;
-                let mut failed = Vec::new();
+                let (mut failed, mut dropped) = (Vec::new(), Vec::new());
                 for (copy, result) in copies.into_iter().zip(results) {
                     match result {
                         Ok(()) => stored.push(copy.0),
+                        Err(e) if e.code() == ErrorCode::UnknownQueue => {}
                         Err(e)
-                            if e.code() == ErrorCode::UnknownQueue || e.has_subcode(Subcode::QUEUE_FULL) => {}
+                            if e.is_length_limit()
+                                || (holds_up_others && Full::of(&e) == Some(Full::Unread)) =>
+                        {
+                            dropped.push(e);
+                        }
                         Err(e) if e.code().retryable() || e.is_over_limit() || e.is_read_only() => {
                             failed.push(copy);
                         }
                         Err(e) => return Err(e),
                     }
+                }
+                if let Some((error, queue)) = dropped.first().zip(sink.queue.as_ref()) {
+                    self.mover.sends.report_dropped(Some(queue.name()), dropped.len() as u64, error).await;
                 }
                 if failed.is_empty() {
                     return Ok(stored);

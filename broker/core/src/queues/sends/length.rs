@@ -1,6 +1,7 @@
 //! Writes routed messages within the length limits of their queue.
 
 use tidemill_queue::Overflow;
+use tidemill_types::ErrorCode;
 
 use super::Sends;
 use crate::{
@@ -29,15 +30,43 @@ impl Sends {
         self.writes.check_storage(topic)?;
         let _other_queues =
             self.writes.admit_records(topic, &records, Some(queue.name()), ctx.deadline).await?;
+        let mut results = Vec::with_capacity(records.len());
+        while !records.is_empty() {
+            let count = results.len() + records.len();
+            match self.publish_admitted(ctx, (queue, topic), &mut records).await {
+                Ok(part) => results.extend(part),
+                Err(error) => results.resize(count - records.len(), Err(error)),
+            }
+            if let Some(error) =
+                results.iter().filter_map(|r| r.as_ref().err()).find(|e| !e.is_length_limit())
+            {
+                let why = format!("the message was not written, because an earlier one failed: {error}");
+                results.resize(count, Err(RequestError::new(ErrorCode::NotWritten, why)));
+                break;
+            }
+        }
+        Ok(results)
+    }
+
+    /// Takes the first records from `rest`, and returns a result for each. It leaves those that consumers will make room for.
+    async fn publish_admitted(
+        &self,
+        ctx: &RequestContext,
+        (queue, topic): (&Definition, &Topic),
+        rest: &mut Vec<Record>,
+    ) -> Result<Vec<Result<(), RequestError>>, RequestError> {
+        let mut records = std::mem::take(rest);
         let (mut admitted, mut _permit) = (vec![true; records.len()], None);
         let overflow = queue.options.on_overflow().filter(|overflow| *overflow != Overflow::DropHead);
         if overflow.is_some() {
             let size = |record: &Record| record.value.as_ref().map_or(0, |body| body.len() as u64);
-            let demand = Demand {
+            let mut demand = Demand {
                 sizes: records.iter().map(size).collect(),
                 ..Demand::of(queue.name(), &queue.options)
             };
+            demand.is_delayed |= records.iter().flat_map(|r| &r.headers).any(|h| h.key == headers::DELAY);
             let (fitting, permit) = self.writes.rooms().admit_each(&demand, ctx.deadline).await?;
+            *rest = records.split_off(fitting.len());
             (admitted, _permit) = (fitting, Some(permit));
         }
         let writes_all = overflow != Some(Overflow::Reject);

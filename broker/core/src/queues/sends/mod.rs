@@ -4,6 +4,7 @@ mod admission;
 mod checks;
 pub(crate) mod copies;
 mod dedup;
+mod dropped;
 mod length;
 mod put;
 mod send;
@@ -13,7 +14,7 @@ mod window;
 
 use std::sync::Arc;
 
-use self::{admission::Admissions, dedup::Appenders, start::Started};
+use self::{admission::Admissions, dedup::Appenders, dropped::DropLog, start::Started};
 use super::{calls::QueueCalls, catalog::Catalog};
 use crate::{
     memory::Pool, messages::Messages, metadata::Metadata, node::Node, ownership::Ownership, produce::Writes,
@@ -33,6 +34,7 @@ pub struct Sends {
     admissions: Admissions,
     appenders: Appenders,
     started: Started,
+    drop_log: DropLog,
 }
 
 impl Sends {
@@ -50,6 +52,7 @@ impl Sends {
             admissions: Admissions::default(),
             appenders: Appenders::new(node.pools().deduplicated_writes.clone()),
             started: Started::default(),
+            drop_log: DropLog::default(),
             node,
             metadata,
             ownership,

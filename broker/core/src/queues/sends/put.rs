@@ -1,13 +1,16 @@
 //! Puts messages in a temporary queue, through any broker.
 
+use std::time::Duration;
+
 use futures::future::BoxFuture;
-use tidemill_types::{ErrorCode, GroupName, Subcode};
+use tidemill_types::{ErrorCode, GroupName};
 
 use super::Sends;
 use crate::{
     access::RequestContext,
     api::Record,
     error::RequestError,
+    produce::{Full, temporary_full},
     queues::{
         calls::{requests::Put, wire::unexpected},
         records::encoded_size,
@@ -16,18 +19,12 @@ use crate::{
 
 /// One request to the host takes no further record after this many bytes.
 const REQUEST_BYTES: usize = 1 << 20;
-
-fn full(name: &GroupName) -> RequestError {
-    let why = format!(
-        "temporary queue {name} has no room for the message, because of its length limit or its memory. Send again \
-         after messages have left, or raise the limit or memory-bytes of the brokers"
-    );
-    RequestError::overloaded(why).with_subcode(Subcode::QUEUE_FULL)
-}
+/// The pause before a message is offered again while consumers make room for it.
+const CREDIT_PAUSE: Duration = Duration::from_millis(5);
 
 impl Sends {
-    /// Puts records in the temporary queue with this name and ID, in order, and returns the offset of each. After one fails,
-    /// all later ones fail too. The caller has authorized the request.
+    /// Puts records in the temporary queue with this name and ID, in order, and returns the offset of each. After one fails
+    /// for another reason than the length limit, all later ones fail too. The caller has authorized the request.
     ///
     /// An error is `UNKNOWN_QUEUE` if the queue has ended, `OVERLOADED` with `QUEUE_FULL` if it has no room, and
     /// `OUTCOME_UNKNOWN` if its broker did not respond. No record is put twice.
@@ -35,29 +32,39 @@ impl Sends {
         &'a self,
         ctx: &'a RequestContext,
         (name, id): (&'a GroupName, u64),
-        mut records: Vec<Record>,
+        records: Vec<Record>,
     ) -> BoxFuture<'a, Vec<Result<u64, RequestError>>> {
         Box::pin(async move {
             let (total, mut results) = (records.len(), Vec::with_capacity(records.len()));
-            while !records.is_empty() {
-                let mut bytes = 0;
-                let fitting = records.iter().take_while(|record| {
+            // A request is refused as a whole. After that they start with one record, and double.
+            let mut max_count = total;
+            while results.len() < total {
+                let (rest, mut bytes) = (&records[results.len()..], 0);
+                let fitting = rest.iter().take(max_count).take_while(|record| {
                     bytes += encoded_size(record);
                     bytes <= REQUEST_BYTES
                 });
                 let count = fitting.count().max(1);
-                let rest = records.split_off(count);
-                let put = Put { id, records: std::mem::replace(&mut records, rest) };
+                let put = Put { id, records: rest[..count].to_vec() };
                 let (end, sent) = (results.len() + count, count as u64);
                 let error = match self.calls.call_queue(ctx, name, put).await {
                     Ok((first, added)) if added <= sent => {
                         results.extend((first..first + added).map(Ok));
-                        if added == sent {
-                            continue;
+                        if added < sent {
+                            results.resize(end, Err(temporary_full(name, Full::Length)));
                         }
-                        full(name)
+                        max_count = max_count.saturating_mul(2);
+                        continue;
                     }
                     Ok(_) => unexpected(),
+                    Err(error) if count > 1 && Full::of(&error).is_some() => {
+                        max_count = 1;
+                        continue;
+                    }
+                    Err(error) if Full::of(&error) == Some(Full::Credit) && !ctx.deadline.passed() => {
+                        tokio::time::sleep(CREDIT_PAUSE).await;
+                        continue;
+                    }
                     Err(error) => error,
                 };
                 let unsent = match error.code() {

@@ -1,12 +1,14 @@
 //! Adds messages to a temporary queue on the broker that holds it.
 
-use tidemill_queue::{GeneratedName, Length, Now, Overflow, Queue, Sharing};
+use tidemill_queue::{GeneratedName, Now, Overflow, Queue, Sharing, Vacancy};
+use tidemill_record::Record;
 use tidemill_types::GroupName;
 
 use super::TemporaryQueues;
 use crate::{
     access::RequestContext,
     error::RequestError,
+    produce::{Full, temporary_full},
     queues::{
         calls::requests::Put,
         catalog::definition::unknown_queue,
@@ -16,36 +18,49 @@ use crate::{
 };
 
 impl Hosted {
-    /// Adds records until one does not fit the memory or the length limits, and offers them to the consumers. Returns the offset
-    /// of the first, and how many were added. With `reject-publish-dlx`, those beyond the limits become dead letters.
-    fn put(&self, queue: &mut Queue, records: Vec<tidemill_record::Record>, now: Now) -> Option<(u64, u64)> {
-        let overflow = self.options.on_overflow().filter(|overflow| *overflow != Overflow::DropHead);
-        if overflow.is_some() {
-            queue.advance(&self.options, now);
+    /// How many of the first records fit the length limits, or go to a consumer at once.
+    fn admit(&self, queue: &mut Queue, records: &[Record], now: Now) -> Result<usize, Full> {
+        let options = &self.options;
+        if options.on_overflow().is_none_or(|overflow| overflow == Overflow::DropHead) {
+            return Ok(records.len());
         }
-        let (mut length, mut added) = (queue.length(), 0);
-        let partition = queue.partitions.get_mut(&self.partition())?;
+        queue.dispatch(options, now);
+        let mut room = Vacancy::without_consumers(options.length_limit().minus(queue.length()));
+        if options.delay_ms == 0
+            && records.iter().all(|record| headers::text(record, headers::DELAY).is_none())
+        {
+            room.consumers = queue.consumer_room(0, options, now);
+        }
+        let size = |record: &Record| record.value.as_ref().map_or(0, |body| body.len() as u64);
+        let fitting = records.iter().take_while(|record| room.take(size(record))).count();
+        if fitting < records.len() && room.consumers.expects_credit { Err(Full::Credit) } else { Ok(fitting) }
+    }
+
+    /// Adds records until one exceeds the length limits, and offers them to the consumers. Returns the offset of the first, and
+    /// how many were added. With `reject-publish-dlx`, the others become dead letters. After an error it has added none.
+    fn put(&self, queue: &mut Queue, mut records: Vec<Record>, now: Now) -> Result<(u64, u64), RequestError> {
+        let added = self.admit(queue, &records, now).map_err(|cause| temporary_full(self.name(), cause))?;
+        if self.options.on_overflow() == Some(Overflow::Reject) {
+            records.truncate(added);
+        }
         let mut held = self.messages.lock();
+        let partition = queue.partitions.get_mut(&self.partition()).filter(|_| !held.is_closed());
+        let partition = partition.ok_or_else(|| unknown_queue(self.name()))?;
         let (first, mut indexed) = (held.end(), Vec::with_capacity(records.len()));
-        for record in records {
-            length = length.plus(Length::of_one(record.value.as_ref().map_or(0, |body| body.len() as u64)));
-            let refused = overflow.is_some() && !length.fits(self.options.length_limit());
-            let message = headers::message(&record, held.end(), self.options.id, &self.options);
-            if (refused && overflow == Some(Overflow::Reject)) || !held.push(record) {
-                break;
-            }
-            added += u64::from(!refused);
+        for (i, record) in records.iter().enumerate() {
+            let message = headers::message(record, first + i as u64, self.options.id, &self.options);
             indexed.extend(message.map(|mut message| {
-                message.refused = refused;
+                message.refused = i >= added;
                 // A timer of its own is exact, while the queue's time to live acts up to a second late.
                 message.ttl_ms = message.ttl_ms.into_iter().chain(self.options.ttl_ms).min();
                 message
             }));
         }
+        held.push(records, now.mono).map_err(|cause| temporary_full(self.name(), cause))?;
         partition.index(&indexed, now.wall_ms, held.end(), &self.options, now);
         drop(held);
         queue.dispatch(&self.options, now);
-        Some((first, added))
+        Ok((first, added as u64))
     }
 }
 
@@ -67,10 +82,8 @@ impl TemporaryQueues {
         let added = activity.update(ctx.deadline, move |store, name, now| {
             // A queue for replies keeps no backlog.
             let queue = store.queue_mut(name).filter(|queue| !is_reply || queue.consumer_count() > 0)?;
-            let added = hosted.put(queue, records, now)?;
-            let is_closed = hosted.messages.lock().is_closed();
-            (!is_closed).then_some(added)
+            Some(hosted.put(queue, records, now))
         });
-        added.await?.ok_or_else(|| unknown_queue(name))
+        added.await?.ok_or_else(|| unknown_queue(name))?
     }
 }

@@ -310,7 +310,7 @@ async fn a_refused_copy_counts_as_dropped_only_if_its_publisher_hides_that() {
     p.a.stats("q").await;
     let mut channel = p.a.open_channel();
     assert_eq!(channel.publish(vec![named("q", "told")]).await, ["full"]);
-    channel.0.drop_when_full();
+    channel.0.set_told(false);
     assert_eq!(channel.publish(vec![named("q", "dropped")]).await, ["full"]);
     let text = p.a.metrics.encode();
     assert!(text.lines().any(|l| l.contains("routed_dropped_total") && l.ends_with(" 1")), "{text}");

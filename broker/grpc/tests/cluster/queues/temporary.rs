@@ -141,9 +141,9 @@ async fn a_full_temporary_queue_refuses_messages_until_some_leave() {
     let pair = Pair::start().await;
     let (a, b) = (&pair.a, &pair.b);
     a.declare(transient(DeclaredName::Given("full".to_owned()))).await.unwrap();
-    // With 128 MiB, temporary queues share 16 MiB, and one of them takes 4 MiB.
+    // With 128 MiB, the messages of one temporary queue take up to 36 MiB.
     let large = || OutgoingMessage { body: vec![0; 1 << 20].into(), ..OutgoingMessage::default() };
-    let mut sent = b.core.queues().sends().send_messages(&ctx(), "full", vec![large(); 5]).await.unwrap();
+    let mut sent = b.core.queues().sends().send_messages(&ctx(), "full", vec![large(); 36]).await.unwrap();
     assert_eq!(subcode(sent.pop().unwrap()), "QUEUE_FULL");
     assert!(sent.iter().all(Result::is_ok), "{sent:?}");
     assert_eq!(
@@ -153,7 +153,7 @@ async fn a_full_temporary_queue_refuses_messages_until_some_leave() {
 
     a.settle("full", &a.next("full").await, Settlement::Acknowledge).await.unwrap();
     b.send_all("full", vec![large()]).await;
-    assert_eq!(b.core.queues().admin().purge_queue(&ctx(), "full").await, Ok(4));
+    assert_eq!(b.core.queues().admin().purge_queue(&ctx(), "full").await, Ok(35));
     assert_eq!(b.send_all("full", vec![large(); 4]).await.len(), 4);
     pair.stop().await;
 }

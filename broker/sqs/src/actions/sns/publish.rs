@@ -65,7 +65,7 @@ async fn find(call: &Call, name: &ExchangeName) -> Result<Arc<ExchangeRecord>> {
 /// Returns one result for each message. Every queue stores them in this order.
 async fn publish(call: &Call, topic: &ExchangeName, messages: Vec<Result<Message>>) -> Vec<Result<Value>> {
     let (mut publisher, mut events) = call.broker.exchanges().publisher();
-    publisher.drop_when_full();
+    publisher.set_told(false);
     let mut accepted = Vec::new();
     for message in messages {
         accepted.push(match message.map(|message| message.encode(call, topic)) {
@@ -87,6 +87,8 @@ async fn publish(call: &Call, topic: &ExchangeName, messages: Vec<Result<Message
         };
         results.push(result.map_err(SqsError::for_sns));
     }
+    // The client gets an error for each message that is still unfinished.
+    publisher.set_told(true);
     results
 }
 
