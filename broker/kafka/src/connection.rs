@@ -105,6 +105,10 @@ pub(crate) async fn serve(
                 .rejected
                 .inc_by(u64::from(!matches!(error, Closed::Unacknowledged(_))));
             tracing::info!(?remote, %error, "closing a Kafka connection");
+            if matches!(error, Closed::Unacknowledged(_)) {
+                // The producer would take every further write that is read for a success.
+                connection.session.abort();
+            }
         }
     }
 }

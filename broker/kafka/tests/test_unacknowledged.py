@@ -1,14 +1,15 @@
-"""Producers with acks=0, which never learn that a write has failed."""
+"""Producers with acks=0, which never learn that a write has failed, and the end of a connection."""
 
 import os
 import re
+import socket
 import subprocess
 import urllib.request
 
 import pytest
 from cluster import wait_until
 from helpers import WAIT, start
-from test_protocol import Partition, batch
+from test_protocol import API_VERSIONS, Connection, Partition, batch
 
 
 def metric(cluster, name):
@@ -53,3 +54,13 @@ def test_a_length_limit_counts_what_it_drops_and_keeps_the_connection(cluster, n
         partition.send_produce(batch(), acks=0)
     assert partition.fetch(0)[:2] == (0, 2)
     assert cluster.cli_json("queue", "describe", name)["dropped"] == 3
+
+
+def test_a_connection_that_the_broker_closes_is_not_reset(cluster):
+    connection = Connection(cluster.kafka)
+    connection.call(API_VERSIONS, 0, b"")
+    connection.send(9999, 0, b"")
+    # That is more than the sockets hold, so it succeeds only if the broker reads.
+    connection.socket.sendall(bytes(10 << 20))
+    assert connection.input.read(1) == b""
+    assert connection.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) == 0

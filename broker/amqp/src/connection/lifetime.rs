@@ -17,7 +17,6 @@ use tidemill_broker_core::{
     listener::{ClientSocket, Session},
 };
 use tokio::{
-    io::AsyncWriteExt,
     sync::mpsc::{self, UnboundedReceiver, UnboundedSender},
     time::{sleep, timeout},
 };
@@ -81,9 +80,6 @@ pub(crate) async fn serve(session: Arc<Session>, socket: ClientSocket, shared: A
             tracing::info!(?remote, error = ?error.to_string(), "closing an AMQP connection");
         }
         End::Lost(why) => tracing::debug!(?remote, why, "an AMQP connection ended"),
-    }
-    if let Ok(Err(error)) = timeout(CLOSE_TIMEOUT, sink.shutdown()).await {
-        tracing::debug!(?remote, %error, "cannot shut an AMQP connection down");
     }
 }
 

@@ -73,3 +73,17 @@ fn a_broker_that_stops_or_loses_its_session_closes_its_connections_with_320() {
     cluster.run(b.handle.stop());
     assert!(closing.join().unwrap().starts_with("connection 320 -: CONNECTION_FORCED"));
 }
+
+#[test]
+fn frames_after_the_close_of_a_connection_do_not_reset_it() {
+    let (_cluster, node) = start();
+    let mut client = node.connect();
+    client.channel = 0;
+    client.ok(ConnectionClose::default());
+    assert_eq!(client.frame(), None);
+    // That is more than the sockets hold, so the writes succeed only if the broker reads.
+    for _ in 0..100 {
+        client.write(|out| out.frame(&body_frame(1, &vec![0; 100_000])));
+    }
+    assert!(client.socket.take_error().unwrap().is_none());
+}

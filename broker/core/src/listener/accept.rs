@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Authentication, ClientSocket, OnAbort, Operation, Policy, QuotaPolicy, Session, Tracked, Transport,
-    operation::Operations,
+    closing, operation::Operations,
 };
 use crate::{
     access::ListenerName, broker::BrokerSlot, deadline::Deadline, error::RequestError, fronts::FrontContext,
@@ -204,13 +204,18 @@ async fn connection(session: Arc<Session>, socket: Socket, transport: Transport,
         return tracing::debug!(listener, ?remote, %error, "closing a connection");
     }
     let holder = session.memory().holder();
-    let socket = Tracked::new(socket, holder.clone(), transport.max_unsent_bytes);
+    let (socket, returned) = Tracked::new(socket, holder.clone(), transport.max_unsent_bytes);
     let socket = Restricted::new(socket, transport.unauthenticated_bytes, &session.admission);
-    let expiry = session.drain_when_certificate_expires().then(|()| std::future::pending::<()>());
     tokio::select! {
         biased;
         _ = holder.disconnected().run_until_cancelled(handler(session.clone(), socket)) => {}
-        () = expiry => {}
+        () = session.drain_when_certificate_expires().then(|()| std::future::pending::<()>()) => {}
+    }
+    if !holder.disconnected().is_cancelled() {
+        let stopping = session.listener().draining.clone();
+        // The connection stops counting against its user's quota before the client sees it end.
+        drop(session);
+        Box::pin(closing::close(returned, &stopping)).await;
     }
 }
 

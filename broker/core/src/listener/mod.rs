@@ -11,6 +11,7 @@
 //! a front cannot reach data without being authenticated, counted and subject to its quota policy.
 
 mod accept;
+mod closing;
 mod expiry;
 mod memory;
 mod messages;

@@ -100,6 +100,11 @@ impl Session {
         &self.draining
     }
 
+    /// Closes the connection without reading what the client has sent, so that the client's next write fails.
+    pub fn abort(&self) {
+        self.memory.holder().disconnected().cancel();
+    }
+
     /// Whether the connection needs no credentials.
     #[must_use]
     pub fn is_open(&self) -> bool {

@@ -7,8 +7,12 @@ use std::{
 };
 
 use tidemill_runtime::net::{Restricted, Socket};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    sync::oneshot,
+};
 
+use super::closing::LentSocket;
 use crate::memory::{Direction, Holder};
 
 /// The connection of a [`Session`](super::Session).
@@ -17,12 +21,17 @@ pub type ClientSocket = Restricted<Tracked>;
 /// A socket that records the progress of its client.
 #[derive(Debug)]
 pub struct Tracked {
-    socket: Socket,
+    socket: LentSocket,
     holder: Holder,
 }
 
 impl Tracked {
-    pub(super) fn new(socket: Socket, holder: Holder, max_unsent_bytes: Option<u32>) -> Self {
+    /// The receiver gets the socket when its front drops it.
+    pub(super) fn new(
+        socket: Socket,
+        holder: Holder,
+        max_unsent_bytes: Option<u32>,
+    ) -> (Self, oneshot::Receiver<Socket>) {
         #[cfg(target_os = "linux")]
         if let Some((tcp, bytes)) = socket.tcp().zip(max_unsent_bytes)
             && let Err(error) = socket2::SockRef::from(tcp).set_tcp_notsent_lowat(bytes)
@@ -31,7 +40,8 @@ impl Tracked {
         }
         #[cfg(not(target_os = "linux"))]
         let _unsupported = max_unsent_bytes;
-        Self { socket, holder }
+        let (socket, returned) = LentSocket::new(socket);
+        (Self { socket, holder }, returned)
     }
 
     fn written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
