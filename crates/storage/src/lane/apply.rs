@@ -20,6 +20,7 @@ impl Core {
         let mut acks = Acks::default();
         let mut later: Vec<Box<dyn FnOnce()>> = Vec::new();
         let mut parked: Vec<Parked> = Vec::new();
+        let mut deleted = Vec::new();
         for p in placed {
             let place_of = |len: usize| Place {
                 offset: u32::try_from(at + p.at.unwrap_or(0) as u64).unwrap_or(u32::MAX),
@@ -68,6 +69,7 @@ impl Core {
                 }
                 Op::Collect { ledger, done } => {
                     parked.extend(self.collected(shared, &ledger, p.deletion));
+                    deleted.push(ledger.id);
                     later.push(Box::new(move || done.answer(WriteOutcome::Ok)));
                 }
             }
@@ -76,6 +78,7 @@ impl Core {
         for answer in later {
             answer();
         }
+        self.recent.remove_ledgers(deleted);
         resubmit(shared, parked);
     }
 
@@ -96,7 +99,7 @@ impl Core {
         }
         shared.damage.healed(ledger.id, entry);
         self.touched.entry(ledger.id).or_insert_with(|| Arc::clone(ledger));
-        self.remember(shared, ledger, entry, len);
+        self.recent.push(ledger, entry, len, shared.config.recent_bytes);
     }
 
     /// The delete is durable: forget the ledger (R20). Answers what waited for it.

@@ -1,14 +1,10 @@
 //! The part of a lane that only its runner touches: what is open, what was touched, what is due.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tidemill_types::LedgerId;
 
-use super::{Lane, ahead::Ahead, queue::Op, roll::RollError, runway::Runway};
+use super::{Lane, ahead::Ahead, queue::Op, recent::RecentEntries, roll::RollError, runway::Runway};
 use crate::{
     counters::add,
     error::Poison,
@@ -61,9 +57,7 @@ pub(crate) struct Core {
     pub(crate) closing_at: Option<Duration>,
     /// When the free space is looked at again.
     pub(crate) space_at: Duration,
-    /// Entries whose bytes are in memory, the oldest first.
-    pub(crate) recent: VecDeque<(Arc<Ledger>, i64, usize)>,
-    pub(crate) recent_bytes: usize,
+    pub(super) recent: RecentEntries,
     /// Bytes of the reserve, 0 = there is none.
     pub(crate) reserve: u64,
     pub(crate) stopped: bool,
@@ -80,8 +74,7 @@ impl Core {
             next_group,
             closing_at: None,
             space_at: Duration::ZERO,
-            recent: VecDeque::new(),
-            recent_bytes: 0,
+            recent: RecentEntries::default(),
             reserve: 0,
             stopped: false,
         }
@@ -143,17 +136,6 @@ impl Core {
     fn due(&self) -> Option<Duration> {
         let space = self.is_short_of_space().then_some(self.space_at);
         [self.closing_at, space].into_iter().flatten().min()
-    }
-
-    /// Keeps the newest bytes in memory, within the limit.
-    pub(crate) fn remember(&mut self, shared: &Shared, ledger: &Arc<Ledger>, entry: i64, len: usize) {
-        self.recent.push_back((Arc::clone(ledger), entry, len));
-        self.recent_bytes += len;
-        while self.recent_bytes > shared.config.recent_bytes {
-            let Some((ledger, entry, len)) = self.recent.pop_front() else { break };
-            self.recent_bytes -= len;
-            ledger.state.lock().forget_bytes(entry);
-        }
     }
 
     pub(crate) fn count_written(shared: &Shared, bytes: u64) {

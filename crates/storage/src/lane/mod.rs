@@ -8,6 +8,7 @@ mod core;
 mod group;
 mod headroom;
 pub(crate) mod queue;
+mod recent;
 pub(crate) mod reserve;
 pub(crate) mod roll;
 mod runway;

@@ -142,6 +142,5 @@ impl Core {
             state.trim();
         }
         self.recent.clear();
-        self.recent_bytes = 0;
     }
 }
