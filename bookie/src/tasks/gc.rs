@@ -5,9 +5,10 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures::future::join_all;
 use tidemill_meta_client::{MetaClient, Session};
 use tidemill_storage::{Completion, WriteOutcome};
-use tidemill_types::{LedgerId, SessionId};
+use tidemill_types::{LedgerId, SessionId, restore::RestoreRecord};
 use tokio::sync::oneshot;
 
 use crate::{
@@ -19,8 +20,13 @@ use crate::{
     space::is_short_of_space,
 };
 
-/// Time between passes while a disk is nearly full. Deleting a ledger takes up to three passes, and writes wait for that space.
-const INTERVAL_WHEN_FULL: Duration = Duration::from_secs(15);
+/// Time between passes while a disk is nearly full or many ledgers are created. Deleting a ledger takes up to three passes, and it
+/// keeps its space and its memory until then.
+const SHORT_INTERVAL: Duration = Duration::from_secs(15);
+/// Fewer new ledgers than this do not bring a pass forward. They take about 1 MiB.
+const MIN_GROWTH: usize = 1_000;
+/// Ledgers that are examined at once.
+const CONCURRENCY: usize = 32;
 
 /// A pass each so often, until it is dropped.
 pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Serving>) {
@@ -28,7 +34,12 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
     let counters = core.counters.clone();
     let mut gc = Gc { serving, counters, collector: Collector::new(me, Rules::default()) };
     loop {
-        wait_for_pass(core.config.gc_pass(), || is_short_of_space(&gc.serving.engine.info())).await;
+        let held = gc.serving.engine.info().ledgers;
+        let is_urgent = || {
+            let info = gc.serving.engine.info();
+            is_short_of_space(&info) || has_grown(held, info.ledgers)
+        };
+        wait_for_pass(core.config.gc_pass(), is_urgent).await;
         let session = || client.session().filter(Session::is_valid_now).map(|s| s.id());
         match gc.pass(&client, session).await {
             Ok(Pass::Whole) => {
@@ -46,13 +57,19 @@ pub(crate) async fn run(core: Arc<Core>, client: MetaClient, serving: Arc<Servin
     }
 }
 
-async fn wait_for_pass(interval: Duration, is_full: impl Fn() -> bool) {
+/// Whether enough ledgers were created since the last pass to justify another, which lists all of them. So the number of deleted
+/// ledgers in memory does not depend on the configured interval.
+fn has_grown(before: usize, now: usize) -> bool {
+    now.saturating_sub(before) >= MIN_GROWTH.max(before / 4)
+}
+
+async fn wait_for_pass(interval: Duration, is_urgent: impl Fn() -> bool) {
     let mut left = interval;
     loop {
-        let step = left.min(INTERVAL_WHEN_FULL);
+        let step = left.min(SHORT_INTERVAL);
         tokio::time::sleep(step).await;
         left -= step;
-        if left.is_zero() || is_full() {
+        if left.is_zero() || is_urgent() {
             return;
         }
     }
@@ -118,8 +135,26 @@ impl Gc {
                 suspects
             }
         };
-        for ledger in suspects {
-            let record = records.ledger(ledger).await?;
+        for ledgers in suspects.chunks(CONCURRENCY) {
+            self.examine(records, &restores, ledgers).await?;
+        }
+        Ok(Pass::Whole)
+    }
+
+    /// Reads the records of these suspects, and deletes those that the collector allows. They share reads of the quorum and syncs.
+    async fn examine(
+        &mut self,
+        records: &dyn Records,
+        restores: &RestoreRecord,
+        ledgers: &[LedgerId],
+    ) -> Result<(), NoAnswer> {
+        let mut reads = Vec::new();
+        for ledger in ledgers {
+            reads.push(records.ledger(*ledger));
+        }
+        let mut due = Vec::new();
+        for (&ledger, record) in ledgers.iter().zip(join_all(reads).await) {
+            let record = record?;
             // The ledger may have moved to this bookie after the backup, so this replica stays as long as the others.
             if restores.is_from_backup(ledger) && record.as_ref().is_some_and(|r| !r.is_tier_only()) {
                 continue;
@@ -130,15 +165,21 @@ impl Gc {
                 }
                 continue;
             };
-            if self.collect(records, ledger, reason).await? {
-                self.collector.deleted(ledger);
-                // At once: the pass may still end early. What the quorum said about it once counts no more (R27).
-                self.serving.touches.forget(ledger);
-                self.counters.gc_ledgers.inc();
-                tracing::info!(%ledger, "collected");
+            due.push((ledger, reason));
+        }
+        let mut deletions = Vec::new();
+        for (ledger, reason) in &due {
+            deletions.push(self.collect(records, *ledger, *reason));
+        }
+        let (outcomes, mut result) = (join_all(deletions).await, Ok(()));
+        for ((ledger, _), outcome) in due.into_iter().zip(outcomes) {
+            match outcome {
+                Ok(true) => self.collector.deleted(ledger),
+                Ok(false) => {}
+                Err(error) => result = Err(error),
             }
         }
-        Ok(Pass::Whole)
+        result
     }
 
     /// Reads the record once more under the ledger's lock and deletes.
@@ -159,7 +200,14 @@ impl Gc {
         guard.commit(Completion::new(move |outcome| {
             let _gone = tx.send(outcome);
         }));
-        Ok(matches!(rx.await, Ok(WriteOutcome::Ok)))
+        let is_deleted = matches!(rx.await, Ok(WriteOutcome::Ok));
+        if is_deleted {
+            // At once: what the quorum said about it before does not count any more (R27).
+            self.serving.touches.forget(ledger);
+            self.counters.gc_ledgers.inc();
+            tracing::info!(%ledger, "collected");
+        }
+        Ok(is_deleted)
     }
 }
 
@@ -168,6 +216,12 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn many_new_ledgers_bring_the_next_pass_forward() {
+        let counts = [(0, 999), (0, 1_000), (100_000, 124_999), (100_000, 125_000), (5_000, 10)];
+        assert_eq!(counts.map(|(before, now)| has_grown(before, now)), [false, true, false, true, false]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_full_disk_brings_the_next_pass_forward() {

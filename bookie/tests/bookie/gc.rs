@@ -96,11 +96,11 @@ async fn a_deletion_is_counted_although_the_pass_does_not_come_to_its_end() {
     quorum.hold_ledger_reads(true);
     broker.delete(first.0.topic).await;
     broker.delete(second.0.topic).await;
-    // The first pass reads each once; the second reads the first one twice and deletes it.
-    for _ in 0..4 {
+    // The first pass reads each once; the second reads both again, and one of them under its lock.
+    for _ in 0..5 {
         quorum.answer_one_ledger_read();
     }
-    until("the first deletion", async || (held(&bookie).await == [kept.0, gone[1].0]).then_some(())).await;
+    until("the first deletion", async || (held(&bookie).await.len() == 2).then_some(())).await;
     until("its count", async || (bookie.metric("gc_ledgers_total") == 1.0).then_some(())).await;
     quorum.hold_ledger_reads(false);
     until("the second", async || (held(&bookie).await == [kept.0]).then_some(())).await;
@@ -232,4 +232,32 @@ async fn r20_a_repair_that_comes_between_the_two_reads_keeps_the_ledger() {
     assert_eq!(bookie.metric("gc_ledgers_total"), 0.0);
     bookie.stop().await;
     other.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_deleted_ledgers_are_all_collected_and_stay_closed_to_a_zombie() {
+    let (quorum, disks) = (Quorum::start().await, Disks::new(1));
+    let bookie = Bookie::start(config(&quorum, &disks)).await;
+    let broker = Broker::start(&quorum).await;
+    let (mut adds, mut kept, mut gone) = (Adds::to(&bookie).await, Vec::new(), Vec::new());
+    for n in 0..100 {
+        let topic = broker.topic(&format!("t{n}")).await;
+        let ledger = broker.ledger(topic, &[bookie.id()]).await.id;
+        assert_eq!(adds.add(ledger, 0, b"x").await, Code::Ok);
+        if n % 10 == 0 { kept.push(ledger.0) } else { gone.push((topic.0.topic, ledger)) }
+    }
+    // A pass then finds all of them at once.
+    quorum.lists_nothing(true);
+    quorum.hides_members(true);
+    for (topic, _) in &gone {
+        broker.delete(*topic).await;
+    }
+    quorum.lists_nothing(false);
+    quorum.hides_members(false);
+    until("collection", async || (held(&bookie).await == kept).then_some(())).await;
+    for (_, ledger) in gone {
+        assert_eq!(adds.add(ledger, 1, b"zombie").await, Code::Fenced);
+    }
+    assert_eq!(held(&bookie).await, kept, "a refused write creates nothing");
+    bookie.stop().await;
 }
