@@ -49,7 +49,8 @@ pub(crate) fn decode_membership(bytes: &[u8]) -> Result<Membership, String> {
 pub(super) fn store(entry: Entry) -> Result<Stored, String> {
     let (kind, payload) = match entry.payload {
         EntryPayload::Blank => (Kind::Blank, Bytes::new()),
-        EntryPayload::Normal(Proposal(bytes)) => (Kind::Command, bytes),
+        // The entry stays in memory until a snapshot, and a slice would keep its request's whole buffer of at least 8 KiB.
+        EntryPayload::Normal(Proposal(bytes)) => (Kind::Command, Bytes::copy_from_slice(&bytes)),
         EntryPayload::Membership(m) => (Kind::Membership, encode_membership(&m)?.into()),
     };
     if payload.len() > MAX_PAYLOAD {
@@ -67,4 +68,18 @@ pub(super) fn load(index: u64, stored: &Stored) -> Result<Entry, String> {
     };
     let log_id: LogId = log_id(stored.term, index);
     Ok(Entry { log_id, payload })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_command_does_not_keep_the_buffer_of_its_request() {
+        let buffer = Bytes::from(vec![7; 8 << 10]);
+        let payload = EntryPayload::Normal(Proposal(buffer.slice(5..8)));
+        let stored = store(Entry { log_id: log_id(1, 1), payload }).unwrap();
+        assert_eq!(stored.payload[..], [7; 3]);
+        assert!(buffer.is_unique());
+    }
 }
