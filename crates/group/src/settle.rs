@@ -110,7 +110,12 @@ pub(crate) fn note_topics(g: &mut Group, topics: &Topics, offsets: &[(PartitionI
     for topic in offsets.iter().filter_map(|(p, _)| topics.get(topics.name(p.topic)?)) {
         g.state.topics.entry(topic.id).or_insert(topic.partitions);
     }
-    g.state.topics.len() > known
+    let has_grown = g.state.topics.len() > known;
+    if has_grown {
+        // Without members, nothing else removes the topics that were deleted.
+        g.state.topics.retain(|id, _| !topics.is_gone(*id));
+    }
+    has_grown
 }
 
 /// What a member has and shall not have is to be given up.

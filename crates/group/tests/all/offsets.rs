@@ -1,8 +1,9 @@
 //! Commits and who may make them.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use tidemill_group::{CommitDone, Committed, GroupError, Reset};
+use tidemill_group::{CommitDone, Committed, GroupError, Reset, TopicEntry, Topics};
+use tidemill_types::{PartitionId, TopicId};
 
 use crate::harness::*;
 
@@ -175,4 +176,14 @@ fn a_commit_that_comes_late_takes_back_no_newer_one() {
     assert_eq!(w.commit_numbered(Some(("b", b.epoch)), 1, p(0), 8), Ok(Written));
     w.fail_over(orders(2));
     assert_eq!(w.offset(p(0)), Some(8));
+}
+
+#[test]
+fn a_group_without_members_forgets_deleted_topics() {
+    let mut w = World::new(1);
+    for id in (10..20).map(TopicId) {
+        w.topics(Arc::new(Topics::new([(name("t"), TopicEntry { id, partitions: 1 })], [])));
+        w.commit(None, PartitionId { topic: id, index: 0 }, 1).unwrap();
+        assert_eq!(w.c.group(&group()).unwrap().topics.keys().collect::<Vec<_>>(), [&id]);
+    }
 }
