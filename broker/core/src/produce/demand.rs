@@ -86,8 +86,8 @@ impl Writes {
         batches: &[Batch],
         check: LengthCheck,
     ) -> Vec<Demand> {
-        for (queue, _) in readers.queues().filter(|(_, options)| options.acts_on_arrival()) {
-            self.rooms.wake(&queue.name);
+        for (queue, options) in readers.queues().filter(|(_, options)| options.acts_on_arrival()) {
+            self.rooms.wake(&queue.name, options.id);
         }
         let mut demands = if check == LengthCheck::Needed { refusing(readers) } else { Vec::new() };
         if demands.is_empty() {

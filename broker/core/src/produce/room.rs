@@ -60,9 +60,9 @@ fn no_room_at_the_end<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Cons
 /// What this broker knows about the room in each queue with a limit.
 pub(crate) struct Rooms {
     coordinators: Arc<dyn QueueCoordinators>,
-    /// By name and ID.
+    /// Both are by name and ID, so that a queue inherits nothing from an earlier one with its name.
     rooms: Mutex<BTreeMap<(GroupName, u64), Arc<Room>>>,
-    woken: Mutex<BTreeMap<GroupName, Instant>>,
+    woken: Mutex<BTreeMap<(GroupName, u64), Instant>>,
 }
 
 struct Room {
@@ -160,12 +160,12 @@ impl Rooms {
         self.woken.lock().retain(|_, at| now < *at + WAKE_INTERVAL);
     }
 
-    pub(super) fn wake(&self, queue: &GroupName) {
-        let (mut woken, now) = (self.woken.lock(), Instant::now());
-        if woken.get(queue).is_some_and(|at| now < *at + WAKE_INTERVAL) {
+    pub(super) fn wake(&self, queue: &GroupName, queue_id: u64) {
+        let (key, mut woken, now) = ((queue.clone(), queue_id), self.woken.lock(), Instant::now());
+        if woken.get(&key).is_some_and(|at| now < *at + WAKE_INTERVAL) {
             return;
         }
-        woken.insert(queue.clone(), now);
+        woken.insert(key, now);
         drop(woken);
         self.coordinators.clone().wake_queue(queue.clone());
     }
@@ -312,7 +312,9 @@ mod tests {
             std::future::ready(length.ok_or_else(RequestError::deadline)).boxed()
         }
 
-        fn wake_queue(self: Arc<Self>, _: GroupName) {}
+        fn wake_queue(self: Arc<Self>, _: GroupName) {
+            self.0.lock().1 += 1;
+        }
     }
 
     fn rooms(length: u64) -> (Rooms, Arc<Reported>) {
@@ -323,6 +325,19 @@ mod tests {
     fn demand(max_length: u64, messages: usize) -> Demand {
         let options = Options { max_length: Some(max_length), ..Options::default() };
         Demand { sizes: vec![1; messages], ..Demand::of(&GroupName::new("q").unwrap(), &options) }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_queue_is_woken_even_if_an_earlier_one_with_its_name_just_was() {
+        let ((rooms, reported), name) = (rooms(0), GroupName::new("q").unwrap());
+        let wakes = [1, 1, 2, 2].map(|queue_id| {
+            rooms.wake(&name, queue_id);
+            reported.0.lock().1
+        });
+        assert_eq!(wakes, [1, 1, 2, 2]);
+        tokio::time::advance(WAKE_INTERVAL).await;
+        rooms.sweep();
+        assert!(rooms.woken.lock().is_empty());
     }
 
     #[tokio::test(start_paused = true)]
