@@ -26,6 +26,7 @@ mod admin;
 pub mod api;
 mod broker;
 mod bucket;
+mod cleanup;
 mod config;
 mod control;
 mod coordinator;

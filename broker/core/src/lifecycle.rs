@@ -172,6 +172,7 @@ impl Lifecycle {
             .spawn_until_stop("recovery points", bucket::recovery::schedule::run(broker.recovery().clone()));
         self.tasks.spawn_until_stop("diagnostics", crate::health::run(broker.diagnostics().clone()));
         self.tasks.spawn_until_stop("statistics", crate::statistics::run(broker.statistics().clone()));
+        self.tasks.spawn_until_stop("cleanup", crate::cleanup::run(broker.clone()));
         self.tasks.health().has(&self.key("quorum"));
         let incarnation = Incarnation(Uuid::new_v4().as_u64_pair().1 | 1);
         while !drain.is_cancelled() {

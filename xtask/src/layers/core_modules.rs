@@ -55,6 +55,7 @@ const ORDER: &[&str] = &[
     "statistics",
     // What assembles the parts and serves them.
     "broker",
+    "cleanup",
     "lifecycle",
     "fronts",
     "listener",

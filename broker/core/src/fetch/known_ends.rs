@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use parking_lot::Mutex;
 use tidemill_types::{Offset, PartitionId};
 
+use super::Reads;
+
 /// The cache of end offsets is cleared when it grows beyond this many partitions.
 const MAX_KNOWN_ENDS: usize = 200_000;
 
@@ -25,5 +27,17 @@ impl KnownEnds {
         }
         let highest = known.entry(id).or_insert(end);
         *highest = end.max(*highest);
+    }
+}
+
+impl Reads {
+    /// The partitions whose end offsets are cached.
+    pub(crate) fn cached_partitions(&self) -> Vec<PartitionId> {
+        self.known_ends.0.lock().keys().copied().collect()
+    }
+
+    /// Removes the end offset of a deleted partition.
+    pub(crate) fn forget_partition(&self, id: PartitionId) {
+        self.known_ends.0.lock().remove(&id);
     }
 }

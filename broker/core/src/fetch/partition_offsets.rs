@@ -60,7 +60,11 @@ impl Reads {
             let offset =
                 found?.ok_or_else(|| RequestError::not_ready("the partition has no end offset yet"))?;
             if *spec == OffsetSpec::Latest {
-                self.known_ends.remember(*id, offset);
+                // Under the table's lock, so that the cleanup after a deletion cannot come in between.
+                let table = self.metadata.mirror().table();
+                if table.partition(*id).is_some() {
+                    self.known_ends.remember(*id, offset);
+                }
             }
             Ok(offset)
         };

@@ -37,6 +37,14 @@ impl<K: Clone + Ord, const N: usize> Rates<K, N> {
         }
     }
 
+    /// Frees the samples that have left the window, and the amounts of the keys that do not exist any more.
+    pub(crate) fn prune(&mut self, now: Instant, exists: impl Fn(&K) -> bool) {
+        self.slots.retain_mut(|(at, slot)| {
+            slot.retain(|key, _| exists(key));
+            now < *at + WINDOW && !slot.is_empty()
+        });
+    }
+
     pub(crate) fn per_second(&self, now: Instant) -> BTreeMap<K, [f64; N]> {
         let current = self.slots.iter().filter(|(at, _)| now < *at + WINDOW);
         let mut rates = BTreeMap::new();
@@ -65,6 +73,17 @@ mod tests {
         assert_eq!(rounded(&rates, start + Duration::from_secs(11)), ["a 2.0", "b 0.5"]);
         assert_eq!(rounded(&rates, start + Duration::from_secs(31)), ["b 0.5"]);
         assert!(rounded(&rates, start + Duration::from_secs(40)).is_empty());
+    }
+
+    #[test]
+    fn deleted_keys_and_old_samples_are_freed_without_further_activity() {
+        let (mut rates, start) = (Rates::default(), Instant::now());
+        rates.add(start, "deleted", [60]);
+        rates.add(start, "kept", [30]);
+        rates.prune(start, |key| *key == "kept");
+        assert_eq!(rounded(&rates, start), ["kept 1.0"]);
+        rates.prune(start + WINDOW, |_| true);
+        assert!(rates.slots.is_empty());
     }
 
     #[test]

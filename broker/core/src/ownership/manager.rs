@@ -164,6 +164,11 @@ impl<'a> Manager<'a> {
         if self.ticks.is_multiple_of(FULL_SCAN_TICKS) {
             self.mark_all_dirty();
         }
+        if !self.wanted.is_empty() {
+            // A deleted partition is never opened, which is what removes the others.
+            let table = self.ownership.metadata.mirror().table();
+            self.wanted.retain(|id| table.partition(*id).is_some());
+        }
         // A log that lost its epoch or failed is released, so that it can be acquired again.
         for id in upkeep::maintain_logs(self.ownership) {
             self.end(id);
@@ -172,6 +177,7 @@ impl<'a> Manager<'a> {
 
     fn event(&mut self, event: &ViewEvent) {
         let ViewEvent::Changes(w) = event else {
+            self.configs.forget_deleted(self.ownership);
             self.configs.refresh_logs(self.ownership, &self.ownership.owned.ids());
             return self.mark_all_dirty();
         };

@@ -94,6 +94,12 @@ impl LogConfigs {
         }
     }
 
+    /// For a reload of the metadata, which reports no deletions.
+    pub(super) fn forget_deleted(&mut self, ownership: &Ownership) {
+        let table = ownership.metadata.mirror().table();
+        self.0.retain(|topic, _| table.topic(*topic).is_some());
+    }
+
     /// Gives the logs of a changed topic its new configuration.
     pub(super) fn refresh(&mut self, ownership: &Ownership, topic: TopicId) {
         let Some(count) = ownership.metadata.mirror().table().topic(topic).map(|t| t.partitions) else {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{
     Statistics,
-    history::{INTERVAL, Totals},
+    history::{INTERVAL, MAX_SAMPLES, Totals},
 };
 use crate::groups::figures::CommittedSums;
 
@@ -43,10 +43,20 @@ pub(crate) async fn run(statistics: Arc<Statistics>) {
             }
             (stored_records, committed) = (current, sums);
         }
+        statistics.prune(&committed, now);
     }
 }
 
 impl Statistics {
+    /// Forgets deleted topics and groups, and the brokers that stopped before the history begins.
+    fn prune(&self, committed: &CommittedSums, now: Instant) {
+        self.commits.lock().prune(now, |key| committed.contains_key(key));
+        let samples_since = |seen: Instant| (now - seen).as_secs() / INTERVAL.as_secs();
+        self.last_seen.lock().retain(|_, seen| samples_since(*seen) <= MAX_SAMPLES as u64);
+        let table = self.metadata.mirror().table();
+        self.writes.lock().prune(now, |topic| table.topic(*topic).is_some());
+    }
+
     fn totals(&self) -> Totals {
         let metrics = self.node.metrics();
         Totals {

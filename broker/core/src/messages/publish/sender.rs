@@ -46,6 +46,17 @@ pub(super) fn submit(messages: &Arc<Messages>, id: PartitionId, submission: Arc<
     tokio::spawn(Sender { messages: messages.clone(), id, inbox, queue, producer: None }.run());
 }
 
+impl Messages {
+    pub(crate) fn partitions_with_senders(&self) -> Vec<PartitionId> {
+        self.senders.lock().keys().copied().collect()
+    }
+
+    /// Ends the sender of a deleted partition, once it has failed the requests that it has.
+    pub(crate) fn stop_sender(&self, id: PartitionId) {
+        self.senders.lock().remove(&id);
+    }
+}
+
 struct Sender {
     messages: Arc<Messages>,
     id: PartitionId,
@@ -62,7 +73,7 @@ impl Sender {
             let topic = self.topic();
             let max_bytes = topic.as_ref().map_or(usize::MAX, |t| t.max_batch);
             let Some(batch) = Batch::fill(&mut self.queue, max_bytes) else {
-                if self.wait().await {
+                if self.wait(if topic.is_ok() { IDLE } else { Duration::ZERO }).await {
                     continue;
                 }
                 return;
@@ -83,20 +94,22 @@ impl Sender {
         }
     }
 
-    /// Waits for work. Returns false once the sender has unregistered.
-    async fn wait(&mut self) -> bool {
+    /// Waits for work for up to `idle`. Returns false once the sender is unregistered.
+    async fn wait(&mut self, idle: Duration) -> bool {
         tokio::select! {
             biased;
-            Some(submission) = self.inbox.recv() => {
+            submission = self.inbox.recv() => {
+                let Some(submission) = submission else { return false };
                 self.queue.push_back(submission);
                 return true;
             }
             () = self.messages.node.stopping().cancelled() => {}
-            () = tokio::time::sleep(IDLE) => {}
+            () = tokio::time::sleep(idle) => {}
         }
         // `submit` sends under this lock, so nothing can arrive between the check and the removal.
         let mut senders = self.messages.senders.lock();
-        if self.inbox.is_empty() {
+        // If the inbox is closed, the entry belongs to a later sender.
+        if self.inbox.is_empty() && !self.inbox.is_closed() {
             senders.remove(&self.id);
             return false;
         }
