@@ -188,8 +188,10 @@ impl LogContext {
         Rule { bytes, expired_at: expired_at.filter(|at| *at >= 0) }
     }
 
-    /// Shrinks the tail cache if other pools need the memory that it has borrowed. Call it regularly.
+    /// Frees the tail cache's entries of dropped partitions, and shrinks it if other pools need the memory that it has borrowed.
+    /// Call it regularly.
     pub fn fit_tail_cache(&self) {
+        self.tail_cache.remove_dropped();
         self.tail_cache.evict(self.tail_cache.used());
     }
 

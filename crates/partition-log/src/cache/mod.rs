@@ -6,11 +6,14 @@ use std::{
     collections::VecDeque,
     sync::{
         Arc, Weak,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
 };
 
 use parking_lot::Mutex;
+
+/// The entries of dropped partitions are removed once they are this fraction of all, because that visits every entry.
+const DROPPED_DIVISOR: usize = 8;
 
 /// A partition's part of the cache.
 pub(crate) trait Tail: Send + Sync {
@@ -29,6 +32,8 @@ pub(crate) struct TailCache {
     hits: AtomicU64,
     misses: AtomicU64,
     queue: Mutex<VecDeque<(Weak<dyn Tail>, u64)>>,
+    /// Entries whose partitions were dropped since the last removal. Some may have been evicted since.
+    dropped: AtomicUsize,
 }
 
 impl TailCache {
@@ -40,6 +45,7 @@ impl TailCache {
             hits: zero(),
             misses: zero(),
             queue: Mutex::default(),
+            dropped: AtomicUsize::new(0),
         })
     }
 
@@ -53,7 +59,7 @@ impl TailCache {
         (self.hits.load(Ordering::Relaxed), self.misses.load(Ordering::Relaxed))
     }
 
-    /// Bytes of the entries in it; those of a partition that was dropped count until their turn comes.
+    /// Bytes of the entries in it; those of a partition that was dropped count until they are removed or evicted.
     pub(crate) fn used(&self) -> u64 {
         self.used.load(Ordering::Relaxed)
     }
@@ -66,6 +72,31 @@ impl TailCache {
         let used = self.used.fetch_add(added, Ordering::SeqCst) + added;
         self.queue.lock().extend(sizes.iter().map(|s| (tail.clone(), *s)));
         self.evict(used);
+    }
+
+    /// A partition with this many entries is being dropped.
+    pub(crate) fn note_dropped(&self, entries: usize) {
+        self.dropped.fetch_add(entries, Ordering::Relaxed);
+    }
+
+    /// Removes the entries of dropped partitions if there are enough of them. Each keeps the allocation of its tail.
+    pub(crate) fn remove_dropped(&self) {
+        let (mut queue, dropped) = (self.queue.lock(), self.dropped.load(Ordering::Relaxed));
+        if dropped == 0 || dropped < queue.len() / DROPPED_DIVISOR {
+            return;
+        }
+        self.dropped.fetch_sub(dropped, Ordering::Relaxed);
+        let mut freed = 0;
+        queue.retain(|(tail, size)| {
+            let is_dropped = tail.strong_count() == 0;
+            if is_dropped {
+                freed += size;
+            }
+            !is_dropped
+        });
+        let len = queue.len();
+        queue.shrink_to(2 * len);
+        self.used.fetch_sub(freed, Ordering::SeqCst);
     }
 
     /// Evicts until `used` is within the limit. The caller holds no tail's lock.
@@ -91,6 +122,20 @@ mod tests {
         fn evict_oldest(&self) {
             self.0.fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    #[test]
+    fn the_entries_of_dropped_partitions_leave_before_their_turn() {
+        let cache = TailCache::new(|_| 1_000);
+        let [kept, dropped] = [0; 2].map(|count| Arc::new(Count(AtomicU64::new(count))));
+        for tail in [&kept, &dropped, &kept] {
+            cache.admit(&(Arc::downgrade(tail) as Weak<dyn Tail>), &[10, 20]);
+        }
+        drop(dropped);
+        cache.note_dropped(2);
+        cache.remove_dropped();
+        assert_eq!((cache.used(), cache.queue.lock().len()), (60, 4));
+        assert_eq!(kept.0.load(Ordering::Relaxed), 0);
     }
 
     #[test]

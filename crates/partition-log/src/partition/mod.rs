@@ -89,7 +89,8 @@ impl PartitionLog {
         epoch: Epoch,
         config: Arc<TopicConfig>,
     ) -> Arc<Self> {
-        let tail = Tail::new(ctx.tail_cache.clone());
+        // A coordinator has applied its records before it writes them, so they would only displace those that consumers wait for.
+        let tail = Tail::new((!appender::is_internal(&config)).then(|| ctx.tail_cache.clone()));
         let chain = Arc::new(Chain::new(&view.partition, tail.clone()));
         let session = view.partition.owner.map_or(SessionId::NONE, |o| o.session);
         let owner = Owner { ctx, id: view.partition.id, epoch, session };

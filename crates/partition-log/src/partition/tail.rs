@@ -71,12 +71,13 @@ pub(super) struct Tail {
     pub(super) progress: Notify,
     /// Wakes the driver.
     pub(super) wake_driver: Notify,
-    cache: Arc<TailCache>,
+    /// `None` if the partition keeps no entries after their acknowledgement.
+    cache: Option<Arc<TailCache>>,
     me: Weak<Self>,
 }
 
 impl Tail {
-    pub(super) fn new(cache: Arc<TailCache>) -> Arc<Self> {
+    pub(super) fn new(cache: Option<Arc<TailCache>>) -> Arc<Self> {
         Arc::new_cyclic(|me| Self {
             inner: Mutex::new(Inner {
                 ledger: None,
@@ -167,20 +168,22 @@ impl Tail {
     /// Completes all entries up to `lac`.
     pub(super) fn ack(&self, ledger: LedgerId, lac: EntryId) {
         let mut waiters: Vec<Waiter> = Vec::new();
-        let mut sizes: Vec<u64> = Vec::new();
+        let (mut sizes, mut n) = (Vec::<u64>::new(), 0);
         {
             let mut t = self.inner.lock();
             if t.ledger != Some(ledger) {
                 return;
             }
             t.lac = t.lac.max(lac);
-            let mut n = 0;
             while let Some(mut entry) = t.pending.pop_front_if(|entry| entry.id <= lac) {
                 n += 1;
                 t.acked = entry.end_position();
                 t.acked_records = t.acked_records.wrapping_add(entry.records());
                 t.acked_bytes += entry.bytes as u64;
                 waiters.append(&mut entry.waiters);
+                if self.cache.is_none() {
+                    continue;
+                }
                 sizes.push(
                     (entry.bytes + ENTRY_OVERHEAD + entry.batches.capacity() * size_of::<(u32, Bytes)>())
                         as u64,
@@ -201,13 +204,15 @@ impl Tail {
         if self.flush_wanted.swap(false, Ordering::AcqRel) {
             self.wake_driver.notify_one();
         }
-        if sizes.is_empty() {
+        if n == 0 {
             return;
         }
         waiters.into_iter().for_each(Waiter::written);
         self.progress.notify_waiters();
-        let me: Weak<dyn Evict> = self.me.clone();
-        self.cache.admit(&me, &sizes);
+        if let Some(cache) = &self.cache {
+            let me: Weak<dyn Evict> = self.me.clone();
+            cache.admit(&me, &sizes);
+        }
     }
 
     /// Stops accepting acknowledgements, and returns the entries in flight, in order.
@@ -284,6 +289,15 @@ fn split(entry: &CachedEntry, offset: Offset, out: &mut Vec<StoredBatch>) {
             out.push(StoredBatch { base_offset: Offset(at), append_time_ms: time, bytes: bytes.clone() });
         }
         at = end;
+    }
+}
+
+impl Drop for Tail {
+    fn drop(&mut self) {
+        if let Some(cache) = &self.cache {
+            let t = self.inner.get_mut();
+            cache.note_dropped(t.cached.len() + t.discarded as usize);
+        }
     }
 }
 

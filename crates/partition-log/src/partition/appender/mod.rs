@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use tidemill_types::{EntryId, LedgerId, LedgerRecord, Offset, TopicConfig, meta::PartitionView};
 
 pub use self::space::INTERNAL_SETTING;
+pub(super) use self::space::is_internal;
 use self::state::State;
 pub(super) use self::{
     commands::{Proposal, Proposed},

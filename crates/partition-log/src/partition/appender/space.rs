@@ -18,7 +18,7 @@ const RECHECK: Duration = Duration::from_millis(50);
 /// The setting by which a broker marks the configuration of an internal topic's logs. It is never stored.
 pub const INTERNAL_SETTING: &str = "internal";
 
-pub(super) fn is_internal(config: &TopicConfig) -> bool {
+pub(in crate::partition) fn is_internal(config: &TopicConfig) -> bool {
     config.settings.get(INTERNAL_SETTING).is_some()
 }
 
