@@ -37,6 +37,9 @@ async fn inspect(node: &Node, queues: &Queues) {
         tokio::time::sleep(INTERVAL).await;
         queues.machines().sweep();
         queues.sends().sweep();
+        queues.mover().sweep();
+        queues.coordinator().sweep();
+        queues.share_groups().sweep();
         let memory = queues.machines().memory_used()
             + queues.sends().memory_used()
             + queues.catalog().hosted().pools.used();

@@ -4,7 +4,7 @@
 //! kept, so that partitions do not evict each other's records before they are delivered.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -147,6 +147,26 @@ impl BodyCache {
         self.state.lock().entries.retain(|(partition, end), _| *partition != id || *end > log_start);
     }
 
+    /// Frees everything of the partitions that were deleted.
+    pub(super) fn sweep(&self, exists: impl Fn(PartitionId) -> bool) {
+        let partitions: Vec<PartitionId> = self.state.lock().bytes_of.keys().copied().collect();
+        let deleted: BTreeSet<PartitionId> = partitions.into_iter().filter(|id| !exists(*id)).collect();
+        if deleted.is_empty() {
+            return;
+        }
+        let mut state = self.state.lock();
+        for (key, bytes) in std::mem::take(&mut state.order) {
+            if deleted.contains(&key.0) {
+                state.entries.remove(&key);
+                state.account(key.0, 0, bytes);
+            } else {
+                state.order.push_back((key, bytes));
+            }
+        }
+        // This only reports the lower use. The next insertion applies the limit.
+        let _limit = self.pool.fit_cache(state.bytes as u64);
+    }
+
     /// Keeps a chunk that was read for the offsets from `from` on.
     pub(super) fn insert(&self, id: PartitionId, chunk: &Arc<Chunk>, from: u64) {
         let part = self.state.lock().part(self.capacity);
@@ -205,6 +225,18 @@ mod tests {
             }
         }
         reads
+    }
+
+    #[test]
+    fn a_deleted_partition_leaves_nothing_in_the_cache() {
+        let (cache, chunk) = (BodyCache::new(Pool::fixed(2 << 20)), chunk(1));
+        let [kept, deleted] = [1, 2].map(|topic| PartitionId { topic: TopicId(topic), index: 0 });
+        cache.insert(kept, &chunk, 0);
+        cache.insert(deleted, &chunk, 0);
+        cache.sweep(|id| id == kept);
+        assert_eq!([kept, deleted].map(|id| cache.get(id, 0).is_some()), [true, false]);
+        let state = cache.state.lock();
+        assert_eq!((state.order.len(), state.bytes_of.len(), state.bytes), (1, 1, ENTRY_BYTES + chunk.bytes));
     }
 
     #[test]

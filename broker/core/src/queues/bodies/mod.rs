@@ -33,6 +33,11 @@ impl Bodies {
         Self { cache: BodyCache::new(pool), ownership, router, reads, machines }
     }
 
+    /// Drops the cached records of the partitions that were deleted.
+    pub(super) fn sweep(&self, exists: impl Fn(PartitionId) -> bool) {
+        self.cache.sweep(exists);
+    }
+
     /// Drops the cached records of a partition before `log_start`.
     pub(super) fn forget(&self, id: PartitionId, log_start: u64) {
         self.cache.forget(id, log_start);

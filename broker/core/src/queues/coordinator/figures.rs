@@ -20,6 +20,11 @@ pub(super) struct Figures {
 
 impl Figures {
     pub(super) fn update(&mut self, accounts: &BTreeMap<GroupName, (QueueAccounts, usize)>, now: Instant) {
+        // A queue whose total is gone or has fallen was deleted.
+        let total = |all: &BTreeMap<GroupName, (QueueAccounts, usize)>, name: &GroupName| {
+            all.get(name).map(|(accounts, _)| accounts.stats.acknowledged)
+        };
+        self.acknowledged.prune(now, |name| total(accounts, name) >= total(&self.accounts, name));
         if self.accounts == *accounts {
             return;
         }
@@ -70,6 +75,6 @@ mod tests {
         };
         assert_eq!(rate_after(1_000), "0.0");
         assert_eq!(rate_after(1_060), "2.0");
-        assert_eq!(rate_after(0), "2.0", "the queue was created again");
+        assert_eq!(rate_after(0), "0.0", "the queue was created again");
     }
 }

@@ -79,4 +79,9 @@ impl Coordinator {
             mover,
         }
     }
+
+    /// Frees the cached records of deleted partitions.
+    pub(super) fn sweep(&self) {
+        self.bodies.sweep(|id| self.metadata.mirror().table().partition(id).is_some());
+    }
 }

@@ -45,7 +45,7 @@ pub(in crate::queues) struct Activity {
     /// Only the holder fetches bodies, because others probably need the same records.
     pub(in crate::queues) reading: tokio::sync::Mutex<()>,
     /// Held by the task that moves messages.
-    pub(in crate::queues) mover: Arc<tokio::sync::Mutex<Option<Producer>>>,
+    pub(in crate::queues) mover: Arc<tokio::sync::Mutex<()>>,
     /// Whether that task has found messages that cannot move until somebody changes the configuration.
     pub(in crate::queues) moves_blocked: tokio::sync::watch::Sender<bool>,
     /// The average size of the messages that were delivered last, or 0.
@@ -164,12 +164,6 @@ impl Activity {
 pub(in crate::queues) fn disk_full(name: &GroupName) -> RequestError {
     let why = format!("the bookies' disks are full, so the state of queue {name} cannot be stored");
     RequestError::new(ErrorCode::DiskFull, why)
-}
-
-/// The identity under which a coordinator begins moves.
-pub(in crate::queues) struct Producer {
-    pub(in crate::queues) id: i64,
-    pub(in crate::queues) next_sequence: BTreeMap<PartitionId, i32>,
 }
 
 /// The queues that have a request or a task running here.

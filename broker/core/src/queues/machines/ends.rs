@@ -4,17 +4,20 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
-use tidemill_meta_client::MetaTable;
 use tidemill_types::PartitionId;
 use tokio::time::Instant;
 
 /// How long the end of a deleted partition is kept for coordinators that are paused.
 const KEEP: Duration = Duration::from_secs(600);
+/// Otherwise it is kept for this many sweeps, which are seconds apart. A coordinator notices a deletion at its next tick.
+const GRACE_SWEEPS: u32 = 5;
 
 struct End {
     offset: u64,
     /// When the partition was last known to exist.
     seen: Instant,
+    /// The sweeps in a row that found it deleted and no coordinator paused.
+    sweeps: u32,
 }
 
 #[derive(Default)]
@@ -24,7 +27,7 @@ impl KnownEnds {
     pub(in crate::queues) fn note(&self, ends: impl Iterator<Item = (PartitionId, u64)>) {
         let (mut known, seen) = (self.0.lock(), Instant::now());
         for (id, offset) in ends {
-            let end = known.entry(id).or_insert(End { offset, seen });
+            let end = known.entry(id).or_insert(End { offset, seen, sweeps: 0 });
             end.offset = end.offset.max(offset);
         }
     }
@@ -33,14 +36,45 @@ impl KnownEnds {
         self.0.lock().get(&id).map(|end| end.offset)
     }
 
-    /// Forgets the partitions that were deleted long ago.
-    pub(in crate::queues) fn sweep(&self, table: &MetaTable) {
+    /// Forgets the deleted partitions that the coordinators have had time to notice. `is_paused` says whether one of them is not
+    /// running now.
+    pub(in crate::queues) fn sweep(&self, exists: impl Fn(PartitionId) -> bool, is_paused: bool) {
         let now = Instant::now();
         self.0.lock().retain(|id, end| {
-            if table.topic(id.topic).is_some() {
+            let is_present = exists(*id);
+            if is_present {
                 end.seen = now;
             }
-            now < end.seen + KEEP
+            end.sweeps = if is_present || is_paused { 0 } else { end.sweeps + 1 };
+            end.sweeps < GRACE_SWEEPS && now < end.seen + KEEP
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tidemill_types::TopicId;
+
+    use super::*;
+
+    const ID: PartitionId = PartitionId { topic: TopicId(1), index: 0 };
+
+    fn after_sweeps(ends: &KnownEnds, sweeps: u32, exists: bool, is_paused: bool) -> Option<u64> {
+        (0..sweeps).for_each(|_| ends.sweep(|_| exists, is_paused));
+        ends.get(ID)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_end_of_a_deleted_partition_is_kept_only_for_paused_coordinators() {
+        let ends = KnownEnds::default();
+        ends.note([(ID, 5)].into_iter());
+        assert_eq!(after_sweeps(&ends, 100, true, false), Some(5));
+        assert_eq!(after_sweeps(&ends, 100, false, true), Some(5));
+        assert_eq!(after_sweeps(&ends, GRACE_SWEEPS - 1, false, false), Some(5));
+        assert_eq!(after_sweeps(&ends, 1, false, false), None);
+
+        ends.note([(ID, 5)].into_iter());
+        tokio::time::advance(KEEP).await;
+        assert_eq!(after_sweeps(&ends, 1, false, true), None);
     }
 }

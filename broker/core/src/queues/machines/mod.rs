@@ -98,7 +98,11 @@ impl Machines {
     /// Forgets what no queue needs any more.
     pub(super) fn sweep(&self) {
         self.active.lock().retain(|_, activity| activity.strong_count() > 0);
-        self.ends.sweep(&self.metadata.mirror().table());
+        let handles = self.coordinators.all();
+        let is_paused = handles.iter().any(|(_, handle)| !handle.is_serving() || handle.disks_are_full());
+        let table = self.metadata.mirror().table();
+        self.ends.sweep(|id| table.topic(id.topic).is_some(), is_paused);
+        drop(table);
         self.reports.sweep();
     }
 }

@@ -3,13 +3,14 @@
 pub(super) mod due;
 mod letter;
 mod partition;
+mod producers;
 mod routed;
 mod stuck;
 pub(super) mod wait;
 
 use std::sync::Arc;
 
-use self::stuck::StuckMoves;
+use self::{producers::IdleProducers, stuck::StuckMoves};
 use super::{bodies::Bodies, catalog::Catalog, machines::Machines, sends::Sends};
 use crate::{metadata::Metadata, node::Node, produce::Writes};
 
@@ -22,6 +23,7 @@ pub(crate) struct Mover {
     machines: Arc<Machines>,
     bodies: Arc<Bodies>,
     sends: Arc<Sends>,
+    producers: IdleProducers,
     stuck_moves: StuckMoves,
 }
 
@@ -35,6 +37,22 @@ impl Mover {
         bodies: Arc<Bodies>,
         sends: Arc<Sends>,
     ) -> Self {
-        Self { stuck_moves: StuckMoves::default(), node, metadata, writes, catalog, machines, bodies, sends }
+        Self {
+            producers: IdleProducers::default(),
+            stuck_moves: StuckMoves::default(),
+            node,
+            metadata,
+            writes,
+            catalog,
+            machines,
+            bodies,
+            sends,
+        }
+    }
+
+    /// Forgets the producers that no move needs any more.
+    pub(super) fn sweep(&self) {
+        let table = self.metadata.mirror().table();
+        self.producers.sweep(|target| table.partition(target).is_some());
     }
 }

@@ -4,14 +4,14 @@
 //! sends the same batch until the target has it, and only then removes the messages. `routed.rs` finds the targets of a queue
 //! with a dead-letter exchange.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use tidemill_queue::{Move, Pending, Reason};
 use tidemill_record::{BatchBuilder, Compression, HEADER_BYTES, Limits, ProducerFields, partition_for_key};
 use tidemill_types::{ErrorCode, PartitionId};
 
-use super::Mover;
+use super::{Mover, producers::Producer};
 use crate::{
     access::RequestContext,
     api::Record,
@@ -21,7 +21,7 @@ use crate::{
     queues::{
         catalog::definition::Definition,
         headers::{self, Origin},
-        machines::activity::{Activity, Producer},
+        machines::activity::Activity,
         records::{append, encoded_size},
         step::step_context,
     },
@@ -39,16 +39,17 @@ const BLOCKED_DELAY: Duration = Duration::from_secs(10);
 impl Mover {
     /// Moves the marked messages of a queue, unless a task is doing that already.
     pub(in crate::queues) fn start_mover(self: &Arc<Self>, activity: &Arc<Activity>) {
-        let Ok(mut producer) = activity.mover.clone().try_lock_owned() else { return };
+        let Ok(turn) = activity.mover.clone().try_lock_owned() else { return };
         activity.moves_blocked.send_replace(false);
         let (mover, running) = (self.clone(), activity.clone());
         self.machines.spawn_for(activity, async move {
+            let _turn = turn;
             let Ok(queue) = mover.catalog.definition(&running.name) else { return };
             let mut pause = Duration::ZERO;
             for topic in &queue.topics {
                 for id in topic.partitions() {
                     let moves = PartitionMover { mover: &mover, activity: &running, queue: &queue, topic, id };
-                    let Err(error) = Box::pin(moves.run(&mut producer)).await else { continue };
+                    let Err(error) = Box::pin(moves.run()).await else { continue };
                     if error.code().retryable() {
                         tracing::debug!(queue = %running.name, %error, "cannot move messages; retrying");
                         pause = pause.max(RETRY_DELAY);
@@ -94,7 +95,7 @@ pub(super) struct Plan {
 }
 
 impl PartitionMover<'_> {
-    async fn run(&self, producer: &mut Option<Producer>) -> Result<(), RequestError> {
+    async fn run(&self) -> Result<(), RequestError> {
         let (mut from, mut blocked) = (0, None);
         loop {
             let ctx = &step_context();
@@ -112,11 +113,11 @@ impl PartitionMover<'_> {
             };
             let alike = &pending[..pending.iter().take_while(|m| self.uses_exchange(m) == is_routed).count()];
             let stuck = if is_routed {
-                self.move_routed(ctx, alike, producer).await?
+                self.move_routed(ctx, alike).await?
             } else {
                 let mut plan = self.plan(ctx, alike).await?;
                 let stuck = plan.blocked.take();
-                self.execute(ctx, plan, producer).await?;
+                self.execute(ctx, plan).await?;
                 stuck
             };
             if let Some((offset, error)) = stuck {
@@ -252,12 +253,7 @@ impl PartitionMover<'_> {
         Ok((topic, target, record))
     }
 
-    pub(super) async fn execute(
-        &self,
-        ctx: &RequestContext,
-        plan: Plan,
-        kept: &mut Option<Producer>,
-    ) -> Result<(), RequestError> {
+    pub(super) async fn execute(&self, ctx: &RequestContext, plan: Plan) -> Result<(), RequestError> {
         let Plan { target, messages, discard, cancel, .. } = plan;
         if !discard.is_empty() || !cancel.is_empty() {
             let given_up = self.activity.update_partition(ctx.deadline, self.id, move |partition, now| {
@@ -268,16 +264,12 @@ impl PartitionMover<'_> {
         }
         let Some(target) = target else { return Ok(()) };
         // After any failure the sequence is in doubt, so the producer is kept only after a success.
-        let mut producer = match kept.take() {
+        let Producer { id, next_sequence: sequence } = match self.mover.producers.take(target) {
             Some(producer) => producer,
-            None => Producer {
-                id: self.mover.writes.init_producer(ctx, None).await?.id,
-                next_sequence: BTreeMap::new(),
-            },
+            None => Producer { id: self.mover.writes.init_producer(ctx, None).await?.id, next_sequence: 0 },
         };
-        let sequence = producer.next_sequence.get(&target).copied().unwrap_or(0);
         let offsets = messages.iter().map(|(offset, _)| *offset).collect();
-        let next = Move { target, producer: producer.id, sequence, offsets };
+        let next = Move { target, producer: id, sequence, offsets };
         let (batch, stored) = (encode(&next, messages.iter().map(|(_, record)| record))?, next.clone());
         let begun =
             self.activity.update_partition(ctx.deadline, self.id, move |p, now| p.begin_move(stored, now));
@@ -287,8 +279,7 @@ impl PartitionMover<'_> {
         self.finish(ctx, next, batch).await?;
         if let Some(after) = i32::try_from(messages.len()).ok().and_then(|count| sequence.checked_add(count))
         {
-            producer.next_sequence.insert(target, after);
-            *kept = Some(producer);
+            self.mover.producers.put(target, Producer { id, next_sequence: after });
         }
         Ok(())
     }

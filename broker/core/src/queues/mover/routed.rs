@@ -25,7 +25,6 @@ use crate::{
     produce::Full,
     queues::{
         catalog::definition::dead_letter_queue,
-        machines::activity::Producer,
         records::encoded_size,
         sends::copies::{Sink, Target, Writer},
         step::step_context,
@@ -76,7 +75,6 @@ impl PartitionMover<'_> {
         &'b self,
         ctx: &'b RequestContext,
         pending: &'b [Pending],
-        producer: &'b mut Option<Producer>,
     ) -> BoxFuture<'b, Result<Option<(u64, RequestError)>, RequestError>> {
         Box::pin(async move {
             let Round { mut plan, others, without_move, cycles } = self.plan_round(ctx, pending).await?;
@@ -107,7 +105,7 @@ impl PartitionMover<'_> {
             metrics.dead_letters_unroutable.inc_by(unroutable);
             metrics.dead_letter_cycles.inc_by(cycles);
             let blocked = plan.blocked.take();
-            self.execute(ctx, plan, producer).await?;
+            self.execute(ctx, plan).await?;
             Ok(blocked)
         })
     }

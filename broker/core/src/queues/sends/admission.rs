@@ -25,10 +25,13 @@ const TIMEOUT: Duration = Duration::from_millis(250);
 /// The pause after the coordinator has not responded, and the age at which an entry is forgotten.
 const PAUSE: Duration = Duration::from_secs(3);
 
+/// A queue's name and ID.
+type QueueKey = (GroupName, u64);
+
 #[derive(Default)]
 pub(super) struct Admissions {
     /// What the coordinators have reported, and until when it is valid.
-    reported: Mutex<BTreeMap<GroupName, (Admission, Instant)>>,
+    reported: Mutex<BTreeMap<QueueKey, (Admission, Instant)>>,
 }
 
 impl Admissions {
@@ -38,11 +41,11 @@ impl Admissions {
     }
 
     /// The latest report, and whether it is still valid. If not, the caller renews it, and others use it meanwhile.
-    fn latest(&self, name: &GroupName) -> (Admission, bool) {
+    fn latest(&self, queue: &QueueKey) -> (Admission, bool) {
         let (mut reported, now) = (self.reported.lock(), Instant::now());
-        let (admission, until) = reported.get(name).copied().unwrap_or((Admission::All, now));
+        let (admission, until) = reported.get(queue).copied().unwrap_or((Admission::All, now));
         if now >= until {
-            reported.insert(name.clone(), (admission, now + TIMEOUT));
+            reported.insert(queue.clone(), (admission, now + TIMEOUT));
         }
         (admission, now < until)
     }
@@ -63,7 +66,8 @@ impl Sends {
         let has_delay = messages.iter().any(|m| m.delay.map_or(queue.options.delay_ms, millis) > 0);
         let strictest = if has_delay { Admission::All } else { Admission::Undelayed };
         let name = queue.name();
-        let (mut admission, is_valid) = self.admissions.latest(name);
+        let key = (name.clone(), queue.options.id);
+        let (mut admission, is_valid) = self.admissions.latest(&key);
         if (!is_valid || admission > strictest) && self.metadata.topic(state_topic::NAME).is_ok() {
             let brief = ctx.with_deadline(ctx.deadline.at_most(TIMEOUT));
             let validity = match Box::pin(self.calls.call_queue(&brief, name, Admit(topic))).await {
@@ -76,7 +80,7 @@ impl Sends {
                     PAUSE
                 }
             };
-            self.admissions.reported.lock().insert(name.clone(), (admission, Instant::now() + validity));
+            self.admissions.reported.lock().insert(key, (admission, Instant::now() + validity));
         }
         if admission <= strictest {
             return Ok(());

@@ -33,6 +33,11 @@ impl ShareGroups {
         roster
     }
 
+    /// Removes the members that have timed out, also while no request arrives.
+    pub(in crate::queues) fn sweep(&self) {
+        self.share_members.lock().sweep(Instant::now());
+    }
+
     /// Authorizes a request that only the group's coordinator serves.
     pub(super) async fn admit_share(
         &self,
