@@ -11,6 +11,7 @@ mod delivery;
 mod exchanges;
 mod failover;
 mod inspect;
+mod leftovers;
 mod length;
 mod limits;
 mod memory;
