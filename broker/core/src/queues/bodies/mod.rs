@@ -2,6 +2,7 @@
 
 mod cache;
 pub(super) mod chunk;
+pub(super) mod leases;
 pub(super) mod offloaded;
 pub(super) mod read;
 

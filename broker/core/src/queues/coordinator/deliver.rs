@@ -1,7 +1,6 @@
 //! Receiving and settling at the queue's coordinator.
 
 use std::{
-    collections::BTreeSet,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -19,6 +18,7 @@ use crate::{
     error::RequestError,
     metadata::Topic,
     queues::{
+        bodies::leases::{LeasedRecord, LeasesRead},
         bounds::DEFAULT_BYTES,
         calls::wire::Receive,
         catalog::definition::{Definition, unknown_queue},
@@ -233,56 +233,16 @@ impl Coordinator {
         mut leases: Undelivered,
         max_bytes: usize,
     ) -> Result<Vec<ReceivedMessage>, RequestError> {
-        let activity = leases.activity.clone();
-        let receipts = Receipts::of(self.node.cluster_id(), queue.name());
-        let (mut messages, mut rest, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let (mut failed, mut error, mut is_full) = (BTreeSet::new(), None, false);
-        for &(id, grant) in &leases.grants {
-            // Later messages of a partition must not overtake one that is left out.
-            if is_full || failed.contains(&id) {
-                rest.push((id, grant));
-                continue;
-            }
-            let read = match queue.topic(id.topic) {
-                Some(topic) => self
-                    .bodies
-                    .body_or_withhold(ctx, &activity, (topic, id), grant.offset)
-                    .await
-                    .map(|r| (topic, r)),
-                None => {
-                    Err(RequestError::not_ready(&format!("partition {id} of the queue is being deleted")))
-                }
-            };
-            match read {
-                Ok((topic, Some(record))) => {
-                    let size = records::size(&record) + topic.name.len() + MESSAGE_OVERHEAD;
-                    is_full = !messages.is_empty() && bytes + size > max_bytes;
-                    if is_full {
-                        rest.push((id, grant));
-                    } else {
-                        bytes += size;
-                        messages.push(self.received((queue, &receipts), (topic, id), grant, record));
-                    }
-                }
-                Ok((_, None)) => {
-                    activity
-                        .update_partition(ctx.deadline, id, move |p, now| p.discard(&[grant.offset], now))
-                        .await?;
-                }
-                Err(e) => {
-                    failed.insert(id);
-                    rest.push((id, grant));
-                    if !activity.passes_over(id, &grant) {
-                        error = Some(e);
-                    }
-                }
-            }
-        }
+        let overhead = |topic: &Topic| topic.name.len() + MESSAGE_OVERHEAD;
+        let read =
+            self.bodies.read_leases(ctx, (&leases.activity, queue), &leases.grants, (max_bytes, overhead));
+        let LeasesRead { found, rest } = read.await?;
         leases.grants = rest;
-        if let Some(average) = bytes.checked_div(messages.len()) {
-            activity.message_bytes.store(average, Ordering::Relaxed);
-        }
-        error.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+        let receipts = Receipts::of(self.node.cluster_id(), queue.name());
+        let received = |LeasedRecord { topic, partition, grant, record }| {
+            self.received((queue, &receipts), (topic, partition), grant, record)
+        };
+        Ok(found.into_iter().map(received).collect())
     }
 
     pub(super) fn received(

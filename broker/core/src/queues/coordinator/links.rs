@@ -13,6 +13,7 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     queues::{
+        bodies::leases::LeaseRead,
         calls::wire::Leased,
         catalog::definition::{Definition, unknown_queue},
         machines::{
@@ -162,20 +163,14 @@ impl Coordinator {
         granted: Granted,
     ) -> Result<(Granted, Option<Record>), RequestError> {
         let Some(deliveries) = granted.deliveries else { return Ok((granted, None)) };
-        let (id, offset) = (granted.lease.partition, granted.lease.offset);
-        let deleted = || RequestError::not_ready(&format!("partition {id} of the queue is being deleted"));
-        let topic = queue.topic(id.topic).ok_or_else(deleted)?;
-        match self.bodies.body_or_withhold(ctx, activity, (topic, id), offset).await {
-            Ok(Some(record)) => Ok((granted, Some(detached(&record)))),
-            Ok(None) => {
-                activity.update_partition(ctx.deadline, id, move |p, now| p.discard(&[offset], now)).await?;
-                Ok((Granted { deliveries: None, ..granted }, None))
-            }
-            Err(error) => {
-                // The link returns it, and the queue then passes over it until the bucket responds.
-                let grant = Grant { offset, token: granted.lease.token, deliveries, first_ms: 0, repeats: 0 };
-                if activity.passes_over(id, &grant) { Ok((granted, None)) } else { Err(error) }
-            }
+        let lease = granted.lease;
+        let grant = Grant { offset: lease.offset, token: lease.token, deliveries, first_ms: 0, repeats: 0 };
+        match self.bodies.read_lease(ctx, (activity, queue), lease.partition, grant).await? {
+            LeaseRead::Found(leased) => Ok((granted, Some(detached(&leased.record)))),
+            LeaseRead::Gone => Ok((Granted { deliveries: None, ..granted }, None)),
+            // The link returns it.
+            LeaseRead::Withheld => Ok((granted, None)),
+            LeaseRead::Failed(error) => Err(error),
         }
     }
 }

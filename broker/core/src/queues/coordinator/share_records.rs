@@ -1,13 +1,12 @@
 //! Leases and settles the records of a share group.
 
 use std::{
-    collections::BTreeSet,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use tidemill_queue::{Grant, GrantRequest, SettleError};
-use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits, Record};
+use tidemill_queue::{GrantRequest, SettleError};
+use tidemill_record::{BatchBuilder, BatchError, BatchOptions, HeaderRef, Limits};
 use tidemill_types::PartitionId;
 
 use super::{Coordinator, deliver::Undelivered};
@@ -17,10 +16,11 @@ use crate::{
     error::RequestError,
     limits::MAX_QUEUE_MESSAGES,
     queues::{
+        bodies::leases::{LeasedRecord, LeasesRead},
         catalog::definition::Definition,
         machines::{activity::Activity, machine::QueueMachine},
         mover::wait::Moves,
-        records::{self, signed},
+        records::signed,
     },
 };
 
@@ -30,29 +30,19 @@ pub(in crate::queues) const MAX_WAIT: Duration = Duration::from_secs(10);
 /// Batches are not compressed again, so one record may be as large as its inflated batch.
 const LIMITS: Limits = Limits { batch: 2 * Limits::DEFAULT.inflated, ..Limits::DEFAULT };
 
-/// A leased record.
-struct Leased {
-    pub(in crate::queues) partition: PartitionId,
-    grant: Grant,
-    pub(in crate::queues) record: Record,
-    /// Its timestamp is the time of its append.
-    stamped: bool,
-}
-
-impl Leased {
-    fn continues(&self, earlier: &Self) -> bool {
-        (self.partition, self.grant.offset, self.grant.deliveries)
-            == (earlier.partition, earlier.grant.offset + 1, earlier.grant.deliveries)
-            && (!self.stamped || self.record.timestamp == earlier.record.timestamp)
-    }
+/// Whether `next` can follow `earlier` in one batch. If the topic stamps its records, a batch has one timestamp.
+fn continues(earlier: &LeasedRecord<'_>, next: &LeasedRecord<'_>) -> bool {
+    (next.partition, next.grant.offset, next.grant.deliveries)
+        == (earlier.partition, earlier.grant.offset + 1, earlier.grant.deliveries)
+        && (!next.topic.stamps || next.record.timestamp == earlier.record.timestamp)
 }
 
 /// Encodes records that are in order of partition and offset.
-fn encode(leased: &[Leased]) -> Result<Vec<AcquiredBatch>, BatchError> {
+fn encode(leased: &[LeasedRecord<'_>]) -> Result<Vec<AcquiredBatch>, BatchError> {
     let (mut batches, mut builder) = (Vec::new(), BatchBuilder::new(LIMITS));
-    for run in leased.chunk_by(|earlier, next| next.continues(earlier)) {
+    for run in leased.chunk_by(continues) {
         let (Some(first), Some(last)) = (run.first(), run.last()) else { continue };
-        for Leased { record, .. } in run {
+        for LeasedRecord { record, .. } in run {
             let names: Vec<_> = record.headers.iter().map(tidemill_record::Header::key_str).collect();
             let headers = names.iter().zip(&record.headers);
             let headers: Vec<_> =
@@ -63,7 +53,7 @@ fn encode(leased: &[Leased]) -> Result<Vec<AcquiredBatch>, BatchError> {
         }
         let bytes = builder.finish_with(&BatchOptions {
             base_offset: signed(first.grant.offset),
-            append_time: first.stamped.then_some(first.record.timestamp),
+            append_time: first.topic.stamps.then_some(first.record.timestamp),
             ..BatchOptions::default()
         })?;
         let (offsets, deliveries) = (first.grant.offset..=last.grant.offset, first.grant.deliveries);
@@ -123,43 +113,13 @@ impl Coordinator {
         mut leases: Undelivered,
         max_bytes: usize,
     ) -> Result<Vec<AcquiredBatch>, RequestError> {
-        let activity = leases.activity.clone();
-        let (mut leased, mut bytes, mut failed, mut error) = (Vec::new(), 0, BTreeSet::new(), None);
-        for &(partition, grant) in &leases.grants {
-            // Later records of a partition must not overtake one that is left out.
-            let Some(topic) = queue.topic(partition.topic).filter(|_| !failed.contains(&partition)) else {
-                continue;
-            };
-            match self.bodies.body_or_withhold(ctx, &activity, (topic, partition), grant.offset).await {
-                Ok(Some(record)) if !leased.is_empty() && bytes + records::size(&record) > max_bytes => break,
-                Ok(Some(record)) => {
-                    bytes += records::size(&record);
-                    leased.push(Leased { partition, grant, record, stamped: topic.stamps });
-                }
-                Ok(None) => {
-                    activity
-                        .update_partition(ctx.deadline, partition, move |p, now| {
-                            p.discard(&[grant.offset], now);
-                        })
-                        .await?;
-                }
-                Err(e) => {
-                    failed.insert(partition);
-                    if !activity.passes_over(partition, &grant) {
-                        error = Some(e);
-                    }
-                }
-            }
-        }
-        let Some(average) = bytes.checked_div(leased.len()) else { return error.map_or(Ok(Vec::new()), Err) };
-        activity.message_bytes.store(average, Ordering::Relaxed);
-        let position = |l: &Leased| (l.partition, l.grant.offset);
-        leased.sort_by_key(position);
+        let read =
+            self.bodies.read_leases(ctx, (&leases.activity, queue), &leases.grants, (max_bytes, |_| 0));
+        let LeasesRead { mut found, rest } = read.await?;
+        found.sort_by_key(|leased| (leased.partition, leased.grant.offset));
         let batches =
-            encode(&leased).map_err(|e| RequestError::internal("encode leased records", &e.to_string()))?;
-        leases
-            .grants
-            .retain(|(id, grant)| leased.binary_search_by_key(&(*id, grant.offset), position).is_err());
+            encode(&found).map_err(|e| RequestError::internal("encode leased records", &e.to_string()))?;
+        leases.grants = rest;
         Ok(batches)
     }
 
