@@ -13,10 +13,7 @@ use futures::future::BoxFuture;
 use tidemill_queue::keys;
 use tidemill_types::{GroupName, GroupRecord, Settings, TopicId, Version, meta::QueueChange};
 
-use super::{
-    QueueAdmin,
-    delete::{check_deletion, rejected},
-};
+use super::{QueueAdmin, delete::rejected};
 use crate::{
     access::RequestContext,
     api::DeleteConditions,
@@ -24,6 +21,7 @@ use crate::{
     queues::{
         calls::requests::{Account, Inspect},
         catalog::definition::Definition,
+        coordinator::counts::check_deletion,
         step::step_context,
     },
 };

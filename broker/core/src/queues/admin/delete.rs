@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tidemill_types::{
-    ErrorCode, GroupName, Subcode, TopicId, Version,
+    ErrorCode, GroupName, TopicId, Version,
     meta::{QUEUE_CHANGES_LEVEL, QueueChange, Rejection},
 };
 
 use super::QueueAdmin;
 use crate::{
     access::{Permission, RequestContext, Resource, authorize},
-    api::{DeleteConditions, QueueStats},
+    api::DeleteConditions,
     error::RequestError,
     names::group_name,
     queues::{
@@ -25,25 +25,6 @@ use crate::{
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a deletion without conditions waits for the number of messages.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Returns the number of messages that wait, unless a condition does not hold.
-pub(in crate::queues) fn check_deletion(
-    name: &GroupName,
-    conditions: DeleteConditions,
-    stats: &QueueStats,
-    consumers: u64,
-) -> Result<u64, RequestError> {
-    let waiting = waiting_messages(stats);
-    let (what, subcode) = if conditions.if_unused && consumers > 0 {
-        (format!("{consumers} consumers"), Subcode::QUEUE_IN_USE)
-    } else if conditions.if_empty && waiting + stats.moving > 0 {
-        (format!("{} messages", waiting + stats.moving), Subcode::QUEUE_NOT_EMPTY)
-    } else {
-        return Ok(waiting);
-    };
-    Err(RequestError::new(ErrorCode::WrongState, format!("cannot delete queue {name}: it has {what}"))
-        .with_subcode(subcode))
-}
 
 pub(super) fn rejected(name: &GroupName, action: &str, rejection: &Rejection) -> RequestError {
     match rejection {

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use tidemill_partition_log::OffsetSpec;
 use tidemill_queue::{PartitionQueue, Queue};
-use tidemill_types::{GroupName, PartitionId};
+use tidemill_types::{ErrorCode, GroupName, PartitionId, Subcode};
 
 use super::{Coordinator, feed::FAR_BEHIND};
 use crate::{
     access::RequestContext,
-    api::{Isolation, QueueAccounts, QueueStats},
+    api::{DeleteConditions, Isolation, QueueAccounts, QueueStats},
     error::RequestError,
     queues::{
         calls::wire::Inspected,
@@ -49,6 +49,25 @@ pub(in crate::queues) fn accounts(
 
 pub(in crate::queues) fn waiting_messages(stats: &QueueStats) -> u64 {
     stats.available + stats.unread + stats.delayed
+}
+
+/// Returns the number of messages that wait, unless a condition does not hold.
+pub(in crate::queues) fn check_deletion(
+    name: &GroupName,
+    conditions: DeleteConditions,
+    stats: &QueueStats,
+    consumers: u64,
+) -> Result<u64, RequestError> {
+    let waiting = waiting_messages(stats);
+    let (what, subcode) = if conditions.if_unused && consumers > 0 {
+        (format!("{consumers} consumers"), Subcode::QUEUE_IN_USE)
+    } else if conditions.if_empty && waiting + stats.moving > 0 {
+        (format!("{} messages", waiting + stats.moving), Subcode::QUEUE_NOT_EMPTY)
+    } else {
+        return Ok(waiting);
+    };
+    Err(RequestError::new(ErrorCode::WrongState, format!("cannot delete queue {name}: it has {what}"))
+        .with_subcode(subcode))
 }
 
 impl Coordinator {

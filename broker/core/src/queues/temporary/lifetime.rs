@@ -28,10 +28,9 @@ use crate::{
     error::{RequestError, quoted},
     names::group_name,
     queues::{
-        admin::delete::check_deletion,
         calls::requests::DeleteTemporary,
         catalog::definition::unknown_queue,
-        coordinator::counts::accounts,
+        coordinator::counts::{accounts, check_deletion},
         hosted::{
             messages::Messages,
             table::{Hosted, generated_id, record},
