@@ -118,7 +118,7 @@ impl QueueAdmin {
     async fn queue_to_delete(&self, ctx: &RequestContext, name: &str) -> Result<Definition, RequestError> {
         self.admit_queue_admin(ctx, name).await?;
         let mut queue = self.catalog.current_definition(ctx, &group_name(name)?).await?;
-        if queue.is_exclusive() && queue.hosted().is_none() {
+        if queue.is_exclusive() && queue.storage.hosted().is_none() {
             // Only its broker knows whether it still exists.
             queue = self.inspect(ctx, queue, false).await?.0;
         }

@@ -5,6 +5,7 @@ pub(super) mod chunk;
 pub(super) mod leases;
 pub(super) mod offloaded;
 pub(super) mod read;
+pub(super) mod storage;
 
 use std::sync::Arc;
 

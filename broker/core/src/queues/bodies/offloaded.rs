@@ -9,7 +9,7 @@ use tidemill_record::Record;
 use tidemill_types::{ErrorCode, PartitionId};
 use tokio::time::{sleep, timeout};
 
-use super::Bodies;
+use super::{Bodies, storage::Lookup};
 use crate::{
     access::RequestContext,
     error::RequestError,
@@ -55,11 +55,8 @@ impl Bodies {
         (topic, id): (&Topic, PartitionId),
         offset: u64,
     ) -> Result<Option<Record>, RequestError> {
-        if let Some(hosted) = &activity.hosted {
-            return Ok(hosted.messages.lock().get(offset));
-        }
-        if let Some(record) = self.cache.get(id, offset) {
-            return Ok(Some(record));
+        if let Lookup::Known(record) = self.look_up(&activity.storage, id, offset) {
+            return Ok(record);
         }
         let known = activity.withheld.lock().0.get(&id).map(|stall| stall.end).filter(|end| offset < *end);
         let (end, cause) = match known {

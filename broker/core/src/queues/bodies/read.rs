@@ -9,6 +9,7 @@ use tidemill_types::{ErrorCode, PartitionId};
 use super::{
     Bodies,
     chunk::{Chunk, is_compressed},
+    storage::Lookup,
 };
 use crate::{
     access::RequestContext,
@@ -120,11 +121,8 @@ impl Bodies {
         (topic, id): (&Topic, PartitionId),
         offset: u64,
     ) -> Result<Option<Record>, RequestError> {
-        if let Some(hosted) = &activity.hosted {
-            return Ok(hosted.messages.lock().get(offset));
-        }
-        if let Some(record) = self.cache.get(id, offset) {
-            return Ok(Some(record));
+        if let Lookup::Known(record) = self.look_up(&activity.storage, id, offset) {
+            return Ok(record);
         }
         let reading =
             ctx.deadline.bound(activity.reading.lock()).await.map_err(|_| RequestError::deadline())?;

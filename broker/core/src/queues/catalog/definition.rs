@@ -7,7 +7,7 @@ use tidemill_types::{
     ErrorCode, GroupConfig, GroupMode, GroupName, GroupRecord, PartitionId, Settings, TopicId,
 };
 
-use super::{Catalog, temporary::Host};
+use super::{Catalog, storage::Storage};
 use crate::{
     access::RequestContext,
     api::{QueueInfo, QueueTopic},
@@ -24,8 +24,7 @@ pub(in crate::queues) struct Definition {
     pub(in crate::queues) topics: Vec<Topic>,
     /// No earlier than the revision of the metadata that it was read from.
     pub(in crate::queues) revision: u64,
-    /// Set for a temporary queue.
-    pub(in crate::queues) host: Option<Host>,
+    pub(in crate::queues) storage: Storage,
 }
 
 pub(in crate::queues) fn is_queue(record: &GroupRecord) -> bool {
@@ -103,7 +102,13 @@ impl Definition {
         let topics = topic_names(&record.name, &options)
             .filter_map(|name| catalog.metadata.topic(name).ok())
             .collect();
-        Self { record, options, topics, revision: catalog.metadata.mirror().table().revision().0, host: None }
+        Self {
+            record,
+            options,
+            topics,
+            revision: catalog.metadata.mirror().table().revision().0,
+            storage: Storage::Log,
+        }
     }
 
     pub(in crate::queues) fn name(&self) -> &GroupName {
@@ -129,7 +134,7 @@ impl Definition {
         QueueInfo {
             name: self.name().to_string(),
             fifo: self.is_fifo(),
-            topics: self.topics.iter().filter(|_| !self.is_temporary()).map(topic).collect(),
+            topics: self.log_topics().iter().map(topic).collect(),
             settings: visible_settings(&self.record.config.settings),
             options: self.options.clone(),
             version: self.record.version,

@@ -12,6 +12,7 @@ pub(super) mod redact;
 pub(super) mod redrive_task;
 pub(super) mod share_config;
 pub(super) mod start;
+pub(super) mod storage;
 pub(super) mod temporary;
 mod topics;
 mod unique;

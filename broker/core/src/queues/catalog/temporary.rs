@@ -8,7 +8,7 @@ use std::{num::NonZeroU32, sync::Arc};
 use tidemill_queue::{GeneratedName, Options, keys};
 use tidemill_types::{ErrorCode, GroupName, GroupRecord, SessionId, Settings, Subcode};
 
-use super::{Catalog, definition::Definition};
+use super::{Catalog, definition::Definition, storage::Storage};
 use crate::{
     access::RequestContext,
     error::{RequestError, quoted},
@@ -17,19 +17,18 @@ use crate::{
     queues::hosted::table::{Hosted, generated_id, record, topic_id},
 };
 
-/// Where a temporary queue is.
-pub(in crate::queues) struct Host {
-    /// Set on the broker that holds the queue.
-    pub(in crate::queues) hosted: Option<Arc<Hosted>>,
-}
-
 pub(in crate::queues) fn locked(name: &GroupName, why: &str) -> RequestError {
     let message = format!("queue {} {why}", quoted(name.as_str()));
     RequestError::new(ErrorCode::WrongState, message).with_subcode(Subcode::QUEUE_LOCKED)
 }
 
 impl Definition {
-    fn temporary(record: Arc<GroupRecord>, options: Arc<Options>, host: Host, revision: u64) -> Self {
+    fn temporary(
+        record: Arc<GroupRecord>,
+        options: Arc<Options>,
+        hosted: Option<Arc<Hosted>>,
+        revision: u64,
+    ) -> Self {
         let topic = Topic {
             id: topic_id(options.id),
             name: record.name.as_str().into(),
@@ -40,16 +39,11 @@ impl Definition {
             deletes: false,
             retention_ms: None,
         };
-        Self { record, options, topics: vec![topic], revision, host: Some(host) }
+        Self { record, options, topics: vec![topic], revision, storage: Storage::Memory(hosted) }
     }
 
     pub(in crate::queues) fn is_temporary(&self) -> bool {
-        self.host.is_some()
-    }
-
-    /// Set for a temporary queue on the broker that holds it.
-    pub(in crate::queues) fn hosted(&self) -> Option<&Arc<Hosted>> {
-        self.host.as_ref()?.hosted.as_ref()
+        matches!(self.storage, Storage::Memory(_))
     }
 
     pub(in crate::queues) fn is_exclusive(&self) -> bool {
@@ -67,7 +61,7 @@ impl Definition {
 
     /// Fails if the queue is exclusive to another connection than that of `ctx`.
     pub(in crate::queues) fn check_owner(&self, ctx: &RequestContext) -> Result<(), RequestError> {
-        let owner = self.hosted().and_then(|hosted| hosted.owner);
+        let owner = self.storage.hosted().and_then(|hosted| hosted.owner);
         if !self.is_exclusive() || (owner.is_some() && owner == ctx.connection) {
             return Ok(());
         }
@@ -98,7 +92,7 @@ impl Catalog {
         };
         if let Some(hosted) = self.hosted.get(name).filter(|hosted| hosted.options.id == id) {
             let (record, options) = (hosted.record.clone(), hosted.options.clone());
-            return Some(Definition::temporary(record, options, Host { hosted: Some(hosted) }, revision));
+            return Some(Definition::temporary(record, options, Some(hosted), revision));
         }
         if !self.router.is_remote_session(session) {
             return None;
@@ -108,6 +102,6 @@ impl Catalog {
             None => Arc::new(record(name, id, session, generated?.sharing, Settings::default())),
         };
         let options = Arc::new(Options::stored(&record.config.settings));
-        Some(Definition::temporary(record, options, Host { hosted: None }, revision))
+        Some(Definition::temporary(record, options, None, revision))
     }
 }

@@ -2,10 +2,7 @@
 
 use tidemill_types::{ErrorCode, TopicId};
 
-use super::{
-    Catalog,
-    definition::{Definition, topic_names},
-};
+use super::{Catalog, definition::Definition};
 use crate::{
     error::RequestError,
     metadata::Topic,
@@ -23,13 +20,13 @@ impl Catalog {
             && self.queues_of_topic(queue.name().as_str()).iter().eq([queue.name()])
     }
 
-    /// The topic that `send` writes to.
+    /// The topic that a binding or a redrive writes to. It fails for a temporary queue.
     pub(in crate::queues) fn first_topic(&self, queue: &Definition) -> Result<Topic, RequestError> {
         if queue.is_temporary() {
             let why = format!("queue {} is temporary, and has no topic", queue.name());
             return Err(RequestError::new(ErrorCode::Unsupported, why));
         }
-        self.metadata.topic(topic_names(queue.name(), &queue.options).next().unwrap_or_default())
+        self.append_topic(queue)
     }
 
     pub(in crate::queues) fn topic_window(&self, topic: &Topic) -> Option<u64> {

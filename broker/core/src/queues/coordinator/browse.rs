@@ -181,7 +181,7 @@ impl Coordinator {
                     return Ok(page.finish(Some(position)));
                 }
             }
-            if unread.is_empty() || queue.is_temporary() {
+            if unread.is_empty() {
                 continue;
             }
             if let Some(offset) = page.add_unread(ctx, (topic, id), unread).await? {

@@ -80,11 +80,11 @@ impl Coordinator {
     ) -> Result<QueueAccounts, RequestError> {
         // Before the last stable offsets, so that a write in between does not look like an open transaction.
         let mut watermarks = Vec::new();
-        if with_blocked && activity.hosted.is_none() {
+        if with_blocked {
             let queries: Vec<_> = self
                 .catalog
                 .definition(&activity.name)?
-                .partitions()
+                .log_partitions()
                 .map(|id| (id, OffsetSpec::Latest))
                 .collect();
             let found = self.reads.partition_offsets_with(ctx, &queries, Isolation::ReadUncommitted).await;

@@ -173,7 +173,7 @@ impl Coordinator {
     /// Waits for messages, and leases them in the write that makes them available. `None` if `until` has passed, the queue has
     /// changed or the disks are full.
     fn lease_later<'a>(
-        self: &'a Arc<Self>,
+        &'a self,
         ctx: &'a RequestContext,
         activity: &'a Arc<Activity>,
         queue: &'a Arc<Definition>,
@@ -185,9 +185,9 @@ impl Coordinator {
             // A temporary queue has a state until it ends.
             machine.store.queue(&name).map_or(machine.is_temporary(), |state| state.is_ready(&options))
         };
-        let (coordinator, holder, read) = (self.clone(), activity.clone(), queue.clone());
+        let (catalog, holder, read) = (self.catalog.clone(), activity.clone(), queue.clone());
         let operation = move |machine: &mut QueueMachine, now: tidemill_group::Now| {
-            if coordinator.is_replaced(&read) || holder.handle.disks_are_full() {
+            if catalog.is_replaced(&read) || holder.handle.disks_are_full() {
                 return (Changes::default(), None);
             }
             let id = (holder.name.clone(), holder.queue_id);
@@ -206,23 +206,11 @@ impl Coordinator {
         Box::pin(async move {
             let ended: BoxFuture<'_, ()> = Box::pin(async {
                 // The metadata changes for many reasons, so this compares only what is cheap.
-                self.metadata.wait_until(until, || self.is_replaced(queue)).await;
+                self.metadata.wait_until(until, || self.catalog.is_replaced(queue)).await;
             });
             let key = activity.name.clone();
             Ok(activity.handle.apply_when(ctx.deadline, ended, key, is_ready, operation).await?.flatten())
         })
-    }
-
-    /// Whether the queue or one of its topics has been changed or deleted since it was read.
-    fn is_replaced(&self, queue: &Definition) -> bool {
-        if let Some(hosted) = queue.hosted() {
-            return hosted.messages.lock().is_closed();
-        }
-        let table = self.metadata.mirror().table();
-        let same =
-            |t: &Topic| table.topic(t.id).is_some_and(|now| !now.deleting && now.partitions == t.count.get());
-        !(table.group(queue.name()).is_some_and(|now| Arc::ptr_eq(now, &queue.record))
-            && queue.topics.iter().all(same))
     }
 
     /// Reads the records of leased messages, and undoes the leases of those that do not fit or cannot be read.

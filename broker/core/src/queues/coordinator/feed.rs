@@ -1,7 +1,7 @@
 //! Feeds new records of a partition into a queue. A feed runs while the queue is used or behind, so an idle queue has no task.
 //! It pauses while the queue's index is full.
 
-use std::{ops::Range, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use tidemill_partition_log::{LogState, OffsetSpec};
 use tidemill_queue::{Now, Options, PartitionQueue};
@@ -44,42 +44,13 @@ const CATCH_UP: Duration = Duration::from_secs(10);
 /// A receive does not wait for a feed that is more records behind than this.
 pub(super) const FAR_BEHIND: u64 = 20_000;
 
-/// A partition with the offsets from its log start to its end.
-pub(super) type Extent = (PartitionId, Range<u64>);
-
 impl Coordinator {
-    /// The current extent of each partition of a queue.
-    pub(super) async fn extents(
-        &self,
-        ctx: &RequestContext,
-        queue: &Definition,
-    ) -> Vec<Result<Extent, RequestError>> {
-        if let Some(hosted) = queue.hosted() {
-            return vec![Ok((hosted.partition(), 0..hosted.messages.lock().end()))];
-        }
-        let queries: Vec<_> = queue
-            .partitions()
-            .flat_map(|id| [(id, OffsetSpec::Earliest), (id, OffsetSpec::Latest)])
-            .collect();
-        let found = self.reads.partition_offsets(ctx, &queries).await;
-        let extents = queue.partitions().zip(found.as_chunks().0);
-        let extents: Vec<Result<Extent, RequestError>> = extents
-            .map(|(id, [start, end])| Ok((id, unsigned(start.clone()?)..unsigned(end.clone()?))))
-            .collect();
-        self.machines.ends().note(extents.iter().flatten().map(|(id, offsets)| (*id, offsets.end)));
-        extents
-    }
-
     /// Starts the feed of a partition unless it runs. If no request wants it, it ends once it has caught up.
     pub(super) fn feed(
         self: &Arc<Self>,
         activity: &Arc<Activity>,
         id: PartitionId,
     ) -> watch::Receiver<Progress> {
-        if activity.hosted.is_some() {
-            // A temporary queue has read every message when it gets it.
-            return watch::channel(Progress { cursor: Some(u64::MAX), paused: false }).1;
-        }
         let mut feeds = activity.feeds.lock();
         if let Some(cursor) = feeds.cursors.get(&id) {
             return cursor.clone();
@@ -93,14 +64,14 @@ impl Coordinator {
         cursor
     }
 
-    /// Keeps all feeds of a queue running for a while.
+    /// Keeps all feeds of a queue running for a while. A queue in memory has none.
     pub(super) fn follow(
         self: &Arc<Self>,
         activity: &Arc<Activity>,
         queue: &Definition,
     ) -> Vec<watch::Receiver<Progress>> {
         activity.feeds.lock().wanted_until = Some(Instant::now() + LINGER);
-        queue.partitions().map(|id| self.feed(activity, id)).collect()
+        queue.log_partitions().map(|id| self.feed(activity, id)).collect()
     }
 
     /// Waits for a while until the queue has read everything that was appended before the call, except from partitions in
@@ -146,14 +117,14 @@ impl Coordinator {
         max_lag: u64,
         bucket_patience: Option<Deadline>,
     ) -> Vec<Result<(PartitionId, u64), RequestError>> {
-        let cursors = self.follow(activity, queue);
-        let extents = self.extents(ctx, queue).await;
+        let mut cursors = self.follow(activity, queue).into_iter();
+        let extents = self.bodies.extents(ctx, queue).await;
         let deadline = catch_up_deadline(ctx);
         let mut results = Vec::with_capacity(extents.len());
-        for (extent, mut cursor) in extents.into_iter().zip(cursors) {
+        for extent in extents {
             let end =
                 extent.and_then(|(id, offsets)| activity.trim(id, offsets.start).map(|()| (id, offsets.end)));
-            if let Ok((id, end)) = end {
+            if let (Some(mut cursor), &Ok((id, end))) = (cursors.next(), &end) {
                 // A feed that is far behind is awaited only for its next read.
                 let mut first = None;
                 let mut done = move |progress: &Progress| {

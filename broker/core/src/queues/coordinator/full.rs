@@ -8,13 +8,13 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
-use super::{Coordinator, counts, feed::Extent, maintain};
+use super::{Coordinator, counts, maintain};
 use crate::{
     access::{Permission, RequestContext, Resource, permits},
     deadline::Deadline,
     error::RequestError,
     metadata::{Topic, is_read_only},
-    queues::{catalog::definition::Definition, records::signed, step::step_context},
+    queues::{bodies::storage::Extent, catalog::definition::Definition, records::signed, step::step_context},
     topic_settings::DELETE_ON_ACK,
 };
 
@@ -68,7 +68,7 @@ impl Coordinator {
         // The caller may manage the queue, and needs no permission for its topics.
         let ctx = &step_context().with_deadline(ctx.deadline);
         let queue = self.catalog.definition(name)?;
-        let extents: Vec<_> = self.extents(ctx, &queue).await.into_iter().collect::<Result<_, _>>()?;
+        let extents: Vec<_> = self.bodies.extents(ctx, &queue).await.into_iter().collect::<Result<_, _>>()?;
         let count = self.count_before_purge(ctx.deadline, name, &extents).await;
         // A queue that was created before this point keeps its messages.
         self.metadata.refresh_metadata(ctx).await?;

@@ -82,11 +82,8 @@ impl Coordinator {
         command: &str,
     ) -> Result<(), RequestError> {
         let queue = self.catalog.definition(name)?;
-        if queue.is_temporary() {
-            return Ok(());
-        }
         self.catalog.check_not_mirrored(name, command)?;
-        let ids: Vec<PartitionId> = queue.partitions().collect();
+        let ids: Vec<PartitionId> = queue.log_partitions().collect();
         self.reads.wait_for_transactions(ctx, &ids, &format!("{command} queue {name}")).await
     }
 

@@ -24,8 +24,10 @@ use crate::{
     error::RequestError,
     metadata::{Topic, name_of},
     queues::{
-        catalog::definition::{Definition, unknown_queue},
-        hosted::table::Hosted,
+        catalog::{
+            definition::{Definition, unknown_queue},
+            storage::Storage,
+        },
         state_topic,
     },
 };
@@ -38,8 +40,7 @@ pub(in crate::queues) struct Activity {
     /// A queue that is created again under the name gets another activity.
     pub(in crate::queues) queue_id: u64,
     pub(in crate::queues) handle: Handle<QueueMachine>,
-    /// Set for a temporary queue.
-    pub(in crate::queues) hosted: Option<Arc<Hosted>>,
+    pub(in crate::queues) storage: Storage,
     pub(in crate::queues) feeds: Mutex<Feeds>,
     pub(in crate::queues) withheld: Mutex<Withheld>,
     /// Only the holder fetches bodies, because others probably need the same records.
@@ -211,7 +212,7 @@ impl Machines {
     ) -> Arc<Activity> {
         let stored =
             self.metadata.mirror().table().group(name).and_then(|g| g.config.settings.parse(keys::ID));
-        self.activity_of(handle, name, stored.unwrap_or(0), None)
+        self.activity_of(handle, name, stored.unwrap_or(0), Storage::Log)
     }
 
     fn activity_of(
@@ -219,7 +220,7 @@ impl Machines {
         handle: &Handle<QueueMachine>,
         name: &GroupName,
         queue_id: u64,
-        hosted: Option<Arc<Hosted>>,
+        storage: Storage,
     ) -> Arc<Activity> {
         let mut active = self.active.lock();
         let found = active.get(name).and_then(Weak::upgrade);
@@ -230,7 +231,7 @@ impl Machines {
             name: name.clone(),
             queue_id,
             handle: handle.clone(),
-            hosted,
+            storage,
             feeds: Mutex::default(),
             withheld: Mutex::default(),
             reading: tokio::sync::Mutex::default(),
@@ -271,8 +272,8 @@ impl Machines {
         &self,
         name: &GroupName,
     ) -> Result<Arc<Activity>, RequestError> {
-        let hosted = self.catalog.temporary_definition(name).and_then(|queue| queue.host?.hosted);
-        let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
-        Ok(self.activity_of(&self.temporary, name, hosted.options.id, Some(hosted)))
+        let queue = self.catalog.temporary_definition(name).filter(|queue| queue.storage.hosted().is_some());
+        let queue = queue.ok_or_else(|| unknown_queue(name))?;
+        Ok(self.activity_of(&self.temporary, name, queue.options.id, queue.storage))
     }
 }

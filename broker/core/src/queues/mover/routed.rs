@@ -229,12 +229,11 @@ impl PartitionMover<'_> {
 
     /// Every queue that reads a topic gets what is written to it.
     fn is_cycle(&self, sink: &Sink, deaths: &Deaths) -> bool {
-        if sink.is_temporary() {
-            return deaths.is_cycle(&sink.topic.name);
-        }
-        let metadata = &self.mover.metadata;
-        let readers = metadata.all_readers(&metadata.mirror().table(), &sink.topic.name);
-        readers.iter().any(|queue| deaths.is_cycle(queue.as_str()))
+        self.mover
+            .catalog
+            .recipients(sink.queue.as_ref(), &sink.topic)
+            .iter()
+            .any(|queue| deaths.is_cycle(queue.as_str()))
     }
 
     /// Writes copies until each is stored, or its destination is gone or at its length limit. With `holds_up_others`, it also

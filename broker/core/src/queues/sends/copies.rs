@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    slice,
     time::Duration,
 };
 
@@ -146,10 +145,6 @@ impl Sink {
         }
     }
 
-    pub(crate) fn is_temporary(&self) -> bool {
-        self.queue.as_ref().is_some_and(Definition::is_temporary)
-    }
-
     /// Whoever manages a queue chooses its topics, and needs only `read` on them. That must not let a binding write there.
     fn check_writable(&self) -> Result<(), RequestError> {
         let Some(queue) = self.queue.as_ref().filter(|queue| is_read_only(&queue.record, &self.topic.name))
@@ -227,10 +222,7 @@ impl Sends {
         match destination {
             Destination::Queue(name) => {
                 let Ok(queue) = self.catalog.definition(name) else { return Ok(None) };
-                let topic = match queue.topics.first().filter(|_| queue.is_temporary()) {
-                    Some(stand_in) => stand_in.clone(),
-                    None => self.catalog.first_topic(&queue)?,
-                };
+                let topic = self.catalog.append_topic(&queue)?;
                 Ok(Some(Sink { topic, queue: Some(queue) }))
             }
             Destination::Topic(name) => {
@@ -259,12 +251,7 @@ impl Sends {
             tracing::debug!(topic = %sink.topic.name, %error, "cannot check whether a destination still exists");
             return false;
         }
-        match sink.queue.as_ref().filter(|queue| queue.is_temporary()) {
-            Some(queue) => {
-                !self.catalog.definition(queue.name()).is_ok_and(|now| now.options.id == queue.options.id)
-            }
-            None => self.metadata.live_topic_name(sink.topic.id).is_none(),
-        }
+        self.catalog.is_deleted(sink.queue.as_ref(), &sink.topic)
     }
 
     /// Checks the grants for publishing to a queue by name, as far as this broker knows the queue.
@@ -348,35 +335,14 @@ impl Sends {
         }
         // The write checks this too, but there the record would take the rest of its batch with it.
         let is_timed = record.headers.iter().any(|h| h.key == headers::DELAY || h.key == headers::TTL);
-        if is_new && is_timed && !sink.is_temporary() {
-            self.writes.check_record_timing(&sink.topic, slice::from_ref(&record))?;
+        if is_new && is_timed {
+            self.check_copy_timing(sink, &record)?;
         }
         sink.check_fits(&record, is_new)?;
         Ok(record)
     }
 
-    /// Stores complete copies in order, and returns a result for each. After one fails, the later ones for its partition fail
-    /// too. With `is_limited`, a stored queue refuses those that exceed its limits.
-    pub(crate) fn store_copies<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        sink: &'a Sink,
-        records: Vec<Record>,
-        is_limited: bool,
-    ) -> BoxFuture<'a, Vec<Result<(), RequestError>>> {
-        Box::pin(async move {
-            let count = records.len();
-            if let Some(queue) = sink.queue.as_ref().filter(|queue| queue.is_temporary()) {
-                let put = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
-                return put.into_iter().map(|offset| offset.map(drop)).collect();
-            }
-            self.write_copies(ctx, sink, records, is_limited)
-                .await
-                .unwrap_or_else(|error| vec![Err(error); count])
-        })
-    }
-
-    async fn write_copies(
+    pub(super) async fn write_copies(
         &self,
         ctx: &RequestContext,
         sink: &Sink,

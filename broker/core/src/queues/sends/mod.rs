@@ -9,6 +9,7 @@ mod length;
 mod put;
 mod send;
 mod start;
+mod storage;
 pub(super) mod trim;
 mod window;
 

@@ -27,7 +27,7 @@ use crate::{
         catalog::{definition::Definition, grants::authorize_sender},
         headers::{self, header},
         receipt::hex,
-        records::{encoded_size, signed, unsigned},
+        records::{encoded_size, signed},
     },
     routing::with_retry_deadline,
     topic_settings::DEDUP_WINDOW,
@@ -39,7 +39,7 @@ const APPEND_BYTES: usize = 1 << 20;
 const MAX_HEADERS: usize = limits::MAX_HEADERS - 16;
 
 /// A record's partition, and its offset with whether it was a duplicate.
-type Placed = (u32, Result<(u64, bool), RequestError>);
+pub(super) type Placed = (u32, Result<(u64, bool), RequestError>);
 
 /// The header that the window compares. `kind` keeps IDs from different sources apart.
 fn dedup_key(kind: u8, scope: &[u8], id: &[u8]) -> crate::api::Header {
@@ -152,36 +152,19 @@ impl Sends {
             RequestError::check_count("messages", messages.len(), 1, limits::MAX_QUEUE_MESSAGES)?;
             let queue = self.catalog.find_queue(ctx, queue).await?;
             authorize_sender(ctx, &queue)?;
-            if queue.is_temporary() {
-                return Box::pin(self.send_temporary(ctx, &queue, messages)).await;
-            }
-            let topic = self.catalog.first_topic(&queue)?;
+            let topic = self.catalog.append_topic(&queue)?;
             messages
                 .iter()
                 .enumerate()
                 .try_for_each(|(i, message)| check_timing(&queue, &topic, i, message))?;
-            self.check_admission(ctx, (&queue, topic.id), &messages).await?;
+            self.check_room(ctx, (&queue, &topic), &messages).await?;
             let now_ms = self.node.clock().realtime_ms();
             let built =
                 messages.into_iter().enumerate().map(|(i, message)| record(&queue, i, message, now_ms));
             let (mut records, has_id): (Vec<Record>, Vec<bool>) = built.collect::<Result<_, _>>()?;
             let mut window_ms = None;
             if let Some(first) = has_id.iter().position(|has| *has) {
-                window_ms = Some(
-                    self.catalog.queue_window(&topic, queue.is_fifo(), &queue.options).ok_or_else(|| {
-                        let allowed = format!(
-                            "a queue with {} or a topic with {DEDUP_WINDOW}",
-                            tidemill_queue::keys::DEDUP_WINDOW
-                        );
-                        let field = format!("messages[{first}].dedup_id");
-                        RequestError::field(
-                            ErrorCode::InvalidArgument,
-                            &field,
-                            "there is no deduplication window",
-                            &allowed,
-                        )
-                    })?,
-                );
+                window_ms = Some(self.dedup_window((&queue, &topic), first)?);
                 // The others get a key too, so that the request can be retried as a whole.
                 let request = self.catalog.unique_id();
                 for (i, record) in records.iter_mut().enumerate().filter(|(i, _)| !has_id[*i]) {
@@ -191,27 +174,7 @@ impl Sends {
             records.iter().enumerate().try_for_each(|(i, record)| check_fits(&topic, i, record))?;
             records.iter().enumerate().try_for_each(|(i, record)| check_filter(&queue, &topic, i, record))?;
             trace::add_to_all(ctx, &mut records, max_message_bytes(&topic));
-            // Otherwise `publish` would add the trace context to the messages that have no room for it.
-            let untraced =
-                ctx.trace.as_ref().map(|_| Box::new(RequestContext { trace: None, ..ctx.clone() }));
-            let ctx = untraced.as_deref().unwrap_or(ctx);
-            self.fix_start(ctx, &queue).await?;
-            let placed: Vec<Placed> = match window_ms {
-                Some(window_ms) => Box::pin(self.append_once(ctx, &topic, window_ms, records)).await?,
-                None => {
-                    let lost =
-                        || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
-                    let place = |p: Published| {
-                        (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
-                    };
-                    Box::pin(self.messages.publish(ctx, &topic.name, records))
-                        .await?
-                        .into_iter()
-                        .map(place)
-                        .collect()
-                }
-            };
-            self.check_still_taken(&queue, &topic)?;
+            let placed = self.append_messages(ctx, (&queue, &topic), window_ms, records).await?;
             let has_duplicates = placed.iter().any(|(_, result)| matches!(result, Ok((_, true))));
             let was_purged = has_duplicates && Box::pin(self.was_purged(ctx, &queue)).await;
             let sent = |((partition, result), has_id): (Placed, bool)| {
@@ -273,41 +236,9 @@ impl Sends {
         })
     }
 
-    async fn send_temporary(
-        &self,
-        ctx: &RequestContext,
-        queue: &Definition,
-        messages: Vec<OutgoingMessage>,
-    ) -> Result<Vec<Result<SentMessage, RequestError>>, RequestError> {
-        let topic = queue.topics.first().ok_or_else(wire::unexpected)?;
-        let (now_ms, mut records) = (self.node.clock().realtime_ms(), Vec::with_capacity(messages.len()));
-        for (i, message) in messages.into_iter().enumerate() {
-            if message.dedup_id.is_some() {
-                let (field, why) =
-                    (format!("messages[{i}].dedup_id"), "a temporary queue does not deduplicate");
-                return Err(RequestError::field(ErrorCode::InvalidArgument, &field, why, "no ID"));
-            }
-            check_timing(queue, topic, i, &message)?;
-            let (record, _) = record(queue, i, message, now_ms)?;
-            check_fits(topic, i, &record)?;
-            records.push(record);
-        }
-        trace::add_to_all(ctx, &mut records, max_message_bytes(topic));
-        let offsets = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
-        if let Some(Err(error)) = offsets.first() {
-            return Err(error.clone());
-        }
-        let (cluster, partition) = (self.node.cluster_id(), PartitionId { topic: topic.id, index: 0 });
-        let sent = |offset: u64| {
-            let id = headers::id_at(cluster, partition, offset);
-            SentMessage { id, partition: 0, offset: signed(offset), duplicate: false }
-        };
-        Ok(offsets.into_iter().map(|offset| offset.map(sent)).collect())
-    }
-
     /// Writes records whose last header is their deduplication key. One without a key is routed by that, so that its
     /// duplicates meet it.
-    async fn append_once(
+    pub(super) async fn append_once(
         &self,
         ctx: &RequestContext,
         topic: &Topic,

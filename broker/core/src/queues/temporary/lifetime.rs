@@ -197,8 +197,13 @@ impl TemporaryQueues {
         ctx: &RequestContext,
         name: &GroupName,
     ) -> Result<(), RequestError> {
-        let hosted =
-            self.machines.temporary_activity(name)?.hosted.clone().ok_or_else(|| unknown_queue(name))?;
+        let hosted = self
+            .machines
+            .temporary_activity(name)?
+            .storage
+            .hosted()
+            .cloned()
+            .ok_or_else(|| unknown_queue(name))?;
         let is_stored = self.metadata.mirror().table().temporary_queue(name).is_some();
         if !is_stored {
             // Only an earlier request for this queue can have taken a generated name.
@@ -263,7 +268,7 @@ impl TemporaryQueues {
         delete: DeleteTemporary,
     ) -> Result<u64, RequestError> {
         let activity = self.machines.temporary_activity(name)?;
-        let hosted = activity.hosted.clone().filter(|hosted| hosted.options.id == delete.id);
+        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.options.id == delete.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
         if hosted.options.has_dead_letters() {
             self.calls.await_dead_letters(ctx, name).await;

@@ -73,7 +73,7 @@ impl TemporaryQueues {
         put: Put,
     ) -> Result<(u64, u64), RequestError> {
         let activity = self.machines.temporary_activity(name)?;
-        let hosted = activity.hosted.clone().filter(|hosted| hosted.options.id == put.id);
+        let hosted = activity.storage.hosted().cloned().filter(|hosted| hosted.options.id == put.id);
         let hosted = hosted.ok_or_else(|| unknown_queue(name))?;
         let now_ms = self.node.clock().realtime_ms();
         let records: Vec<_> = put.records.into_iter().map(|record| messages::copy(record, now_ms)).collect();

@@ -1,0 +1,131 @@
+//! Appends messages to either kind of [`Storage`].
+
+use std::slice;
+
+use futures::future::BoxFuture;
+use tidemill_queue::keys;
+use tidemill_types::ErrorCode;
+
+use super::{Sends, copies::Sink, send::Placed};
+use crate::{
+    access::RequestContext,
+    api::{OutgoingMessage, Published, Record},
+    error::RequestError,
+    metadata::Topic,
+    queues::{
+        catalog::{definition::Definition, storage::Storage},
+        records::unsigned,
+    },
+    topic_settings::DEDUP_WINDOW,
+};
+
+impl Sink {
+    /// Its queue, if that has its messages in memory.
+    fn in_memory(&self) -> Option<&Definition> {
+        self.queue.as_ref().filter(|queue| matches!(queue.storage, Storage::Memory(_)))
+    }
+
+    /// Whether it has no log. Its messages then end with it, and a repeated write is not recognized.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.in_memory().is_some()
+    }
+}
+
+impl Sends {
+    /// Fails if the queue is known to have no room for these messages. In memory, the append itself decides that.
+    pub(super) async fn check_room(
+        &self,
+        ctx: &RequestContext,
+        (queue, topic): (&Definition, &Topic),
+        messages: &[OutgoingMessage],
+    ) -> Result<(), RequestError> {
+        match queue.storage {
+            Storage::Log => self.check_admission(ctx, (queue, topic.id), messages).await,
+            Storage::Memory(_) => Ok(()),
+        }
+    }
+
+    /// The deduplication window for a send whose message at `index` has an ID.
+    pub(super) fn dedup_window(
+        &self,
+        (queue, topic): (&Definition, &Topic),
+        index: usize,
+    ) -> Result<u64, RequestError> {
+        let (why, allowed) = match queue.storage {
+            Storage::Log => match self.catalog.queue_window(topic, queue.is_fifo(), &queue.options) {
+                Some(window_ms) => return Ok(window_ms),
+                None => (
+                    "there is no deduplication window",
+                    format!("a queue with {} or a topic with {DEDUP_WINDOW}", keys::DEDUP_WINDOW),
+                ),
+            },
+            Storage::Memory(_) => ("a temporary queue does not deduplicate", "no ID".to_owned()),
+        };
+        let field = format!("messages[{index}].dedup_id");
+        Err(RequestError::field(ErrorCode::InvalidArgument, &field, why, &allowed))
+    }
+
+    /// Checks a copy with a delay or a time to live against the retention and the queues of the sink's topic.
+    pub(super) fn check_copy_timing(&self, sink: &Sink, record: &Record) -> Result<(), RequestError> {
+        match sink.in_memory() {
+            Some(_) => Ok(()),
+            None => self.writes.check_record_timing(&sink.topic, slice::from_ref(record)),
+        }
+    }
+
+    /// Appends the validated records of a send. With `window_ms`, each has a deduplication key.
+    pub(super) async fn append_messages(
+        &self,
+        ctx: &RequestContext,
+        (queue, topic): (&Definition, &Topic),
+        window_ms: Option<u64>,
+        records: Vec<Record>,
+    ) -> Result<Vec<Placed>, RequestError> {
+        if let Storage::Memory(_) = queue.storage {
+            let offsets = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
+            if let Some(Err(error)) = offsets.first() {
+                return Err(error.clone());
+            }
+            return Ok(offsets.into_iter().map(|offset| (0, offset.map(|at| (at, false)))).collect());
+        }
+        // Otherwise `publish` would add the trace context to the messages that have no room for it.
+        let untraced = ctx.trace.as_ref().map(|_| Box::new(RequestContext { trace: None, ..ctx.clone() }));
+        let ctx = untraced.as_deref().unwrap_or(ctx);
+        self.fix_start(ctx, queue).await?;
+        let placed = match window_ms {
+            Some(window_ms) => Box::pin(self.append_once(ctx, topic, window_ms, records)).await?,
+            None => {
+                let lost =
+                    || RequestError::outcome_unknown("the message was stored, but its offset is unknown");
+                let place = |p: Published| {
+                    (p.partition, p.offset.and_then(|o| Ok((unsigned(o.ok_or_else(lost)?), false))))
+                };
+                let published = Box::pin(self.messages.publish(ctx, &topic.name, records)).await?;
+                published.into_iter().map(place).collect()
+            }
+        };
+        self.check_still_taken(queue, topic)?;
+        Ok(placed)
+    }
+
+    /// Stores complete copies in order, and returns a result for each. After one fails, the later ones for its partition fail
+    /// too. With `is_limited`, a stored queue refuses those that exceed its limits.
+    pub(crate) fn store_copies<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        sink: &'a Sink,
+        records: Vec<Record>,
+        is_limited: bool,
+    ) -> BoxFuture<'a, Vec<Result<(), RequestError>>> {
+        Box::pin(async move {
+            let count = records.len();
+            if let Some(queue) = sink.in_memory() {
+                let put = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
+                return put.into_iter().map(|offset| offset.map(drop)).collect();
+            }
+            self.write_copies(ctx, sink, records, is_limited)
+                .await
+                .unwrap_or_else(|error| vec![Err(error); count])
+        })
+    }
+}
