@@ -129,7 +129,7 @@ fn check_filter(queue: &Definition, topic: &Topic, i: usize, record: &Record) ->
 }
 
 /// The error for the whole request if nothing was stored.
-fn total_failure(placed: &[Placed]) -> Option<RequestError> {
+pub(super) fn total_failure(placed: &[Placed]) -> Option<RequestError> {
     let errors: Vec<&RequestError> =
         placed.iter().map(|(_, result)| result.as_ref().err()).collect::<Option<_>>()?;
     errors.iter().find(|e| e.code() == ErrorCode::OutcomeUnknown).or(errors.first()).map(|e| (*e).clone())

@@ -6,7 +6,11 @@ use futures::future::BoxFuture;
 use tidemill_queue::keys;
 use tidemill_types::ErrorCode;
 
-use super::{Sends, copies::Sink, send::Placed};
+use super::{
+    Sends,
+    copies::Sink,
+    send::{Placed, total_failure},
+};
 use crate::{
     access::RequestContext,
     api::{OutgoingMessage, Published, Record},
@@ -83,10 +87,9 @@ impl Sends {
     ) -> Result<Vec<Placed>, RequestError> {
         if let Storage::Memory(_) = queue.storage {
             let offsets = self.put_temporary(ctx, (queue.name(), queue.options.id), records).await;
-            if let Some(Err(error)) = offsets.first() {
-                return Err(error.clone());
-            }
-            return Ok(offsets.into_iter().map(|offset| (0, offset.map(|at| (at, false)))).collect());
+            let placed: Vec<Placed> =
+                offsets.into_iter().map(|offset| (0, offset.map(|at| (at, false)))).collect();
+            return total_failure(&placed).map_or(Ok(placed), Err);
         }
         // Otherwise `publish` would add the trace context to the messages that have no room for it.
         let untraced = ctx.trace.as_ref().map(|_| Box::new(RequestContext { trace: None, ..ctx.clone() }));
