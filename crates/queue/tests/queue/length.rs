@@ -160,6 +160,7 @@ fn the_limit_applies_once_a_consumer_stops_reading_or_stays_behind() {
             seconds += 1;
             if reads {
                 a.offsets(&mut w, 1);
+                a.update(&mut w);
             }
         }
         assert_eq!(seconds, if reads { 5 } else { 2 });
