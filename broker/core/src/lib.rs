@@ -93,7 +93,7 @@ pub use messages::Messages;
 pub use metadata::Metadata;
 pub use mirrors::Mirrors;
 pub use node::Node;
-pub use peers::{Forwarded, Peers};
+pub use peers::{Forwarded, Peers, Service};
 pub use produce::{PendingWrite, Writes};
 pub use queues::{
     Catalog, Consumers, GroupConfigs, QueueAdmin, QueueCalls, QueueChannel, QueueOwner, Queues, Sends,

@@ -18,6 +18,23 @@ use crate::{
 /// The response of another broker.
 pub type Forwarded<'a, T> = BoxFuture<'a, Result<T, RequestError>>;
 
+/// A set of requests between brokers that the core encodes and decodes itself. A front only carries their bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// For [`QueueCalls::serve_queue_request`](crate::QueueCalls::serve_queue_request). A transport failure is `OUTCOME_UNKNOWN`.
+    Queues,
+    /// For [`Transactions::serve_transaction_request`](crate::Transactions::serve_transaction_request). A transport failure is
+    /// `OUTCOME_UNKNOWN`.
+    Transactions,
+    /// For [`Mirrors::serve_request`](crate::Mirrors::serve_request).
+    Mirrors,
+    /// For [`Recovery::serve_step`](crate::Recovery::serve_step).
+    Recovery,
+    /// For [`Statistics::serve_report`](crate::Statistics::serve_report). A broker of an older version responds with
+    /// `UNSUPPORTED`.
+    Statistics,
+}
+
 /// Sends requests to other brokers; a front implements it with its own protocol. The parts of the core reach it only through
 /// their router, with a request type for each method.
 ///
@@ -91,10 +108,14 @@ pub trait Peers: Send + Sync + 'static {
         batches: Bytes,
     ) -> Forwarded<'a, ProduceOutcome>;
 
-    /// [`QueueCalls::serve_queue_request`](crate::QueueCalls::serve_queue_request) on another broker. A transport failure is
-    /// `OUTCOME_UNKNOWN`.
-    fn queue<'a>(&'a self, ctx: &'a RequestContext, address: &'a str, request: Bytes)
-    -> Forwarded<'a, Bytes>;
+    /// Sends an encoded request to a service of another broker, and returns the encoded response.
+    fn request<'a>(
+        &'a self,
+        ctx: &'a RequestContext,
+        address: &'a str,
+        service: Service,
+        request: Bytes,
+    ) -> Forwarded<'a, Bytes>;
 
     /// [`Reads::fetch`](crate::Reads::fetch) on another broker.
     fn fetch<'a>(
@@ -128,15 +149,6 @@ pub trait Peers: Send + Sync + 'static {
         request: CommitRequest,
     ) -> Forwarded<'a, Vec<Result<CommitDone, RequestError>>>;
 
-    /// [`Transactions::serve_transaction_request`](crate::Transactions::serve_transaction_request) on another broker. The core encodes the
-    /// request and the response. A transport failure is `OUTCOME_UNKNOWN`.
-    fn transaction<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes>;
-
     /// A group's stable committed offset for each partition, from its coordinator.
     fn fetch_offsets<'a>(
         &'a self,
@@ -153,33 +165,6 @@ pub trait Peers: Send + Sync + 'static {
         address: &'a str,
         partition: u32,
     ) -> Forwarded<'a, Vec<tidemill_types::restore::GroupOffsets>>;
-
-    /// [`Recovery::serve_step`](crate::Recovery::serve_step) on another broker. The core encodes the request and
-    /// the response.
-    fn recovery_step<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes>;
-
-    /// [`Statistics::serve_report`](crate::Statistics::serve_report) on another broker. The core encodes the request and the
-    /// response. A broker of an older version responds with `UNSUPPORTED`.
-    fn statistics<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes>;
-
-    /// [`Mirrors::serve_request`](crate::Mirrors::serve_request) on another broker. The core encodes the request and the
-    /// response. It needs feature level 15.
-    fn mirrors<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes>;
 
     /// [`Offload::partition_tiers`](crate::Offload::partition_tiers) on another broker.
     fn partition_tiers<'a>(

@@ -8,10 +8,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, stream::BoxStream};
+use futures::{Stream, StreamExt, future::BoxFuture, stream::BoxStream};
 use parking_lot::Mutex;
 use tidemill_broker_core::{
-    Forwarded, Peers, RequestContext, RequestError,
+    Forwarded, Peers, RequestContext, RequestError, Service,
     api::{
         CommitRequest, FetchRequest, FetchedPartition, FoundOffset, GroupList, GroupOverview, OffsetQuery,
         OwnerStatus, PartitionRef, Problem, ResetRequest, ResetResult, SubscribeRequest, Truncated,
@@ -19,6 +19,7 @@ use tidemill_broker_core::{
 };
 use tidemill_group::{Assignment, CommitDone, Leave};
 use tidemill_partition_log::ProduceOutcome;
+use tidemill_proto::queue_peer::{Payload, queue_peer_client::QueuePeerClient};
 use tidemill_proto::v1::{
     self, admin_client::AdminClient, consumer_client::ConsumerClient, groups_client::GroupsClient,
     producer_client::ProducerClient, transaction_peers_client::TransactionPeersClient,
@@ -40,6 +41,8 @@ use crate::{
 const MAX_CHANNELS: usize = 1_000;
 /// The largest response of another broker, in bytes.
 const MAX_RESPONSE: usize = 64 << 20;
+/// The largest response to a recovery step. The snapshot of one queue is not split, and a recovery point has at most this size.
+const MAX_SNAPSHOT: usize = 2 << 30;
 
 /// One connection to each other broker, opened on first use.
 #[derive(Default)]
@@ -66,6 +69,46 @@ fn in_doubt(address: &str, status: Status) -> Status {
         ErrorCode::OutcomeUnknown,
         unreachable(address, status.message()).to_string(),
     ))
+}
+
+/// Sends encoded bytes with the RPC that carries the requests of `service`.
+fn send_payload(
+    channel: Channel,
+    address: &str,
+    service: Service,
+    request: Request<Bytes>,
+) -> BoxFuture<'_, Result<Response<Bytes>, Status>> {
+    let admin = |channel, limit| AdminClient::new(channel).max_decoding_message_size(limit);
+    match service {
+        Service::Queues => Box::pin(async move {
+            let mut client = QueuePeerClient::new(channel).max_decoding_message_size(MAX_RESPONSE);
+            let response = client.call(request.map(|data| Payload { data })).await;
+            Ok(response.map_err(|status| in_doubt(address, status))?.map(|r| r.data))
+        }),
+        Service::Transactions => Box::pin(async move {
+            let mut client = TransactionPeersClient::new(channel).max_decoding_message_size(MAX_RESPONSE);
+            let response =
+                client.forward(request.map(|payload| v1::TransactionPeerMessage { payload })).await;
+            Ok(response.map_err(|status| in_doubt(address, status))?.map(|r| r.payload))
+        }),
+        Service::Mirrors => Box::pin(async move {
+            let request = request.map(|bytes| v1::MirrorPayload { payload: bytes.into() });
+            Ok(admin(channel, MAX_RESPONSE).run_mirror_request(request).await?.map(|r| r.payload.into()))
+        }),
+        Service::Recovery => Box::pin(async move {
+            let request = request.map(|bytes| v1::RecoveryStep { payload: bytes.into() });
+            Ok(admin(channel, MAX_SNAPSHOT).run_recovery_step(request).await?.map(|r| r.payload.into()))
+        }),
+        Service::Statistics => Box::pin(async move {
+            let request = request.map(|bytes| v1::StatisticsPayload { payload: bytes.into() });
+            match admin(channel, MAX_RESPONSE).collect_statistics(request).await {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {
+                    Err(error::status(RequestError::new(ErrorCode::Unsupported, "it runs an older version")))
+                }
+                response => Ok(response?.map(|r| r.payload.into())),
+            }
+        }),
+    }
 }
 
 /// The requests of a membership stream. The compiler cannot prove a future `Send` that passes tonic a bare `BoxStream`.
@@ -275,36 +318,14 @@ impl Peers for GrpcPeers {
         })
     }
 
-    fn transaction<'a>(
+    fn request<'a>(
         &'a self,
         ctx: &'a RequestContext,
         address: &'a str,
-        payload: Bytes,
+        service: Service,
+        request: Bytes,
     ) -> Forwarded<'a, Bytes> {
-        Box::pin(async move {
-            let send = |c, r| async {
-                let mut client = TransactionPeersClient::new(c).max_decoding_message_size(MAX_RESPONSE);
-                client.forward(r).await.map_err(|s| in_doubt(address, s))
-            };
-            Ok(self.call(ctx, address, v1::TransactionPeerMessage { payload }, send).await?.payload)
-        })
-    }
-
-    fn queue<'a>(&'a self, ctx: &'a RequestContext, address: &'a str, data: Bytes) -> Forwarded<'a, Bytes> {
-        use tidemill_proto::queue_peer::{Payload, queue_peer_client::QueuePeerClient};
-        Box::pin(async move {
-            let send = |c, r| async {
-                let response = QueuePeerClient::new(c).max_decoding_message_size(MAX_RESPONSE).call(r).await;
-                response.map_err(|s| match error::from_status(&s) {
-                    Some(_) => s,
-                    None => error::status(RequestError::new(
-                        ErrorCode::OutcomeUnknown,
-                        unreachable(address, s.message()).to_string(),
-                    )),
-                })
-            };
-            Ok(self.call(ctx, address, Payload { data }, send).await?.data)
-        })
+        Box::pin(self.call(ctx, address, request, move |c, r| send_payload(c, address, service, r)))
     }
 
     fn fetch<'a>(
@@ -406,59 +427,6 @@ impl Peers for GrpcPeers {
             };
             let response = self.call(ctx, address, v1::ExportOffsetsRequest { partition }, send).await?;
             response.groups.into_iter().map(offload::group).collect()
-        })
-    }
-
-    fn recovery_step<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes> {
-        // The snapshot of one queue is not split, and a recovery point has at most this size.
-        const MAX_SNAPSHOT: usize = 2 << 30;
-        Box::pin(async move {
-            let send = |c, r| async {
-                AdminClient::new(c).max_decoding_message_size(MAX_SNAPSHOT).run_recovery_step(r).await
-            };
-            let request = v1::RecoveryStep { payload: request.into() };
-            Ok(self.call(ctx, address, request, send).await?.payload.into())
-        })
-    }
-
-    fn statistics<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes> {
-        Box::pin(async move {
-            let send = |c, r| async {
-                let mut admin = AdminClient::new(c).max_decoding_message_size(MAX_RESPONSE);
-                admin.collect_statistics(r).await.map_err(|status| match status.code() {
-                    tonic::Code::Unimplemented => {
-                        error::status(RequestError::new(ErrorCode::Unsupported, "it runs an older version"))
-                    }
-                    _ => status,
-                })
-            };
-            let request = v1::StatisticsPayload { payload: request.into() };
-            Ok(self.call(ctx, address, request, send).await?.payload.into())
-        })
-    }
-
-    fn mirrors<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        address: &'a str,
-        request: Bytes,
-    ) -> Forwarded<'a, Bytes> {
-        Box::pin(async move {
-            let send = |c, r| async {
-                AdminClient::new(c).max_decoding_message_size(MAX_RESPONSE).run_mirror_request(r).await
-            };
-            let request = v1::MirrorPayload { payload: request.into() };
-            Ok(self.call(ctx, address, request, send).await?.payload.into())
         })
     }
 

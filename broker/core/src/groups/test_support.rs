@@ -27,7 +27,7 @@ use crate::{
         test_support::{node, unreachable_quorum},
     },
     ownership::Ownership,
-    peers::{Forwarded, Peers},
+    peers::{Forwarded, Peers, Service},
     quorum::{CurrentSession, QuorumAccess},
     routing::Router,
 };
@@ -89,16 +89,12 @@ impl Peers for NoPeers {
         owner_status(&'a str, u32) -> OwnerStatus;
         delete_records(&'a str, u32, Option<Offset>) -> Truncated;
         produce(&'a str, PartitionId, Bytes) -> ProduceOutcome;
-        queue(Bytes) -> Bytes;
+        request(Service, Bytes) -> Bytes;
         fetch(FetchRequest) -> Vec<FetchedPartition>;
         subscribe(BoxStream<'static, SubscribeRequest>) -> BoxStream<'static, Result<Assignment, RequestError>>;
         leave_group(Leave) -> ();
         commit_offsets(CommitRequest) -> Vec<Result<CommitDone, RequestError>>;
-        transaction(Bytes) -> Bytes;
         fetch_offsets(&'a GroupName, Vec<PartitionRef>) -> Vec<Result<Option<Offset>, RequestError>>;
-        recovery_step(Bytes) -> Bytes;
-        statistics(Bytes) -> Bytes;
-        mirrors(Bytes) -> Bytes;
         export_offsets(u32) -> Vec<GroupOffsets>;
         partition_tiers(&'a str, u32, bool) -> PartitionTiers;
     }

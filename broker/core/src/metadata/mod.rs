@@ -10,7 +10,7 @@ mod topic_ids;
 mod topics;
 
 use std::{
-    sync::{Arc, atomic::AtomicBool},
+    sync::{Arc, atomic::AtomicU32},
     time::Duration,
 };
 
@@ -39,7 +39,7 @@ pub struct Metadata {
     client: MetaClient,
     mirror: MetaMirror,
     reader_index: readers::ReaderIndex,
-    has_newest_level: AtomicBool,
+    known_level: AtomicU32,
 }
 
 impl Metadata {
@@ -49,7 +49,7 @@ impl Metadata {
             client,
             node,
             reader_index: readers::ReaderIndex::default(),
-            has_newest_level: AtomicBool::new(false),
+            known_level: AtomicU32::new(0),
         }
     }
 

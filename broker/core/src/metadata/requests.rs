@@ -38,15 +38,20 @@ impl Metadata {
         }
     }
 
+    /// The highest result of [`Self::feature_level`] so far, or 0. The cluster has at least this level.
+    pub(crate) fn known_level(&self) -> u32 {
+        self.known_level.load(Ordering::Relaxed)
+    }
+
     /// The cluster's feature level as the quorum has it now.
     pub(crate) async fn feature_level(&self, ctx: &RequestContext) -> Result<u32, RequestError> {
         // The level never falls, and this version can use none above its own.
-        if self.has_newest_level.load(Ordering::Relaxed) {
+        if self.known_level() >= FEATURE_LEVEL {
             return Ok(FEATURE_LEVEL);
         }
         match self.read(ctx, Query::Cluster).await? {
             Answer::Cluster(info) => {
-                self.has_newest_level.fetch_or(info.feature_level >= FEATURE_LEVEL, Ordering::Relaxed);
+                self.known_level.fetch_max(info.feature_level, Ordering::Relaxed);
                 Ok(info.feature_level)
             }
             _ => Err(RequestError::unexpected_response("read the feature level")),

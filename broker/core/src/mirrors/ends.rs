@@ -9,10 +9,7 @@ use tidemill_partition_log::WriteMode;
 use tidemill_types::{Epoch, Offset, PartitionId, TopicRecord, mirror};
 use uuid::Uuid;
 
-use super::{
-    Mirrors,
-    calls::{Request, Response},
-};
+use super::{Mirrors, calls::Ends};
 use crate::{
     access::{Permission, RequestContext, Resource, Work, authorize},
     deadline::Deadline,
@@ -124,15 +121,14 @@ impl Mirrors {
             for (owner, ids) in &by_owner {
                 for chunk in ids.chunks(PARTITIONS_PER_REQUEST) {
                     asked.push(chunk);
-                    requests.push(self.ask(ctx, owner.clone(), Request::Ends(chunk.to_vec())));
+                    requests.push(self.ask(ctx, owner.clone(), Ends(chunk.to_vec())));
                 }
             }
             let responses = join_all(requests).await;
             let mut found = BTreeMap::<PartitionId, Option<OwnerEnd>>::new();
             for (ids, response) in asked.into_iter().zip(responses) {
                 match response {
-                    Ok(Response::Ends(ends)) => found.extend(ids.iter().copied().zip(ends)),
-                    Ok(_) => {}
+                    Ok(ends) => found.extend(ids.iter().copied().zip(ends)),
                     Err(error) => {
                         tracing::debug!(%error, "an owner has not reported the ends of its partitions");
                     }

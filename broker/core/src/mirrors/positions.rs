@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     Mirrors,
-    calls::{Request, Response, unexpected},
+    calls::CopyOffsets,
     ends::partitions,
     lead::{Term, problem},
     promotion::{Readiness, source_has_grown},
@@ -27,6 +27,7 @@ use crate::{
     access::RequestContext,
     api::{Isolation, MirrorProblem, MirrorProblemKind, SourcePositions},
     error::RequestError,
+    peers::Service,
 };
 
 /// A request to a coordinator takes no further offset once it has about this many bytes.
@@ -244,14 +245,13 @@ impl Mirrors {
         for chunk in all.chunks(CONCURRENCY) {
             let mut calls = Vec::new();
             for (coordinator, groups) in chunk {
-                let request =
-                    Request::CopyOffsets { term, coordinator: *coordinator, groups: groups.clone() };
-                calls.push(self.ask_owner(ctx, *coordinator, request));
+                let request = CopyOffsets { term, coordinator: *coordinator, groups: groups.clone() };
+                calls.push(self.ask_owner(ctx, request));
             }
             let responses = join_all(calls).await;
             for ((_, groups), response) in chunk.iter().zip(responses) {
                 let error = match response {
-                    Ok(Response::Copied(each)) if each.len() == groups.len() => {
+                    Ok(each) if each.len() == groups.len() => {
                         for ((group, _), behind) in groups.iter().zip(each) {
                             for (id, why) in behind {
                                 found.fail(id.topic, explain(group, why));
@@ -259,7 +259,7 @@ impl Mirrors {
                         }
                         continue;
                     }
-                    Ok(_) => unexpected(),
+                    Ok(_) => Service::Mirrors.wrong_response(),
                     Err(error) => error,
                 };
                 for (group, offsets) in groups {

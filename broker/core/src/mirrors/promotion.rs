@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     Mirrors,
-    calls::Request,
+    calls::FlagOffsets,
     ends::{OwnerEnd, digest, settled},
     round_context,
     table::OwnTopic,
@@ -194,11 +194,7 @@ impl Mirrors {
         let (ids, mut calls) =
             (topics.iter().map(|t| t.copy.topic).collect::<BTreeSet<TopicId>>(), Vec::new());
         for coordinator in self.metadata.topic(OFFSETS_TOPIC)?.partitions() {
-            calls.push(self.ask_owner(
-                ctx,
-                coordinator,
-                Request::FlagOffsets { coordinator, topics: ids.clone() },
-            ));
+            calls.push(self.ask_owner(ctx, FlagOffsets { coordinator, topics: ids.clone() }));
         }
         for response in join_all(calls).await {
             response?;

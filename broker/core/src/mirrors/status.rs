@@ -13,7 +13,7 @@ use tidemill_types::{
 use super::{
     Mirrors,
     admin::unknown_mirror,
-    calls::{Request, Response, unexpected},
+    calls::Status,
     lead::problem,
     table::{OwnTopic, Table},
 };
@@ -119,12 +119,12 @@ impl Mirrors {
         }
         let mut requests = Vec::new();
         for (_, target) in &brokers {
-            requests.push(self.ask(ctx, target.clone(), Request::Report(mirror.map(str::to_owned))));
+            requests.push(self.ask(ctx, target.clone(), Status(mirror.map(str::to_owned))));
         }
         let (responses, mut gathered) = (join_all(requests).await, Gathered::default());
         for ((name, _), response) in brokers.into_iter().zip(responses) {
-            let error = match response {
-                Ok(Response::Report(report)) => {
+            match response {
+                Ok(report) => {
                     for (topic, status, error) in report.partitions {
                         gathered
                             .partitions
@@ -133,12 +133,9 @@ impl Mirrors {
                             .insert(status.partition, (status, error));
                     }
                     gathered.leads.extend(report.leads.into_iter().map(|lead| (lead.mirror.clone(), lead)));
-                    continue;
                 }
-                Ok(_) => unexpected(),
-                Err(error) => error,
-            };
-            gathered.missing.push(MissingBroker { name, reason: error.to_string() });
+                Err(error) => gathered.missing.push(MissingBroker { name, reason: error.to_string() }),
+            }
         }
         gathered
     }

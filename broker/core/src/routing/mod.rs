@@ -1,8 +1,12 @@
 //! Sends requests to the owners of partitions, on this broker or another.
 
 mod call;
+mod encoding;
 mod payload;
+mod request;
 mod retry;
+#[cfg(test)]
+pub(crate) mod test_support;
 
 use std::sync::Arc;
 
@@ -22,6 +26,7 @@ use crate::{
 pub(crate) use self::{
     call::{Call, Remote, Serve},
     payload::PayloadFormat,
+    request::{AnyBroker, Declaration, GroupCoordinator, Owner, Request, Scoped, declare_requests, respond},
     retry::{Attempt, BACKOFF, Doubt, FullDisks, LastPause, RetryPolicy, leaves_doubt, with_retry_deadline},
 };
 

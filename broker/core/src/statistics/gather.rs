@@ -8,10 +8,11 @@ use tokio::{sync::Mutex, time::Instant};
 
 use super::{
     Statistics,
-    report::{Question, Report},
+    report::{Ask, Question, Report},
 };
 use crate::{
     access::RequestContext, api::MissingBroker, deadline::Deadline, error::RequestError, names::address,
+    routing::Scoped,
 };
 
 /// Timeout for the other brokers. It leaves each of them time to report without a broker that hangs.
@@ -84,7 +85,7 @@ impl Statistics {
                 (self.other_brokers(), RequestContext::system(Deadline::within(PEER_TIMEOUT)));
             let mut requests = Vec::new();
             for (_, address) in &others {
-                requests.push(self.router.send(&ctx, address, question.clone()));
+                requests.push(self.router.send(&ctx, address, Scoped((), Ask(question.clone()))));
             }
             let (own, responses) = join(self.report(question), join_all(requests)).await;
             let (mut reports, mut missing) = (vec![(self.node.config().name.clone(), own)], Vec::new());

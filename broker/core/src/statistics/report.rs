@@ -15,16 +15,10 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     groups::figures::GroupFigures,
-    peers::Forwarded,
-    routing::{Call, PayloadFormat, Remote},
+    peers::Service,
+    routing::{AnyBroker, declare_requests},
 };
 
-const FORMAT: PayloadFormat = PayloadFormat {
-    version: 1,
-    encode_action: "encode statistics",
-    field: "payload",
-    allowed: "statistics of this version",
-};
 /// Timeout for reading the sizes of ledgers from the quorum. What is read by then is remembered for the next request.
 const SIZES_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -57,6 +51,16 @@ pub(super) struct Report {
     pub(super) offload_backlog_bytes: u64,
 }
 
+declare_requests! {
+    service = Service::Statistics, scope_tag = [];
+    pub(super) fn dispatch(statistics: &Statistics, ctx, scope: ());
+
+    /// Asks for a broker's figures. The variant of the question takes the place of a tag, so keep this request last.
+    Ask(question: Question) -> Report
+    where tag = [], target = AnyBroker, level = 0, repeatable = true
+    { Ok(statistics.report(&question).await) }
+}
+
 impl Statistics {
     /// Returns this broker's figures to another broker, which applies its caller's grants.
     ///
@@ -69,8 +73,7 @@ impl Statistics {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            let question: Question = FORMAT.decode(request)?;
-            FORMAT.encode(&self.report(&question).await)
+            dispatch(self, ctx, Service::Statistics.after_version(request)?)?.await
         })
     }
 
@@ -102,37 +105,24 @@ impl Statistics {
     }
 }
 
-impl Call for Question {
-    type Response = Report;
-
-    fn send(self, to: Remote<'_>) -> Forwarded<'_, Report> {
-        Box::pin(async move {
-            let request = FORMAT.encode(&self)?;
-            FORMAT.decode(&to.peers.statistics(to.ctx, to.address, request).await?)
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use tidemill_types::ErrorCode;
 
     use super::*;
+    use crate::routing::test_support::{bytes, response};
 
     #[test]
     fn the_format_of_questions_is_fixed() {
         let plain = [Question::Topics, Question::Groups, Question::Queues, Question::Connections];
-        assert_eq!(
-            plain.map(|question| FORMAT.encode(&question).unwrap().to_vec()),
-            [[1, 0], [1, 1], [1, 2], [1, 3]]
-        );
+        assert_eq!(plain.map(|question| bytes(Ask(question))), [[1, 0], [1, 1], [1, 2], [1, 3]]);
         let workers = Question::Workers { queue: GroupName::new("q").unwrap(), queue_id: 7 };
-        assert_eq!(FORMAT.encode(&workers).unwrap().to_vec(), [1, 4, 1, b'q', 7]);
+        assert_eq!(bytes(Ask(workers)), [1, 4, 1, b'q', 7]);
+        assert_eq!(bytes(Ask(Question::Traffic { steps: 2, samples_per_step: 3 })), [1, 5, 2, 3]);
         assert_eq!(
-            FORMAT.encode(&Question::Traffic { steps: 2, samples_per_step: 3 }).unwrap().to_vec(),
-            [1, 5, 2, 3]
+            Service::Statistics.after_version(&[2, 0]).unwrap_err().code(),
+            ErrorCode::InvalidArgument
         );
-        assert_eq!(FORMAT.decode::<Question>(&[2, 0]).unwrap_err().code(), ErrorCode::InvalidArgument);
     }
 
     #[test]
@@ -150,8 +140,7 @@ mod tests {
             &[&[9]],
         ];
         let released = [vec![1], fields.concat().concat()].concat();
-        let report: Report = FORMAT.decode(&released).unwrap();
-        assert_eq!(FORMAT.encode(&report).unwrap(), released);
+        let report = response::<Ask>(&released);
         assert_eq!(report.sizes, [(PartitionId { topic: TopicId(8), index: 5 }, 2, 3)]);
         assert_eq!((report.clients[0].user.as_str(), report.offload_backlog_bytes), ("u", 9));
     }

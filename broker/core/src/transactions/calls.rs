@@ -1,135 +1,60 @@
-//! The typed requests about transactions. `operations.rs` has those for a coordinator.
+//! The requests between brokers about transactions. `operations.rs` has those for a transaction coordinator.
 
-use serde::{Serialize, de::DeserializeOwned};
-use tidemill_transaction::{Marker, Participant};
-use tidemill_types::PartitionId;
+use tidemill_group::{Commit, Committed, Enrolment, MemberId};
+use tidemill_transaction::{Flow, Marker, Participant, Producer, TransactionalId};
+use tidemill_types::{GroupName, PartitionId};
 
 use super::{
     Transactions,
+    operations::Enrol,
+    route::call,
     serve::bounded_wait,
-    wire::{Request, Stage, decode, encode},
+    topic::{self, LEVEL},
 };
 use crate::{
-    access::RequestContext,
     api::{ProducerDescription, TransactionList},
-    peers::Forwarded,
-    routing::{Call, FullDisks, Remote, Serve},
+    peers::Service,
+    routing::{AnyBroker, GroupCoordinator, Owner, Scoped, declare_requests},
 };
 
-/// A request that travels as a [`Request`], and whose response is encoded as it is.
-pub(super) trait TransactionRequest: Clone + Send + Sync + 'static {
-    type Response: Serialize + DeserializeOwned + Send + 'static;
+declare_requests! {
+    service = Service::Transactions, scope_tag = [];
+    pub(super) fn dispatch(transactions: &Transactions, ctx, scope: ());
 
-    /// Whether it may be sent again after an attempt that may have taken effect.
-    const REPEATABLE: bool = true;
-    const FULL_DISKS: FullDisks = FullDisks::Retry;
+    /// Lists the transactions of a broker's coordinators.
+    List -> TransactionList
+    where tag = [1], target = AnyBroker, level = LEVEL, repeatable = true
+    { Box::pin(transactions.list_own_transactions(ctx)).await }
 
-    fn into_wire(self) -> Request;
+    /// Delivers a marker to the participants on one broker. Returns for each whether the marker is durable.
+    Markers(marker: Marker, participants: Vec<Participant>) -> Vec<bool>
+    where tag = [2], target = AnyBroker, level = LEVEL, repeatable = true
+    { Ok(transactions.write_markers(bounded_wait(ctx), marker, participants).await) }
 
-    /// Runs it on this broker.
-    fn run<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, Self::Response>;
-}
-
-/// A [`TransactionRequest`] as the router takes it.
-pub(super) struct Encoded<R>(pub(super) R);
-
-impl<R: TransactionRequest> Call for Encoded<R> {
-    type Response = R::Response;
-
-    fn send(self, to: Remote<'_>) -> Forwarded<'_, R::Response> {
-        let request = encode(&self.0.into_wire());
-        Box::pin(async move { decode(&to.peers.transaction(to.ctx, to.address, request?).await?) })
-    }
-}
-
-impl<R: TransactionRequest> Serve for Encoded<R> {
-    type Part = Transactions;
-
-    fn serve<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, R::Response> {
-        self.0.run(transactions, ctx)
-    }
-}
-
-/// Lists the transactions of a broker's coordinators.
-#[derive(Clone)]
-pub(super) struct List;
-
-impl TransactionRequest for List {
-    type Response = TransactionList;
-
-    fn into_wire(self) -> Request {
-        Request::List
+    /// Takes a guard, enrols the group, and stages the offsets unless a marker has voided the guard meanwhile (T8). The
+    /// sender has checked that their partitions exist.
+    Stage {
+        id: TransactionalId,
+        producer: Producer,
+        group: GroupName,
+        member: Option<(MemberId, u64)>,
+        member_optional: bool,
+        offsets: Vec<(PartitionId, Committed)>,
+        flow: Flow,
+    } -> ()
+    where tag = [3], target = GroupCoordinator(group), level = LEVEL, repeatable = true
+    {
+        let commit = Commit { group: group.clone(), member, number: 0, offsets };
+        let staging = transactions.groups.begin_staging(ctx, commit, producer.id).await?;
+        let partition = topic::partition_of_id(&topic::existing(transactions, ctx).await?, &id);
+        let enrol = Enrol(Some(id), producer, Participant::Group(group), flow);
+        let number = call(transactions, ctx, Scoped(partition, enrol)).await?;
+        let (producer_id, producer_epoch, guard) = (producer.id, producer.epoch, staging.guard);
+        staging.finish(ctx, Enrolment { producer_id, producer_epoch, number, guard, member_optional }).await
     }
 
-    fn run<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, Self::Response> {
-        Box::pin(transactions.list_own_transactions(ctx))
-    }
-}
-
-/// Delivers a marker. The response says whether each participant has made it durable.
-#[derive(Clone)]
-pub(super) struct Markers(pub(super) Marker, pub(super) Vec<Participant>);
-
-impl TransactionRequest for Markers {
-    type Response = Vec<bool>;
-
-    fn into_wire(self) -> Request {
-        Request::Markers(self.0, self.1)
-    }
-
-    fn run<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, Self::Response> {
-        Box::pin(async move { Ok(transactions.write_markers(bounded_wait(ctx), self.0, self.1).await) })
-    }
-}
-
-impl TransactionRequest for Stage {
-    type Response = ();
-
-    fn into_wire(self) -> Request {
-        Request::Stage(self)
-    }
-
-    fn run<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, Self::Response> {
-        Box::pin(transactions.stage(ctx, self))
-    }
-}
-
-/// Describes the producers of a partition.
-#[derive(Clone)]
-pub(super) struct Producers(pub(super) PartitionId);
-
-impl TransactionRequest for Producers {
-    type Response = Vec<ProducerDescription>;
-
-    fn into_wire(self) -> Request {
-        Request::Producers(self.0)
-    }
-
-    fn run<'a>(
-        self,
-        transactions: &'a Transactions,
-        ctx: &'a RequestContext,
-    ) -> Forwarded<'a, Self::Response> {
-        Box::pin(transactions.own_producers(ctx, self.0))
-    }
+    /// Describes the producers of a partition.
+    Producers(partition: PartitionId) -> Vec<ProducerDescription>
+    where tag = [4], target = Owner(partition), level = 0, repeatable = true
+    { Box::pin(transactions.own_producers(ctx, partition)).await }
 }

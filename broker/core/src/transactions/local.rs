@@ -144,10 +144,7 @@ mod tests {
         api::EndTransaction,
         coordinator::test_support::{NOW, Stepped},
         node::test_support::system,
-        transactions::{
-            operations::{CoordinatorRequest, Enrol},
-            tests::transactions,
-        },
+        transactions::tests::transactions,
     };
 
     const COORDINATOR: PartitionId = PartitionId { topic: TopicId(7), index: 0 };
@@ -184,7 +181,7 @@ mod tests {
         for number in 1..=3_u64 {
             let mut enrolments = Box::pin(join_all((0..8).map(|index| {
                 let participant = Participant::Partition(PartitionId { topic: TopicId(8), index });
-                Enrol(Some(id.clone()), producer, participant, Flow::Implicit).run(local())
+                local().enrol(Some(id.clone()), producer, participant, Flow::Implicit)
             })));
             if number > 1 {
                 assert_eq!(
@@ -213,7 +210,7 @@ mod tests {
                 wait_for_markers: false,
                 flow: Flow::Implicit,
             };
-            let (next, writes) = coordinator.run(&mut machine, &mut commit.run(local()));
+            let (next, writes) = coordinator.run(&mut machine, &mut Box::pin(local().end(commit)));
             assert_eq!(writes, 1, "writes for the decision of transaction {number}");
             producer = next.unwrap().unwrap();
         }

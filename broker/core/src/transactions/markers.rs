@@ -6,16 +6,12 @@ use futures::{StreamExt, future::join_all, stream};
 use tidemill_transaction::{Completion, Marker, Participant};
 use tidemill_types::PartitionId;
 
-use super::{
-    Transactions,
-    calls::{Encoded, Markers},
-    machine::now_of,
-};
+use super::{Transactions, calls::Markers, machine::now_of};
 use crate::{
     access::RequestContext,
     deadline::Deadline,
     error::RequestError,
-    routing::{BACKOFF, Target},
+    routing::{BACKOFF, Scoped, Target},
 };
 
 /// Timeout of one attempt.
@@ -95,7 +91,7 @@ async fn deliver(
         }
     }
     let requests = by_owner.into_iter().map(|(owner, (id, participants))| async move {
-        let request = Encoded(Markers(marker, participants.clone()));
+        let request = Scoped((), Markers(marker, participants.clone()));
         let response = transactions.router.call_owner(ctx, &(owner, id), request, transactions).await;
         let mut confirmed = response
             .inspect_err(|error| tracing::debug!(%error, "cannot send markers yet"))

@@ -19,7 +19,6 @@ mod serve;
 #[cfg(test)]
 mod tests;
 mod topic;
-mod wire;
 #[cfg(test)]
 mod wire_tests;
 

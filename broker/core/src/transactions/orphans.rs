@@ -8,8 +8,8 @@ use tidemill_transaction::{Marker, Participant, Producer};
 use tidemill_types::ErrorCode;
 use tokio::time::sleep;
 
-use super::{Transactions, markers::own_request, operations::OwesMarker, route::ask, topic};
-use crate::error::RequestError;
+use super::{Transactions, markers::own_request, operations::OwesMarker, route::call, topic};
+use crate::{error::RequestError, routing::Scoped};
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often open transactions are checked, and the age from which they are.
@@ -106,5 +106,5 @@ async fn is_orphan(
         Err(e) if e.code() == ErrorCode::UnknownTransaction => return Ok(true),
         found => topic::partition_of_producer(&found?, producer),
     };
-    ask(transactions, ctx, partition, OwesMarker(producer, participant)).await.map(|owes| !owes)
+    call(transactions, ctx, Scoped(partition, OwesMarker(producer, participant))).await.map(|owes| !owes)
 }

@@ -9,11 +9,10 @@ use tidemill_types::{ErrorCode, GroupName, PartitionId};
 
 use super::{
     Transactions,
-    calls::{Encoded, List, Producers, TransactionRequest},
-    operations::{Abort, Add, CoordinatorRequest, Describe, Enrol, Outcome, ToCoordinator},
-    route::{ask, call},
+    calls::{List, Producers, Stage},
+    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome},
+    route::{call, call_group},
     topic,
-    wire::Stage,
 };
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
@@ -26,7 +25,7 @@ use crate::{
     limits::MAX_GROUP_PARTITIONS,
     metadata::{live_owner, name_of},
     names::{address, user_topic_name},
-    routing::{BACKOFF, with_retry_deadline},
+    routing::{BACKOFF, Owner, Request, Scoped, with_retry_deadline},
 };
 
 /// Longest wait for a coordinator to be assigned, and for all coordinators to list their ids.
@@ -48,7 +47,7 @@ impl Transactions {
             authorize(ctx, Permission::Write, Resource::Transaction(request.id.as_str()))?;
             let topic =
                 self.metadata.get_or_create(&topic::TRANSACTIONS, with_retry_deadline(ctx).deadline).await?;
-            ask(self, ctx, topic::partition_of_id(&topic, &request.id), request).await
+            call(self, ctx, Scoped(topic::partition_of_id(&topic, &request.id), Initialize(request))).await
         })
     }
 
@@ -144,10 +143,9 @@ impl Transactions {
                     checked => break checked?,
                 }
             };
-            let (_, partition) = self.groups.offsets_partition(&group, ctx.deadline).await?;
             let offsets = ids.into_iter().zip(offsets).map(|(id, (_, committed))| (id, committed)).collect();
             let stage = Stage { id, producer, group, member, member_optional, offsets, flow };
-            call(self, ctx, partition, stage).await
+            call_group(self, ctx, Scoped((), stage)).await
         })
     }
 
@@ -164,7 +162,7 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<Producer, RequestError>> {
         Box::pin(async move {
             let id = request.id.clone();
-            self.ask_coordinator(ctx, Permission::Write, &id, request).await
+            self.ask_coordinator(ctx, Permission::Write, &id, End(request)).await
         })
     }
 
@@ -228,7 +226,7 @@ impl Transactions {
                 found => found?,
             };
             let others = self.metadata.other_brokers();
-            let remote = join_all(others.iter().map(|other| self.router.send(ctx, other, Encoded(List))));
+            let remote = join_all(others.iter().map(|other| self.router.send(ctx, other, Scoped((), List))));
             let (all, remote) = tokio::join!(self.list_own_transactions(ctx), remote);
             let mut all = all?;
             for list in remote.into_iter().flatten() {
@@ -278,7 +276,7 @@ impl Transactions {
         Box::pin(async move {
             authorize(ctx, Permission::Read, Resource::Topic(topic))?;
             let id = self.metadata.existing_topic(ctx, "topic", topic).await?.partition(partition)?;
-            call(self, ctx, id, Producers(id)).await
+            call(self, ctx, Scoped((), Producers(id))).await
         })
     }
 
@@ -325,7 +323,7 @@ impl Transactions {
         let enrolled = async {
             let partition = topic::partition_of_producer(&topic::existing(self, ctx).await?, producer);
             let enrol = Enrol(None, producer, Participant::Partition(log.id()), flow);
-            let number = ask(self, ctx, partition, enrol).await?;
+            let number = call(self, ctx, Scoped(partition, enrol)).await?;
             self.known_producers.remember(&ctx.principal, producer.id);
             let granted = ctx
                 .deadline
@@ -350,7 +348,7 @@ impl Transactions {
         log.admits(producer) && self.known_producers.allows(&ctx.principal, producer.id)
     }
 
-    async fn ask_coordinator<R: CoordinatorRequest>(
+    async fn ask_coordinator<R: Request<Part = Self, Scope = PartitionId, Target = Owner>>(
         &self,
         ctx: &RequestContext,
         permission: Permission,
@@ -362,8 +360,8 @@ impl Transactions {
         let partition = topic::partition_of_id(&topic, id);
         // T10: the order of connections is known only on their own broker.
         if ctx.connection.is_some() {
-            return ToCoordinator(partition, request).run(self, ctx).await;
+            return request.run(self, ctx, partition).await;
         }
-        ask(self, ctx, partition, request).await
+        call(self, ctx, Scoped(partition, request)).await
     }
 }

@@ -2,28 +2,46 @@
 
 use tidemill_types::{ErrorCode, PartitionId};
 
-use super::{
-    Transactions,
-    calls::{Encoded, TransactionRequest},
-    operations::{CoordinatorRequest, ToCoordinator},
-};
+use super::Transactions;
 use crate::{
     access::RequestContext,
     error::RequestError,
     peers::Forwarded,
-    routing::{Doubt, LastPause, RetryPolicy, with_retry_deadline},
+    routing::{
+        Doubt, FullDisks, GroupCoordinator, LastPause, Owner, Request, RetryPolicy, Scoped,
+        with_retry_deadline,
+    },
 };
 
-/// Sends `request` to the owner of `partition` until it gets a final response or the deadline nears.
-pub(super) fn call<'a, R: TransactionRequest>(
+/// Sends `request` to its target until it gets a final response or the deadline nears.
+pub(super) fn call<'a, R: Request<Part = Transactions, Target = Owner>>(
+    transactions: &'a Transactions,
+    ctx: &'a RequestContext,
+    request: Scoped<R>,
+) -> Forwarded<'a, R::Response> {
+    call_owner(transactions, ctx, request.target().0, request)
+}
+
+/// [`call`] for the coordinator of a consumer group.
+pub(super) async fn call_group<R: Request<Part = Transactions, Target = GroupCoordinator>>(
+    transactions: &Transactions,
+    ctx: &RequestContext,
+    request: Scoped<R>,
+) -> Result<R::Response, RequestError> {
+    let GroupCoordinator(group) = request.target();
+    let (_, partition) = transactions.groups.offsets_partition(&group, ctx.deadline).await?;
+    call_owner(transactions, ctx, partition, request).await
+}
+
+fn call_owner<'a, R: Request<Part = Transactions>>(
     transactions: &'a Transactions,
     ctx: &'a RequestContext,
     partition: PartitionId,
-    request: R,
+    request: Scoped<R>,
 ) -> Forwarded<'a, R::Response> {
     let policy = RetryPolicy {
-        repeatable: R::REPEATABLE,
-        full_disks: R::FULL_DISKS,
+        repeatable: R::DECLARATION.repeatable,
+        full_disks: if R::DECLARATION.needs_disk_space { FullDisks::Stop } else { FullDisks::Retry },
         last_pause: LastPause::Wait,
         doubt: Doubt::UnknownUnlessRefused(|last| RequestError::outcome_unknown(last.to_string())),
     };
@@ -40,25 +58,15 @@ pub(super) fn call<'a, R: TransactionRequest>(
     })
 }
 
-/// [`call`] for a transaction coordinator.
-pub(super) fn ask<'a, R: CoordinatorRequest>(
-    transactions: &'a Transactions,
-    ctx: &'a RequestContext,
-    partition: PartitionId,
-    request: R,
-) -> Forwarded<'a, R::Response> {
-    call(transactions, ctx, partition, ToCoordinator(partition, request))
-}
-
-async fn attempt<R: TransactionRequest>(
+async fn attempt<R: Request<Part = Transactions>>(
     transactions: &Transactions,
     ctx: &RequestContext,
     partition: PartitionId,
-    request: R,
+    request: Scoped<R>,
 ) -> Result<R::Response, RequestError> {
     let Some(target) = transactions.router.owner_of(partition) else {
         let topic = transactions.metadata.topic_name_of(partition.topic).unwrap_or_default();
         return Err(RequestError::no_owner(&format!("{topic}/{}", partition.index)));
     };
-    transactions.router.call_owner(ctx, &(target, partition), Encoded(request), transactions).await
+    transactions.router.call_owner(ctx, &(target, partition), request, transactions).await
 }

@@ -4,19 +4,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use tidemill_group::{Commit, Enrolment};
-use tidemill_transaction::{Entry, Participant};
+use tidemill_transaction::Entry;
 use tidemill_types::{Epoch, PartitionId};
 
-use super::{
-    Transactions,
-    calls::{List, Markers, Producers, TransactionRequest},
-    machine::TransactionMachine,
-    operations::{Abort, Add, Describe, Enrol, Outcome, OwesMarker, ToCoordinator},
-    route::ask,
-    topic,
-    wire::{Operation, Request, Stage, decode, encode},
-};
+use super::{Transactions, calls, machine::TransactionMachine, operations};
 use crate::{
     access::{RequestContext, require_broker},
     api::{
@@ -26,7 +17,7 @@ use crate::{
     deadline::Deadline,
     error::RequestError,
     metadata::{Topic, name_of},
-    peers::Forwarded,
+    peers::Service,
 };
 
 /// Longest wait for a coordinator to load, or for the markers of a transaction.
@@ -42,7 +33,7 @@ pub(super) fn bounded_wait(ctx: &RequestContext) -> Deadline {
 }
 
 impl Transactions {
-    /// Serves what another broker sent with [`Peers::transaction`](crate::Peers::transaction).
+    /// Serves what another broker sent to [`Service::Transactions`].
     ///
     /// # Errors
     /// `INVALID_ARGUMENT` if the request is malformed, or the error of its operation.
@@ -53,50 +44,12 @@ impl Transactions {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            match decode(&request)? {
-                Request::Coordinator(partition, operation) => {
-                    self.respond_at(ctx, partition, operation).await
-                }
-                Request::List => self.respond(ctx, List).await,
-                Request::Markers(marker, participants) => {
-                    self.respond(ctx, Markers(marker, participants)).await
-                }
-                Request::Stage(stage) => self.respond(ctx, stage).await,
-                Request::Producers(partition) => self.respond(ctx, Producers(partition)).await,
-            }
+            let response = match Service::Transactions.after_version(&request)? {
+                [operations::TAG, rest @ ..] => operations::dispatch(self, ctx, rest)?,
+                other => calls::dispatch(self, ctx, other)?,
+            };
+            response.await
         })
-    }
-
-    fn respond_at<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        at: PartitionId,
-        operation: Operation,
-    ) -> Forwarded<'a, Bytes> {
-        match operation {
-            Operation::Init(init) => self.respond(ctx, ToCoordinator(at, init)),
-            Operation::Add(id, producer, all) => self.respond(ctx, ToCoordinator(at, Add(id, producer, all))),
-            Operation::Enrol(id, producer, participant, flow) => {
-                self.respond(ctx, ToCoordinator(at, Enrol(id, producer, participant, flow)))
-            }
-            Operation::End(end) => self.respond(ctx, ToCoordinator(at, end)),
-            Operation::Outcome(id, producer) => self.respond(ctx, ToCoordinator(at, Outcome(id, producer))),
-            Operation::Describe(id) => self.respond(ctx, ToCoordinator(at, Describe(id))),
-            Operation::Abort(id) => self.respond(ctx, ToCoordinator(at, Abort(id))),
-            Operation::OwesMarker(producer, participant) => {
-                self.respond(ctx, ToCoordinator(at, OwesMarker(producer, participant)))
-            }
-        }
-    }
-
-    /// Runs a request and encodes its response.
-    fn respond<'a>(
-        &'a self,
-        ctx: &'a RequestContext,
-        request: impl TransactionRequest,
-    ) -> Forwarded<'a, Bytes> {
-        let response = request.run(self, ctx);
-        Box::pin(async move { encode(&response.await?) })
     }
 
     /// The coordinator in a partition of the transactions topic, if it runs on this broker.
@@ -166,24 +119,6 @@ impl Transactions {
             transaction_start: p.transaction_start,
         };
         Ok(log.producers(MAX_PRODUCERS).into_iter().map(describe).collect())
-    }
-
-    /// Takes a guard, enrols the group, and stages the offsets unless a marker has voided the guard meanwhile (T8).
-    pub(super) async fn stage(&self, ctx: &RequestContext, stage: Stage) -> Result<(), RequestError> {
-        let Stage { id, producer, group, member, member_optional, offsets, flow } = stage;
-        let commit = Commit { group: group.clone(), member, number: 0, offsets };
-        let staging = self.groups.begin_staging(ctx, commit, producer.id).await?;
-        let partition = topic::partition_of_id(&topic::existing(self, ctx).await?, &id);
-        let enrol = Enrol(Some(id), producer, Participant::Group(group), flow);
-        let number = ask(self, ctx, partition, enrol).await?;
-        let enrolment = Enrolment {
-            producer_id: producer.id,
-            producer_epoch: producer.epoch,
-            number,
-            guard: staging.guard,
-            member_optional,
-        };
-        staging.finish(ctx, enrolment).await
     }
 }
 

@@ -6,16 +6,14 @@ use bytes::Bytes;
 use tidemill_transaction::{Marker, Participant, Producer, TRANSACTIONS_TOPIC, TransactionalId};
 use tidemill_types::{ErrorCode, PartitionId, TopicId};
 
-use super::{
-    Transactions,
-    wire::{Operation, Request, decode, encode},
-};
+use super::{Transactions, calls::Markers, operations::Describe};
 use crate::{
     access::RequestContext,
     api::PartitionRef,
     groups::test_support::{Parts, parts},
     node::test_support::{system, without_grants},
     producer_ids::ProducerIds,
+    routing::test_support::{bytes, response, scoped_bytes},
 };
 
 const PRODUCER: Producer = Producer { id: 9, epoch: 2 };
@@ -38,18 +36,21 @@ fn from_broker() -> RequestContext {
 #[tokio::test(start_paused = true)]
 async fn a_marker_is_not_confirmed_for_a_partition_that_this_broker_does_not_own() {
     let marker = Marker { producer: PRODUCER, number: 1, commit: true };
-    let request = encode(&Request::Markers(marker, vec![Participant::Partition(PARTITION)])).unwrap();
-    let response = transactions().serve_transaction_request(&from_broker(), request).await.unwrap();
-    assert_eq!(decode::<Vec<bool>>(&response), Ok(vec![false]));
+    let request = bytes(Markers(marker, vec![Participant::Partition(PARTITION)])).into();
+    let encoded = transactions().serve_transaction_request(&from_broker(), request).await.unwrap();
+    assert_eq!(response::<Markers>(&encoded), [false]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_coordinator_request_needs_a_broker_a_known_format_and_current_metadata() {
     let transactions = transactions();
-    let describe = encode(&Request::Coordinator(PARTITION, Operation::Describe(id()))).unwrap();
+    let describe = Bytes::from(scoped_bytes(PARTITION, Describe(id())));
     for (ctx, request, expected) in [
         (system(), describe.clone(), ErrorCode::PermissionDenied),
         (from_broker(), Bytes::from_static(&[2, 1]), ErrorCode::InvalidArgument),
+        (from_broker(), Bytes::from_static(&[1, 100]), ErrorCode::InvalidArgument),
+        (from_broker(), Bytes::from_static(&[1, 0, 7, 3, 100]), ErrorCode::InvalidArgument),
+        (from_broker(), [&describe[..], &[0]].concat().into(), ErrorCode::InvalidArgument),
         (from_broker(), describe, ErrorCode::NotReady),
     ] {
         let error = transactions.serve_transaction_request(&ctx, request).await.unwrap_err();

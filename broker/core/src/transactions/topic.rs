@@ -11,6 +11,9 @@ use crate::{
     metadata::{InternalTopic, Topic},
 };
 
+/// The feature level that transactions need.
+pub(super) const LEVEL: u32 = 9;
+
 pub(super) const TRANSACTIONS: InternalTopic = InternalTopic {
     name: TRANSACTIONS_TOPIC,
     // A new coordinator has to read everything that is not compacted yet.
@@ -18,7 +21,7 @@ pub(super) const TRANSACTIONS: InternalTopic = InternalTopic {
     cleanup: CleanupPolicy::Compact,
     older_cleanup: None,
     // Nothing of a transaction is stored before the topic exists, so its creation is the only check of the level.
-    feature: Some(("transactions", 9)),
+    feature: Some(("transactions", LEVEL)),
 };
 
 pub(super) fn partition_of_id(topic: &Topic, id: &TransactionalId) -> PartitionId {

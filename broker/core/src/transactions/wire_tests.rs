@@ -8,13 +8,18 @@ use tidemill_transaction::{Marker, Participant};
 use tidemill_types::{GroupName, Offset, PartitionId, TopicId};
 
 use super::{
-    calls::{List, Markers, Producers, TransactionRequest},
-    operations::{Abort, Add, CoordinatorRequest, Describe, Enrol, Outcome, OwesMarker, ToCoordinator},
-    wire::{Stage, decode, encode},
+    calls::{List, Markers, Producers, Stage},
+    operations::{Abort, Add, Describe, End, Enrol, Initialize, Outcome, OwesMarker},
 };
-use crate::api::{
-    AbortReason, Decision, EndTransaction, Flow, InitTransactions, Producer, ProducerDescription,
-    TransactionDescription, TransactionOutcome, TransactionState, TransactionalId,
+use crate::{
+    api::{
+        AbortReason, Decision, EndTransaction, Flow, InitTransactions, Producer, ProducerDescription,
+        TransactionDescription, TransactionOutcome, TransactionState, TransactionalId,
+    },
+    routing::{
+        Request,
+        test_support::{bytes, response, scoped_bytes},
+    },
 };
 
 /// Encoded as `18, 4`.
@@ -30,29 +35,18 @@ fn group() -> GroupName {
     GroupName::new("g").unwrap()
 }
 
-fn bytes(request: impl TransactionRequest) -> Vec<u8> {
-    encode(&request.into_wire()).unwrap().to_vec()
-}
-
 /// The bytes of a request to a coordinator, after the prefix that all of them share.
-fn operation(request: impl CoordinatorRequest) -> Vec<u8> {
-    let all = bytes(ToCoordinator(PartitionId { topic: TopicId(7), index: 3 }, request));
+fn operation(request: impl Request<Scope = PartitionId>) -> Vec<u8> {
+    let all = scoped_bytes(PartitionId { topic: TopicId(7), index: 3 }, request);
     assert_eq!(all[..4], [1, 0, 7, 3]);
     all[4..].to_vec()
-}
-
-/// Decodes the response to `R`, and checks that this broker would send the same bytes.
-fn response<R: TransactionRequest>(released: &[u8]) -> R::Response {
-    let decoded: R::Response = decode(released).unwrap();
-    assert_eq!(encode(&decoded).unwrap().to_vec(), released);
-    decoded
 }
 
 #[test]
 fn requests_to_a_coordinator_keep_their_bytes() {
     let init =
         InitTransactions { id: id(), flow: Flow::Explicit, timeout_ms: Some(300), current: Some(PRODUCER) };
-    assert_eq!(operation(init), [0, 1, b't', 1, 1, 0xac, 2, 1, 18, 4]);
+    assert_eq!(operation(Initialize(init)), [0, 1, b't', 1, 1, 0xac, 2, 1, 18, 4]);
 
     let add = Add(id(), PRODUCER, vec![Participant::Partition(PARTITION), Participant::Group(group())]);
     assert_eq!(operation(add), [1, 1, b't', 18, 4, 2, 0, 8, 5, 1, 1, b'g']);
@@ -67,8 +61,8 @@ fn requests_to_a_coordinator_keep_their_bytes() {
         wait_for_markers,
         flow: Flow::Implicit,
     };
-    assert_eq!(operation(end(Decision::Commit, false)), [3, 1, b't', 18, 4, 1, 0, 0]);
-    assert_eq!(operation(end(Decision::Abort, true)), [3, 1, b't', 18, 4, 0, 1, 0]);
+    assert_eq!(operation(End(end(Decision::Commit, false))), [3, 1, b't', 18, 4, 1, 0, 0]);
+    assert_eq!(operation(End(end(Decision::Abort, true))), [3, 1, b't', 18, 4, 0, 1, 0]);
 
     assert_eq!(operation(Outcome(id(), PRODUCER)), [4, 1, b't', 18, 4]);
     assert_eq!(operation(Describe(id())), [5, 1, b't']);
@@ -107,15 +101,15 @@ fn other_requests_keep_their_bytes() {
 
 #[test]
 fn short_responses_keep_their_bytes() {
-    assert_eq!(response::<ToCoordinator<InitTransactions>>(&[1, 18, 4]), PRODUCER);
-    assert_eq!(response::<ToCoordinator<Add>>(&[1, 6]), 6);
-    assert_eq!(response::<ToCoordinator<Enrol>>(&[1, 6]), 6);
-    assert_eq!(response::<ToCoordinator<EndTransaction>>(&[1, 18, 4]), PRODUCER);
-    assert_eq!(response::<ToCoordinator<Outcome>>(&[1, 1]), TransactionOutcome::Committed);
+    assert_eq!(response::<Initialize>(&[1, 18, 4]), PRODUCER);
+    assert_eq!(response::<Add>(&[1, 6]), 6);
+    assert_eq!(response::<Enrol>(&[1, 6]), 6);
+    assert_eq!(response::<End>(&[1, 18, 4]), PRODUCER);
+    assert_eq!(response::<Outcome>(&[1, 1]), TransactionOutcome::Committed);
     let timed_out = TransactionOutcome::Aborted(AbortReason::TimedOut);
-    assert_eq!(response::<ToCoordinator<Outcome>>(&[1, 2, 1]), timed_out);
-    assert!(response::<ToCoordinator<Abort>>(&[1, 1]));
-    assert!(!response::<ToCoordinator<OwesMarker>>(&[1, 0]));
+    assert_eq!(response::<Outcome>(&[1, 2, 1]), timed_out);
+    assert!(response::<Abort>(&[1, 1]));
+    assert!(!response::<OwesMarker>(&[1, 0]));
     assert_eq!(response::<Markers>(&[1, 2, 1, 0]), [true, false]);
     response::<Stage>(&[1]);
 }
@@ -137,7 +131,7 @@ fn descriptions_keep_their_bytes() {
     let encoded: &[u8] =
         &[1, b't', 18, 4, 1, 2, 100, 1, 20, 22, 1, 1, b'o', 5, 1, 1, b'g', 3, b'b', b':', b'1'];
     let one: [&[u8]; 2] = [&[1], encoded];
-    assert_eq!(response::<ToCoordinator<Describe>>(&one.concat()), description);
+    assert_eq!(response::<Describe>(&one.concat()), description);
 
     let all: [&[u8]; 3] = [&[1, 1], encoded, &[1, 3]];
     let list = response::<List>(&all.concat());

@@ -15,9 +15,9 @@ use tidemill_types::{
 
 use super::{
     Recovery,
-    steps::{Paused, Peer, Step},
+    steps::{ExportQueues, Hold, Pause, Peer, ReadEnds, Resume, Seal},
 };
-use crate::{access::RequestContext, deadline::Deadline, queues::machines::backup::QueuePage};
+use crate::{access::RequestContext, deadline::Deadline};
 
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -35,14 +35,14 @@ pub(super) struct Cut {
 impl Recovery {
     /// The caller releases the hold and the pause of `id`, whatever the result is. An error says what holds the cut back.
     pub(super) async fn take_cut(&self, peers: &[Peer], id: u64) -> Result<Cut, String> {
-        self.ask_all::<()>(peers, Step::Hold(id)).await?;
+        self.ask_all(peers, Hold(id)).await?;
         self.refresh().await?;
         let time_ms = self.offload.metadata.mirror().table().wall_ms();
         // C1: positions are read before ends, so everything that was written before a position moved is included.
         let queues = self.export_queues().await?;
-        let paused = self.ask_all::<Paused>(peers, Step::Pause(id)).await?;
+        let paused = self.ask_all(peers, Pause(id)).await?;
         let read = self.read_while_paused(peers).await;
-        let counts = self.ask_all::<u64>(peers, Step::Resume(id)).await?;
+        let counts = self.ask_all(peers, Resume(id)).await?;
         let (offsets, ends) = read?;
         // C2.
         if !paused.iter().map(|(count, _)| count).eq(&counts) {
@@ -52,7 +52,7 @@ impl Recovery {
         let coordinators: BTreeSet<_> =
             paused.into_iter().flat_map(|(_, coordinators)| coordinators).collect();
         let excluded = self.check_owners(&ends, &coordinators)?;
-        self.ask_all::<()>(peers, Step::Seal).await?;
+        self.ask_all(peers, Seal).await?;
         Ok(Cut { point: RecoveryPoint { time_ms, partitions: Vec::new(), offsets, queues }, ends, excluded })
     }
 
@@ -66,7 +66,7 @@ impl Recovery {
 
     /// The ends of the partitions that have a serving owner.
     pub(super) async fn ends(&self, peers: &[Peer]) -> Result<Ends, String> {
-        let mut all: Vec<PartitionEnd> = self.ask_all::<Vec<PartitionEnd>>(peers, Step::Ends).await?.concat();
+        let mut all: Vec<PartitionEnd> = self.ask_all(peers, ReadEnds).await?.concat();
         // A former owner may still answer for a partition.
         all.sort_by_key(|end| end.epoch);
         let mut ends = Ends::new();
@@ -94,7 +94,7 @@ impl Recovery {
             let owner = self.offload.router.owner_of(id).ok_or_else(|| format!("{name} has no owner"))?;
             let mut after = None;
             loop {
-                let page = self.ask::<QueuePage>(&owner, Step::Queues(id, after)).await;
+                let page = self.ask(&owner, ExportQueues(id, after)).await;
                 let (records, next) = page.map_err(|e| format!("the queues in {name}: {e}"))?;
                 all.extend(records);
                 after = next;

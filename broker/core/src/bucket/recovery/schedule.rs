@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{
     Recovery,
     cut::Ends,
-    steps::{Peer, Status, Step},
+    steps::{Peer, Release, Status},
 };
 use crate::{bucket::Bucket, routing::Target};
 
@@ -115,7 +115,7 @@ impl Recovery {
         bucket.store.probe().await.map_err(|e| e.to_string())?;
         let (id, began) = (Uuid::new_v4().as_u64_pair().1, Instant::now());
         let taken = self.take(bucket, &peers, id, previous).await;
-        if let Err(why) = self.ask_all::<()>(&peers, Step::Release(id)).await {
+        if let Err(why) = self.ask_all(&peers, Release(id)).await {
             tracing::debug!(why, "cannot end the hold of a recovery point; it will expire");
         }
         let (time_ms, ends) = taken?;
@@ -141,7 +141,7 @@ impl Recovery {
 
     /// Copies the status of the broker that takes the recovery points.
     async fn follow(&self, bucket: &Bucket, first: &Peer) -> Result<(), String> {
-        let status = self.ask::<Status>(&first.target, Step::Status).await;
+        let status = self.ask(&first.target, Status).await;
         let (due_ms, why) = status.map_err(|e| format!("broker {}: {e}", first.name))?;
         let progress = &mut bucket.health.lock().recovery;
         match due_ms.map(Duration::from_millis) {

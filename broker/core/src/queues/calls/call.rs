@@ -189,7 +189,8 @@ impl<R: QueueRequest> Call for AtRevision<R> {
         Box::pin(async move {
             let request = request?;
             to.count_bytes(request.len());
-            let response = to.peers.queue(to.ctx, to.address, request).await?;
+            let response =
+                to.peers.request(to.ctx, to.address, crate::peers::Service::Queues, request).await?;
             to.count_bytes(response.len());
             R::read_response(wire::decode(&response)?).ok_or_else(wire::unexpected)
         })

@@ -1,0 +1,22 @@
+//! The bytes of declared requests and of their responses.
+
+use super::{Request, Scoped};
+
+/// Encodes a request, and checks that its fields are the same after decoding.
+pub(crate) fn scoped_bytes<R: Request>(scope: R::Scope, request: R) -> Vec<u8> {
+    let fields = |request: &R| postcard::to_stdvec(&request.fields()).unwrap();
+    assert_eq!(fields(&R::decode(&fields(&request)).unwrap()), fields(&request));
+    Scoped(scope, request).encode(R::DECLARATION.service.version().to_vec()).unwrap()
+}
+
+/// [`scoped_bytes`] for a request without a scope.
+pub(crate) fn bytes(request: impl Request<Scope = ()>) -> Vec<u8> {
+    scoped_bytes((), request)
+}
+
+/// Decodes the response to `R`, and checks that this broker would send the same bytes.
+pub(crate) fn response<R: Request>(released: &[u8]) -> R::Response {
+    let decoded = R::DECLARATION.decode_response(released).unwrap();
+    assert_eq!(R::DECLARATION.encode_response(&decoded).unwrap(), released);
+    decoded
+}
