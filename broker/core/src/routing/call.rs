@@ -17,7 +17,7 @@ pub(crate) trait Call: Send + 'static {
 /// A request whose target may also be this broker, which then runs it without encoding anything.
 pub(crate) trait Serve: Call {
     /// The part that runs it.
-    type Part: Sync;
+    type Part: Sync + ?Sized;
 
     fn serve<'a>(self, part: &'a Self::Part, ctx: &'a RequestContext) -> Forwarded<'a, Self::Response>;
 }

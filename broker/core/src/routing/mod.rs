@@ -1,8 +1,8 @@
 //! Sends requests to the owners of partitions, on this broker or another.
 
 mod call;
+mod declare;
 mod encoding;
-mod payload;
 mod request;
 mod retry;
 #[cfg(test)]
@@ -25,8 +25,10 @@ use crate::{
 
 pub(crate) use self::{
     call::{Call, Remote, Serve},
-    payload::PayloadFormat,
-    request::{AnyBroker, Declaration, GroupCoordinator, Owner, Request, Scoped, declare_requests, respond},
+    declare::{declare_requests, handle_requests},
+    request::{
+        AnyBroker, Declaration, GroupCoordinator, Handler, Owner, QueueHeader, Request, Scoped, respond,
+    },
     retry::{Attempt, BACKOFF, Doubt, FullDisks, LastPause, RetryPolicy, leaves_doubt, with_retry_deadline},
 };
 

@@ -6,7 +6,7 @@ use super::{Request, Scoped};
 pub(crate) fn scoped_bytes<R: Request>(scope: R::Scope, request: R) -> Vec<u8> {
     let fields = |request: &R| postcard::to_stdvec(&request.fields()).unwrap();
     assert_eq!(fields(&R::decode(&fields(&request)).unwrap()), fields(&request));
-    Scoped(scope, request).encode(R::DECLARATION.service.version().to_vec()).unwrap()
+    Scoped(scope, request).encode(None).unwrap()
 }
 
 /// [`scoped_bytes`] for a request without a scope.

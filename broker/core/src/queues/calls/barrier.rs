@@ -4,7 +4,7 @@ use futures::future::{BoxFuture, join_all};
 use tidemill_types::{MemberRole, SessionId};
 
 use super::{QueueCalls, requests::CatchUp};
-use crate::{access::RequestContext, deadline::Deadline, error::RequestError};
+use crate::{access::RequestContext, deadline::Deadline, error::RequestError, routing::Scoped};
 
 impl QueueCalls {
     /// Returns once each other broker has applied the revision that this broker's mirror has now, or has lost its session.
@@ -17,7 +17,7 @@ impl QueueCalls {
             let (ctx, mut requests) = (RequestContext::system(deadline), Vec::new());
             for &session in &sessions {
                 // Every request about queues first waits for the sender's revision.
-                requests.push(self.call_responsible(&ctx, move || CatchUp(session)));
+                requests.push(self.call_responsible(&ctx, move || Scoped((), CatchUp(session))));
             }
             let results = join_all(requests).await;
             for (session, result) in sessions.iter().zip(results) {

@@ -5,21 +5,21 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tidemill_types::{ErrorCode, GroupName, PartitionId, Revision, SessionId};
+use tokio::time::Instant;
 
 use super::{
     QueueCalls,
-    requests::{ToQueue, WireForm, respond},
-    responsible::{QueueRequest, Responsible},
-    wire::{self, Operation, Request},
+    requests::{Local, TO_QUEUE, dispatch_other, dispatch_to_queue},
+    responsible::{Queue, Responsible},
 };
 use crate::{
     access::{RequestContext, require_broker},
     deadline::Deadline,
     error::RequestError,
-    peers::Forwarded,
-    queues::{bounds::millis, catalog::definition::unknown_queue, state_topic},
+    peers::{Forwarded, Service},
+    queues::{catalog::definition::unknown_queue, state_topic},
     routing::{
-        Call, Doubt, FullDisks, LastPause, Remote, RetryPolicy, Serve, Target, leaves_doubt,
+        Doubt, FullDisks, LastPause, QueueHeader, Request, RetryPolicy, Scoped, Serve, Target, leaves_doubt,
         with_retry_deadline,
     },
 };
@@ -41,7 +41,8 @@ impl QueueCalls {
     ) -> BoxFuture<'a, Result<Bytes, RequestError>> {
         Box::pin(async move {
             require_broker(ctx)?;
-            let Request { revision, timeout_ms, operation } = wire::decode::<Request<Operation>>(request)?;
+            let (header, request) = Service::Queues.take(Service::Queues.after_version(request)?)?;
+            let QueueHeader { revision, timeout_ms } = header;
             let ctx =
                 ctx.with_deadline(ctx.deadline.at_most(Duration::from_millis(timeout_ms).min(MAX_TIMEOUT)));
             let current = ctx
@@ -50,79 +51,101 @@ impl QueueCalls {
                 .bound(self.metadata.mirror().at_least(Revision(revision)))
                 .await;
             current.map_err(|_| RequestError::not_ready("its metadata is out of date"))?;
-            wire::encode(&respond(&*self.local()?, &ctx, operation).await?)
+            let local = self.local()?;
+            let response = match request {
+                [TO_QUEUE, rest @ ..] => dispatch_to_queue(&*local, &ctx, rest)?,
+                other => dispatch_other(&*local, &ctx, other)?,
+            };
+            response.await
         })
     }
 
     /// Runs a request until it succeeds, fails for good, or the deadline passes. `request` creates each attempt.
-    pub(in crate::queues) fn call_responsible<'a, R: QueueRequest>(
+    pub(in crate::queues) fn call_responsible<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
         &'a self,
         ctx: &'a RequestContext,
-        request: impl Fn() -> R + Send + 'a,
+        request: impl Fn() -> Scoped<R> + Send + 'a,
     ) -> Forwarded<'a, R::Response> {
-        self.call_responsible_until(ctx, ctx.deadline, request)
+        self.long_poll(ctx, ctx.deadline, None, request)
     }
 
-    /// [`Self::call_responsible`], but no retry starts after `until`. An attempt may still run until the deadline.
-    pub(in crate::queues) fn call_responsible_until<'a, R: QueueRequest>(
+    /// [`Self::call_responsible`] for a request that waits at its target until `waits_until`. No retry starts after
+    /// `retries_until`, but an attempt may still run until the deadline.
+    pub(in crate::queues) fn long_poll<'a, R: Request<Part = Local, Target: Into<Responsible>>>(
         &'a self,
         ctx: &'a RequestContext,
-        until: Deadline,
-        request: impl Fn() -> R + Send + 'a,
+        retries_until: Deadline,
+        waits_until: Option<Instant>,
+        request: impl Fn() -> Scoped<R> + Send + 'a,
     ) -> Forwarded<'a, R::Response> {
+        let next = Box::new(move || -> Box<dyn Pending<R::Response>> { Box::new(request()) });
+        self.retry(ctx, retries_until, waits_until, R::DECLARATION.repeatable, next)
+    }
+
+    /// [`Self::call_responsible`] for a request to the coordinator of a queue.
+    pub(in crate::queues) async fn call_queue<R>(
+        &self,
+        ctx: &RequestContext,
+        name: &GroupName,
+        request: R,
+    ) -> Result<R::Response, RequestError>
+    where
+        R: Request<Part = Local, Scope = GroupName, Target = Queue>,
+    {
+        self.call_responsible(&with_retry_deadline(ctx), || Scoped(name.clone(), request.clone())).await
+    }
+
+    fn retry<'a, T: Send + 'static>(
+        &'a self,
+        ctx: &'a RequestContext,
+        retries_until: Deadline,
+        waits_until: Option<Instant>,
+        repeatable: bool,
+        next: Box<dyn Fn() -> Box<dyn Pending<T>> + Send + 'a>,
+    ) -> Forwarded<'a, T> {
         let policy = RetryPolicy {
-            repeatable: R::REPEATABLE,
+            repeatable,
             full_disks: FullDisks::StopUnlessInDoubt,
             last_pause: LastPause::Wait,
             doubt: Doubt::UnknownUnlessRefused(in_doubt),
         };
         // A request that has begun for a temporary queue does not go on to a later queue with its name on another broker.
-        let mut host = None;
+        let mut first_host = None;
         let attempt = move |_: bool| {
-            let request = request();
-            let target = self.temporary_host(&request.responsible(), &mut host);
-            self.attempt(ctx, request, target)
+            let request = next();
+            let responsible = request.responsible();
+            let host = self.temporary_host(&responsible, &mut first_host);
+            self.attempt(ctx, waits_until, request, responsible, host)
         };
-        Box::pin(policy.run(until, self.node.stopping(), attempt))
+        Box::pin(policy.run(retries_until, self.node.stopping(), attempt))
     }
 
-    /// [`Self::call_responsible`] for a request to the coordinator of a queue.
-    pub(in crate::queues) async fn call_queue<R: Clone + Sync>(
+    async fn attempt<T: Send + 'static>(
         &self,
         ctx: &RequestContext,
-        name: &GroupName,
-        request: R,
-    ) -> Result<<ToQueue<R> as WireForm>::Response, RequestError>
-    where
-        ToQueue<R>: QueueRequest,
-    {
-        self.call_responsible(&with_retry_deadline(ctx), || ToQueue(name.clone(), request.clone())).await
-    }
-
-    async fn attempt<R: QueueRequest>(
-        &self,
-        ctx: &RequestContext,
-        request: R,
+        waits_until: Option<Instant>,
+        request: Box<dyn Pending<T>>,
+        responsible: Responsible,
         temporary_host: Result<Option<(SessionId, Target)>, RequestError>,
-    ) -> Result<R::Response, RequestError> {
-        let ctx = &ctx.with_deadline(ctx.deadline.at_most(request.wait() + ATTEMPT));
+    ) -> Result<T, RequestError> {
+        let wait =
+            waits_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
+        let ctx = &ctx.with_deadline(ctx.deadline.at_most(wait + ATTEMPT));
         if let Some((session, target)) = temporary_host? {
-            let revision = self.metadata.mirror().table().last_change().0;
-            let response = self.router.call(ctx, &target, AtRevision { revision, request }, self);
-            return self.router.while_session(ctx, session, response).await;
+            return self.router.while_session(ctx, session, request.start(self, ctx, &target)).await;
         }
-        let id = Box::pin(self.partition_of(ctx, request.responsible())).await?;
+        let id = Box::pin(self.partition_of(ctx, &responsible)).await?;
         let target =
             self.router.owner_of(id).ok_or_else(|| RequestError::no_owner(&format!("partition {id}")))?;
-        let revision = self.metadata.mirror().table().last_change().0;
-        self.router.call_owner(ctx, &(target, id), AtRevision { revision, request }, self).await
+        let route = (target, id);
+        Box::pin(self.router.while_owner(ctx, &route, request.start(self, ctx, &route.0))).await
     }
 
     /// The session and the broker that are responsible, if the request is for a temporary queue or a live session. `first` keeps
     /// the session over all attempts.
     fn temporary_host(
         &self,
-        responsible: &Responsible<'_>,
+        responsible: &Responsible,
         first: &mut Option<SessionId>,
     ) -> Result<Option<(SessionId, Target)>, RequestError> {
         if let Responsible::Broker(session) = responsible {
@@ -140,14 +163,14 @@ impl QueueCalls {
     async fn partition_of(
         &self,
         ctx: &RequestContext,
-        responsible: Responsible<'_>,
+        responsible: &Responsible,
     ) -> Result<PartitionId, RequestError> {
         match responsible {
             Responsible::QueueCoordinator(name) => {
                 Ok(state_topic::partition_of(&state_topic::get(&self.metadata, ctx).await?, name))
             }
             Responsible::Owner(partition) => match self.metadata.live_topic_name(partition.topic) {
-                Some(_) => Ok(partition),
+                Some(_) => Ok(*partition),
                 None => Err(RequestError::new(ErrorCode::UnknownTopic, "the topic was deleted")),
             },
             Responsible::Broker(session) => {
@@ -170,37 +193,32 @@ fn in_doubt(last: RequestError) -> RequestError {
     ))
 }
 
-/// A request as the router takes it, with the revision of the metadata that this broker knows.
-struct AtRevision<R> {
-    revision: u64,
-    request: R,
+/// A request of any type with the response `T`, so that the retry loop is not compiled for each request.
+trait Pending<T>: Send {
+    fn responsible(&self) -> Responsible;
+
+    fn start<'a>(
+        self: Box<Self>,
+        calls: &'a QueueCalls,
+        ctx: &'a RequestContext,
+        target: &'a Target,
+    ) -> Forwarded<'a, T>;
 }
 
-impl<R: QueueRequest> Call for AtRevision<R> {
-    type Response = R::Response;
-
-    fn send(self, to: Remote<'_>) -> Forwarded<'_, R::Response> {
-        let timeout_ms = millis(to.ctx.deadline.remaining().unwrap_or(ATTEMPT));
-        let request = wire::encode(&Request {
-            revision: self.revision,
-            timeout_ms,
-            operation: self.request.into_wire(),
-        });
-        Box::pin(async move {
-            let request = request?;
-            to.count_bytes(request.len());
-            let response =
-                to.peers.request(to.ctx, to.address, crate::peers::Service::Queues, request).await?;
-            to.count_bytes(response.len());
-            R::read_response(wire::decode(&response)?).ok_or_else(wire::unexpected)
-        })
+impl<R: Request<Part = Local, Target: Into<Responsible>>> Pending<R::Response> for Scoped<R> {
+    fn responsible(&self) -> Responsible {
+        self.target().into()
     }
-}
 
-impl<R: QueueRequest> Serve for AtRevision<R> {
-    type Part = QueueCalls;
-
-    fn serve<'a>(self, calls: &'a QueueCalls, ctx: &'a RequestContext) -> Forwarded<'a, R::Response> {
-        Box::pin(async move { self.request.run_on(&*calls.local()?, ctx).await })
+    fn start<'a>(
+        self: Box<Self>,
+        calls: &'a QueueCalls,
+        ctx: &'a RequestContext,
+        target: &'a Target,
+    ) -> Forwarded<'a, R::Response> {
+        match target {
+            Target::Local => Box::pin(async move { (*self).serve(&*calls.local()?, ctx).await }),
+            Target::Remote(address) => calls.router.send(ctx, address, *self),
+        }
     }
 }

@@ -1,48 +1,43 @@
-//! Which broker runs each request about queues.
+//! The targets of the requests about queues.
 
 use tidemill_types::{GroupName, PartitionId, SessionId};
 
-use super::requests::{Append, CatchUp, GroupUsage, ToQueue, WireForm};
+use crate::routing::{GroupCoordinator, Owner};
+
+/// A target: the coordinator of this queue, or its host if it is temporary.
+pub(in crate::queues) struct Queue(pub(super) GroupName);
+
+/// A target: the broker that has this session.
+pub(in crate::queues) struct Session(pub(super) SessionId);
 
 /// The broker that runs a request.
-pub(in crate::queues) enum Responsible<'a> {
-    QueueCoordinator(&'a GroupName),
-    GroupCoordinator(&'a GroupName),
+pub(in crate::queues) enum Responsible {
+    QueueCoordinator(GroupName),
+    GroupCoordinator(GroupName),
     Owner(PartitionId),
-    /// The broker that has this session.
     Broker(SessionId),
 }
 
-/// A request that knows where it has to go.
-pub(in crate::queues) trait Addressed {
-    fn responsible(&self) -> Responsible<'_>;
-}
-
-impl<R> Addressed for ToQueue<R> {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::QueueCoordinator(&self.0)
+impl From<Queue> for Responsible {
+    fn from(target: Queue) -> Self {
+        Self::QueueCoordinator(target.0)
     }
 }
 
-impl Addressed for Append {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::Owner(self.partition)
+impl From<GroupCoordinator> for Responsible {
+    fn from(target: GroupCoordinator) -> Self {
+        Self::GroupCoordinator(target.0)
     }
 }
 
-impl Addressed for CatchUp {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::Broker(self.0)
+impl From<Owner> for Responsible {
+    fn from(target: Owner) -> Self {
+        Self::Owner(target.0)
     }
 }
 
-impl Addressed for GroupUsage {
-    fn responsible(&self) -> Responsible<'_> {
-        Responsible::GroupCoordinator(&self.0)
+impl From<Session> for Responsible {
+    fn from(target: Session) -> Self {
+        Self::Broker(target.0)
     }
 }
-
-/// A request about queues that any broker can make.
-pub(in crate::queues) trait QueueRequest: WireForm + Addressed + Sync {}
-
-impl<R: WireForm + Addressed + Sync> QueueRequest for R {}

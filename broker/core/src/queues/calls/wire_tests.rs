@@ -8,13 +8,14 @@ use serde::de::DeserializeOwned;
 use tidemill_queue::{Action, Admission, ConsumerRoom, Length, SettleError, SkipReason};
 use tidemill_types::{GroupName, Offset, PartitionId, SessionId, TopicId};
 
-use super::{
-    requests::*,
-    wire::{self, Browse, Receive, decode, encode},
-};
+use super::requests::*;
 use crate::{
-    api::{AcquireRequest, DeleteConditions, Header, Record, ShareHolder},
+    api::{AcquireRequest, DeleteConditions, Header, QueueAccounts, Record, ShareHolder},
     produce::Measured,
+    routing::{
+        QueueHeader, Request, Scoped,
+        test_support::{response, scoped_bytes},
+    },
 };
 
 /// Encoded as `8, 5`.
@@ -45,32 +46,21 @@ fn parsed<T: DeserializeOwned>(bytes: &[u8]) -> T {
 }
 
 /// The bytes of a request, after the version, the revision and the timeout.
-fn bytes(request: impl WireForm) -> Vec<u8> {
-    let all =
-        encode(&wire::Request { revision: 9, timeout_ms: 300, operation: request.into_wire() }).unwrap();
-    all.strip_prefix(&[1, 9, 0xac, 2]).unwrap().to_vec()
+fn after_header<R: Request>(scope: R::Scope, request: R) -> Vec<u8> {
+    let (header, request) = (QueueHeader { revision: 9, timeout_ms: 300 }, Scoped(scope, request));
+    let all = request.encode(Some(header)).unwrap();
+    let rest = all.strip_prefix(&[1, 9, 0xac, 2]).unwrap();
+    assert_eq!(scoped_bytes(request.0, request.1)[1..], *rest);
+    rest.to_vec()
+}
+
+fn bytes(request: impl Request<Scope = ()>) -> Vec<u8> {
+    after_header((), request)
 }
 
 /// The bytes of a request to a queue's coordinator, after the prefix that all of them share.
-fn operation<R>(request: R) -> Vec<u8>
-where
-    ToQueue<R>: WireForm,
-{
-    bytes(ToQueue(name("q"), request)).strip_prefix(&[0, 1, b'q']).unwrap().to_vec()
-}
-
-/// Decodes the response to `R`, and checks that this broker would send the same bytes.
-fn other_response<R: WireForm>(released: &[u8]) -> R::Response {
-    let decoded = decode(released).unwrap();
-    assert_eq!(encode(&decoded).unwrap(), released);
-    R::read_response(decoded).unwrap()
-}
-
-fn response<R>(released: &[u8]) -> <ToQueue<R> as WireForm>::Response
-where
-    ToQueue<R>: WireForm,
-{
-    other_response::<ToQueue<R>>(released)
+fn operation(request: impl Request<Scope = GroupName>) -> Vec<u8> {
+    after_header(name("q"), request).strip_prefix(&[0, 1, b'q']).unwrap().to_vec()
 }
 
 #[test]
@@ -116,7 +106,10 @@ fn requests_to_manage_a_queue_keep_their_bytes() {
     assert_eq!(operation(DeleteTemporary { id: 9, conditions }), [14, 9, 1, 0]);
     assert_eq!(operation(Measure), [17]);
     assert_eq!(operation(PurgeWaiting), [18]);
-    assert_eq!(operation(parsed::<Browse>(&[1, 8, 5, 21, 2, 3])), [19, 1, 8, 5, 21, 2, 3]);
+    assert_eq!(
+        operation(Browse { from: parsed(&[1, 8, 5, 21]), max_messages: 2, max_bytes: 3 }),
+        [19, 1, 8, 5, 21, 2, 3]
+    );
     let redrive = RedriveChosen { positions: parsed(&[1, 8, 5, 21]), destination: Some(name("d")) };
     assert_eq!(operation(redrive), [20, 1, 8, 5, 21, 1, 1, b'd']);
     assert_eq!(operation(DeleteChosen(parsed(&[1, 8, 5, 21]))), [21, 1, 8, 5, 21]);
@@ -130,7 +123,7 @@ fn requests_for_share_groups_keep_their_bytes() {
     let (partitions, wait) = (vec![PARTITION], Duration::new(4, 9));
     let acquire =
         AcquireRequest { holder: HOLDER, number: 1, partitions, max_records: 2, max_bytes: 3, wait };
-    assert_eq!(operation(acquire), [8, 1, 6, 7, 1, 1, 8, 5, 2, 3, 4, 9]);
+    assert_eq!(operation(AcquireShare(acquire)), [8, 1, 6, 7, 1, 1, 8, 5, 2, 3, 4, 9]);
     let actions =
         vec![(21..=22, Action::Reject { error: None }), (23..=23, Action::Extend { lease_ms: Some(4) })];
     assert_eq!(
@@ -146,11 +139,11 @@ fn requests_for_share_groups_keep_their_bytes() {
 fn requests_to_other_targets_keep_their_bytes() {
     let append = Append { partition: PARTITION, window_ms: 7, records: records() };
     assert_eq!(bytes(append), [&[1, 8, 5, 7], RECORDS].concat());
-    assert_eq!(other_response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
+    assert_eq!(response::<Append>(&[1, 6, 2, 21, 1, 22, 0]), [(21, true), (22, false)]);
     assert_eq!(bytes(GroupUsage(name("g"))), [2, 1, b'g']);
-    assert_eq!(other_response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
+    assert_eq!(response::<GroupUsage>(&[1, 7, 1, 0]), (true, false));
     assert_eq!(bytes(CatchUp(SessionId(3))), [3, 3]);
-    other_response::<CatchUp>(&[1, 0]);
+    response::<CatchUp>(&[1, 0]);
 }
 
 #[test]
@@ -180,7 +173,7 @@ fn responses_for_share_groups_keep_their_bytes() {
     response::<OpenShare>(&[1, 8, 0]);
     response::<ReleaseShare>(&[1, 8, 0]);
     response::<ResetShare>(&[1, 8, 0]);
-    let batch = response::<AcquireRequest>(&[1, 8, 1, 1, 8, 5, 21, 22, 3, 1, b'b']).remove(0);
+    let batch = response::<AcquireShare>(&[1, 8, 1, 1, 8, 5, 21, 22, 3, 1, b'b']).remove(0);
     assert_eq!((batch.partition, batch.offsets, batch.deliveries), (PARTITION, 21..=22, 3));
     assert_eq!(response::<SettleShare>(&[1, 8, 2, 1, 1, 0]), [Err(SettleError::Expired)]);
     let offset = response::<ReadShare>(&[1, 8, 3, 1, 8, 5, 42, 1, 3]).remove(0);
@@ -218,4 +211,11 @@ fn counts_keep_their_bytes() {
     let inspected =
         response::<Inspect>(&[&[1, 12, 1, 1, b'k', 1, b'v'], STATS, TALLY, &[20, 21, 3]].concat());
     assert_eq!((inspected.accounts, inspected.consumers), (accounts, 3));
+}
+
+#[test]
+fn the_counts_of_an_older_broker_end_before_the_overflow() {
+    let released = [&[1, 9], STATS, TALLY, &[20]].concat();
+    let accounts: QueueAccounts = Account::DECLARATION.decode_response(&released).unwrap();
+    assert_eq!((accounts.blocked, accounts.overflowed), (20, 0));
 }

@@ -19,7 +19,7 @@ use crate::{
             grants::authorize_config,
         },
     },
-    routing::with_retry_deadline,
+    routing::{Scoped, with_retry_deadline},
 };
 
 /// The error for a queue that would use the compacted `topic` without asking for that.
@@ -227,7 +227,7 @@ impl GroupConfigs {
         if self.metadata.topic(OFFSETS_TOPIC).is_err() {
             return Ok((false, false));
         }
-        self.calls.call_responsible(&with_retry_deadline(ctx), || GroupUsage(name.clone())).await
+        self.calls.call_responsible(&with_retry_deadline(ctx), || Scoped((), GroupUsage(name.clone()))).await
     }
 
     /// Refuses a change of the limits that would drop messages which were sent before it.

@@ -11,7 +11,7 @@ use crate::{
     limits::MAX_CHOSEN_MESSAGES,
     queues::{
         bounds::{DEFAULT_BYTES, MAX_BYTES},
-        calls::wire::Browse,
+        calls::requests::Browse,
         catalog::grants::authorize_reader,
         position::Position,
     },

@@ -16,13 +16,14 @@ use crate::{
     queues::{
         bounds::{DEFAULT_BYTES, MAX_BYTES, bounded_ms, check_id, millis},
         calls::{
-            requests::{Peek, PurgeWaiting, Settle, ToQueue},
-            wire::{self, Receive},
+            requests::{Peek, PurgeWaiting, Receive, Settle},
+            wire,
         },
         catalog::grants::authorize_reader,
         headers::MAX_ERROR_BYTES,
         receipt::{self, Receipts},
     },
+    routing::Scoped,
 };
 
 const MAX_PEEK: u32 = 1_000;
@@ -136,11 +137,11 @@ impl Consumers {
             let retry_until = left.map_or(ctx.deadline, |left| ctx.deadline.at_most(left));
             let attempt = || {
                 let wait_ms = millis(until.saturating_duration_since(Instant::now()));
-                ToQueue(queue.name().clone(), Receive { wait_ms, ..receive })
+                Scoped(queue.name().clone(), Receive { wait_ms, ..receive })
             };
             tokio::select! {
                 biased;
-                response = self.calls.call_responsible_until(&ctx, retry_until, attempt) => {
+                response = self.calls.long_poll(&ctx, retry_until, Some(until), attempt) => {
                     let mut received = response?;
                     received.paused = received.messages.is_empty() && self.catalog.is_paused(queue.name());
                     hand_over(&ctx, queue.name(), received)

@@ -17,8 +17,8 @@ use crate::{
     error::RequestError,
     metadata::{Topic, name_of},
     queues::{
-        calls::wire::Browse, catalog::definition::Definition, headers, position::Position, receipt::Receipts,
-        records,
+        calls::requests::Browse, catalog::definition::Definition, headers, position::Position,
+        receipt::Receipts, records,
     },
 };
 

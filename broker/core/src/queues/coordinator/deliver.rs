@@ -20,7 +20,7 @@ use crate::{
     queues::{
         bodies::leases::{LeasedRecord, LeasesRead},
         bounds::DEFAULT_BYTES,
-        calls::wire::Receive,
+        calls::requests::Receive,
         catalog::definition::{Definition, unknown_queue},
         headers,
         machines::{

@@ -477,7 +477,7 @@ mod tests {
         api::Received,
         coordinator::test_support::NOW,
         node::test_support::system,
-        queues::{bodies::chunk::Chunk, calls::wire::Receive, coordinator::test_support::SteppedQueue},
+        queues::{bodies::chunk::Chunk, calls::requests::Receive, coordinator::test_support::SteppedQueue},
     };
 
     const BODY: &[u8] = b"job";

@@ -29,7 +29,7 @@ use crate::{
         receipt::hex,
         records::{encoded_size, signed},
     },
-    routing::with_retry_deadline,
+    routing::{Scoped, with_retry_deadline},
     topic_settings::DEDUP_WINDOW,
 };
 
@@ -286,7 +286,7 @@ impl Sends {
             let part = &rest[..fitting.count().max(1)];
             let error = match self
                 .calls
-                .call_responsible(ctx, || Append { partition, window_ms, records: part.to_vec() })
+                .call_responsible(ctx, || Scoped((), Append { partition, window_ms, records: part.to_vec() }))
                 .await
             {
                 Ok(placed) if placed.len() == part.len() => {

@@ -12,9 +12,10 @@ use crate::{
     error::RequestError,
     limits::MAX_FETCH_PARTITIONS,
     queues::{
-        calls::requests::{ReleaseShare, SettleShare, ToQueue},
+        calls::requests::{AcquireShare, ReleaseShare, SettleShare},
         coordinator::share_records::MAX_WAIT,
     },
+    routing::Scoped,
 };
 
 fn hash(text: &str) -> u32 {
@@ -52,7 +53,7 @@ impl ShareGroups {
                     wait: until.saturating_duration_since(Instant::now()),
                     ..request.clone()
                 };
-                ToQueue(group.clone(), request)
+                Scoped(group.clone(), AcquireShare(request))
             };
             tokio::select! {
                 biased;
