@@ -269,10 +269,15 @@ impl Lifecycle {
         let config = self.config.clone();
         let clock = client.clock();
         let access = QuorumAccess::start(&client, &self.tasks);
-        let ledgers = LedgerClient::new(access.clone(), ledger_config(&config, cluster, &self.metrics));
+        let mut ledgers = ledger_config(&config, cluster, &self.metrics);
+        ledgers.unacked_cap = ledgers.unacked_cap.min(self.slot.memory().max_bookie_backlog());
+        let ledgers = LedgerClient::new(access.clone(), ledgers);
         let session = Arc::new(CurrentSession(client.clone()));
         let (log_config, memory) = (log_config(&config), self.slot.memory().clone());
-        let tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
+        let mut tier = bucket.as_ref().map(|bucket| bucket.for_logs(&config));
+        if let Some(tier) = &mut tier {
+            tier.config.uploads = tier.config.uploads.min(memory.max_uploads());
+        }
         let logs = LogContext::with_memory(
             ledgers,
             access,

@@ -152,6 +152,14 @@ impl Pool {
         Charge::new(self.clone(), holder.cloned())
     }
 
+    /// Counts `bytes` that are in use already, whether or not there is room.
+    #[must_use]
+    pub fn count(&self, holder: Option<&Holder>, bytes: usize) -> Charge {
+        let mut charge = self.empty(holder);
+        charge.set(bytes);
+        charge
+    }
+
     /// Takes `bytes` if that is possible without waiting.
     #[must_use]
     pub fn try_charge(&self, holder: Option<&Holder>, bytes: usize) -> Option<Charge> {

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The memory of a consumer on its channel, on its link and at its queue.
-const CONSUMER_BYTES: usize = 3 << 10;
+const CONSUMER_BYTES: usize = 2 << 10;
 
 fn consume_exception(error: &RequestError, vhost: &VirtualHost, queue: &str) -> Exception {
     match error.code() {

@@ -31,7 +31,7 @@ const MAX_PARTIAL_BYTES: usize = 64 << 20;
 /// A smaller body is copied, which is cheap and frees the read buffer. A larger one stays a slice of that buffer.
 const SHARE_FROM: usize = 4 << 10;
 /// The memory of a channel: its future, its mailbox, its publisher and the task of its deliveries.
-const CHANNEL_BYTES: usize = 12 << 10;
+const CHANNEL_BYTES: usize = 14 << 10;
 /// The memory of a command without its strings, tables and body.
 const COMMAND_BYTES: usize = 768;
 /// The most memory that one byte of a table takes once it is decoded.

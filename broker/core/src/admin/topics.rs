@@ -44,6 +44,7 @@ impl Admin {
             self.check_config_level(ctx, config).await?;
             let (name, config) = self.validate_topic(name, partitions, config)?;
             if self.metadata.topic_id_of(name.as_str()).is_none() {
+                self.metadata.check_memory_for("topics")?;
                 self.check_queues(ctx, &name, None, (partitions, &config)).await?;
             }
             if ctx.deadline.passed() {

@@ -81,6 +81,7 @@ impl Exchanges {
                 }
                 authorize(ctx, Permission::Manage, resource)?;
                 self.authorize_alternate(ctx, name, &config)?;
+                self.metadata.check_memory_for("exchanges")?;
                 let change = RoutingChange::DeclareExchange { name: name.clone(), config: config.clone() };
                 let done = self.change(ctx, &format!("declare exchange {name}"), change, false).await?;
                 (found, is_created) = (self.find_in_mirror(name.as_str()), done == RoutingDone::Created);

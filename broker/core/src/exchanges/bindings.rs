@@ -80,6 +80,17 @@ impl Exchanges {
                 admit_source(ctx, old)?;
                 self.admit_destination(ctx, &old.destination, false).await?;
             }
+            if let Err(full) = self.metadata.check_memory_for("bindings") {
+                // Applications repeat their bindings whenever they connect.
+                let table = self.metadata.mirror().table();
+                let source = table.routing().exchange(binding.source.as_str());
+                let exists = source.is_some_and(|source| {
+                    source.bindings(Some(&binding.destination), None).any(|old| *old.binding == binding)
+                });
+                if replaces.is_none() && !exists {
+                    return Err(full);
+                }
+            }
             let action = format!("bind {} to exchange {}", binding.destination, binding.source);
             let (binding, replaces) = (Arc::new(binding), replaces.map(Arc::new));
             let build = |topic: Option<String>| {

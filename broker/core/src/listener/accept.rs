@@ -26,7 +26,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The memory of an open connection: its task, its session and the buffers that it has without a charge.
-const CONNECTION_BYTES: usize = 48 << 10;
+const CONNECTION_BYTES: usize = 32 << 10;
+/// The buffers and the state of TLS.
+const TLS_BYTES: usize = 16 << 10;
 
 /// Serves one connection in a front's protocol.
 type Handler = dyn Fn(Arc<Session>, ClientSocket) -> BoxFuture<'static, ()> + Send + Sync;
@@ -95,11 +97,12 @@ impl Listener {
     /// `None` if there is no memory for another connection. A member of the cluster that proves its role always gets one.
     fn open(self: &Arc<Self>, info: ConnectionInfo) -> Option<Session> {
         let mut charge = self.slot.memory().pools().connections.empty(Some(&self.holder));
+        let bytes = CONNECTION_BYTES + if matches!(info.peer, Peer::Plaintext) { 0 } else { TLS_BYTES };
         if matches!(info.peer, Peer::Internal(_)) {
-            charge.set(CONNECTION_BYTES);
+            charge.set(bytes);
         }
         charge
-            .try_resize(CONNECTION_BYTES)
+            .try_resize(bytes)
             .then(|| Session::new(self.clone(), info, self.draining.child_token(), charge))
     }
 

@@ -104,9 +104,8 @@ impl SessionMemory {
     /// Counts a response that exists already and cannot wait, because the connection's other responses are queued behind it.
     #[must_use]
     pub fn count_response(&self, bytes: usize) -> Charge {
-        let mut charge = self.memory.pools().responses.empty(Some(&self.holder));
+        let mut charge = self.memory.pools().responses.count(Some(&self.holder), bytes);
         charge.watch();
-        charge.set(bytes);
         charge
     }
 

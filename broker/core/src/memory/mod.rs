@@ -55,6 +55,16 @@ impl Memory {
         self.pools.bucket_cache.capacity()
     }
 
+    /// The most that the broker keeps for a bookie that is behind the ack quorum. It must exceed the writes in flight.
+    pub(crate) fn max_bookie_backlog(&self) -> u64 {
+        2 * self.pools.writes.capacity()
+    }
+
+    /// How many uploads to the bucket may run at once. Each has two parts of 16 MiB.
+    pub(crate) fn max_uploads(&self) -> usize {
+        usize::try_from(self.pools.writes.capacity() >> 25).unwrap_or(usize::MAX).max(1)
+    }
+
     /// The most memory that the items of one request may take. Beyond the capacity of their pool, the request runs alone.
     pub(crate) fn max_decoded_bytes(&self) -> usize {
         usize::try_from(4 * self.pools.decoded.capacity()).unwrap_or(usize::MAX)

@@ -59,6 +59,8 @@ macro_rules! pools {
 // The numbers are 128ths of `memory-bytes`: what a pool is guaranteed, what it can reach by borrowing, the most for one holder,
 // and what it sets aside for holders that have very little. `spec` has the exceptions.
 pools! {
+    /// Topics, partitions, queues, exchanges and bindings, without their messages.
+    objects: Work, 2, 96, 96, 0;
     /// Open connections. Each listener is a holder.
     connections: Work, 4, 96, 64, 0;
     /// What clients keep open on their connections: channels, consumers, streams and running requests.

@@ -1,6 +1,7 @@
 //! The cluster's metadata: this broker's mirror of it, and requests to the quorum.
 
 mod brokers;
+mod footprint;
 mod internal;
 mod readers;
 mod requests;
@@ -14,12 +15,14 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tidemill_meta_client::{MetaClient, MetaMirror};
 
 use crate::{
     access::{RequestContext, Work},
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
     node::Node,
 };
 
@@ -40,12 +43,15 @@ pub struct Metadata {
     mirror: MetaMirror,
     reader_index: readers::ReaderIndex,
     known_level: AtomicU32,
+    /// The memory of the mirror.
+    objects: Mutex<Charge>,
 }
 
 impl Metadata {
     pub(crate) fn new(node: Arc<Node>, client: MetaClient) -> Self {
         Self {
             mirror: client.view(),
+            objects: Mutex::new(node.pools().objects.empty(None)),
             client,
             node,
             reader_index: readers::ReaderIndex::default(),

@@ -15,7 +15,7 @@ use tidemill_partition_log::LogContext;
 use tidemill_runtime::Opaque;
 
 use self::table::OwnedTable;
-use crate::{deadline::Deadline, metadata::Metadata, node::Node};
+use crate::{deadline::Deadline, memory::Charge, metadata::Metadata, node::Node};
 
 /// The partitions that this broker owns, and their logs.
 pub(crate) struct Ownership {
@@ -25,6 +25,8 @@ pub(crate) struct Ownership {
     owned: Opaque<OwnedTable>,
     degraded: Arc<AtomicU32>,
     size_memos: sizes::SizeMemos,
+    /// The memory of the logs, without their records.
+    memory: parking_lot::Mutex<Charge>,
 }
 
 impl Ownership {
@@ -33,6 +35,7 @@ impl Ownership {
             logs: Opaque::new(logs),
             owned: Opaque::new(OwnedTable::new()),
             degraded: Arc::default(),
+            memory: node.pools().objects.empty(None).into(),
             size_memos: sizes::SizeMemos::default(),
             node,
             metadata,

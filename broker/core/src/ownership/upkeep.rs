@@ -11,12 +11,17 @@ use tidemill_types::{PartitionId, TopicConfig, TopicId, Version};
 
 use super::Ownership;
 
+/// The memory of a partition log with an open ledger, without its records.
+const LOG_BYTES: usize = 4 << 10;
+
 /// Runs each serving log's maintenance and updates the metrics. Returns the partitions whose logs were dropped.
 pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     let now = ownership.node.clock().boottime();
     let (mut dropped, mut tiers) = (Vec::new(), Vec::new());
     let (mut degraded, mut dirty, mut progress) = (0, 0, 0);
+    let mut memory = 0;
     for log in ownership.owned.logs() {
+        memory += LOG_BYTES;
         match log.state() {
             LogState::Dropped => dropped.push(log.id()),
             LogState::Recovering => log.maintain(now),
@@ -35,6 +40,8 @@ pub(super) fn maintain_logs(ownership: &Ownership) -> Vec<PartitionId> {
     ownership.degraded.store(degraded, Ordering::Relaxed);
     let m = ownership.node.metrics();
     m.degraded_ledgers.set(degraded.into());
+    ownership.memory.lock().set(memory);
+    ownership.metadata.charge_objects();
     ownership.logs.fit_tail_cache();
     m.tail_cache_bytes.set(ownership.logs.tail_cache_bytes());
     let (hits, misses) = ownership.logs.tail_cache_reads();

@@ -19,9 +19,12 @@ use crate::{
     api::Record,
     deadline::Deadline,
     error::RequestError,
-    memory::ResponseCharge,
+    memory::Charge,
     queues::catalog::definition::{Definition, unknown_queue},
 };
+
+/// The memory of a link and its task. The connection that starts it is charged.
+const LINK_BYTES: usize = 12 << 10;
 
 /// A message that waits for its client.
 pub(super) struct Content {
@@ -29,7 +32,7 @@ pub(super) struct Content {
     pub(super) deliveries: u32,
     /// The queue's consumer timeout.
     pub(super) timeout: Option<Duration>,
-    pub(super) charge: ResponseCharge,
+    pub(super) charge: Charge,
 }
 
 /// Whom a consumer's messages are for.
@@ -56,6 +59,7 @@ pub(super) struct QueueLink {
     pub(super) changed: Notify,
     /// [`Link::completed()`], or why the link has ended although its queue exists.
     pub(super) progress: watch::Sender<Result<u64, RequestError>>,
+    _memory: Charge,
 }
 
 impl QueueLink {
@@ -163,6 +167,7 @@ impl Consumers {
                 state: Mutex::new(state),
                 changed: Notify::new(),
                 progress: watch::Sender::new(Ok(0)),
+                _memory: self.node.pools().channels.count(ctx.holder.as_ref(), LINK_BYTES),
             });
             tokio::spawn(link_task::run(self.clone(), link.clone(), session.clone()));
             link

@@ -22,6 +22,7 @@ use crate::{
     coordinator::{handle::Handle, machine::Effects},
     deadline::Deadline,
     error::RequestError,
+    memory::Charge,
     metadata::{Topic, name_of},
     queues::{
         catalog::{
@@ -34,6 +35,8 @@ use crate::{
 
 /// Longest wait for a coordinator to be assigned or loaded.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
+/// The memory of a stored queue that is in use, with the task of one feed. A temporary queue has its own charge.
+const ACTIVITY_BYTES: usize = 7 << 10;
 
 pub(in crate::queues) struct Activity {
     pub(in crate::queues) name: GroupName,
@@ -51,6 +54,7 @@ pub(in crate::queues) struct Activity {
     pub(in crate::queues) moves_blocked: tokio::sync::watch::Sender<bool>,
     /// The average size of the messages that were delivered last, or 0.
     pub(in crate::queues) message_bytes: AtomicUsize,
+    _memory: Charge,
 }
 
 /// Runs an operation, unless the state under this name is that of another queue.
@@ -231,6 +235,7 @@ impl Machines {
             name: name.clone(),
             queue_id,
             handle: handle.clone(),
+            _memory: self.node.pools().objects.count(None, storage.hosted().map_or(ACTIVITY_BYTES, |_| 0)),
             storage,
             feeds: Mutex::default(),
             withheld: Mutex::default(),

@@ -14,8 +14,8 @@ use crate::{
 const USER_PREFIX: &str = "user:";
 /// A tenth of the groups that a cluster can configure.
 const MAX_QUEUES: u64 = 10_000;
-/// A user's queues may read one partition for so many bytes of the broker's memory.
-const BYTES_PER_PARTITION: u64 = 16 << 10;
+/// A user's queues may read one partition for so many bytes of the memory for the state of queues.
+const BYTES_PER_PARTITION: u64 = 4 << 10;
 
 fn is_limited(ctx: &RequestContext, group: &GroupName) -> bool {
     ctx.principal.is_user() && !permits(ctx, Permission::Manage, Resource::Group(group.as_str()))
@@ -27,9 +27,9 @@ pub(super) fn creator(ctx: &RequestContext, group: &GroupName) -> String {
 }
 
 /// Checks the number of partitions of each of a user's queues.
-fn check_totals(user: &str, partitions: &[u64], memory_bytes: u64) -> Result<(), RequestError> {
+fn check_totals(user: &str, partitions: &[u64], state_bytes: u64) -> Result<(), RequestError> {
     let (queues, total) = (partitions.len() as u64, partitions.iter().sum::<u64>());
-    let max_partitions = memory_bytes / BYTES_PER_PARTITION;
+    let max_partitions = state_bytes / BYTES_PER_PARTITION;
     if queues <= MAX_QUEUES && total <= max_partitions {
         return Ok(());
     }
@@ -67,7 +67,7 @@ impl ShareGroups {
                 all.push(partitions(settings.get(keys::TOPICS)));
             }
         }
-        check_totals(user, &all, self.node.config().memory_bytes)
+        check_totals(user, &all, self.node.pools().queue_state.capacity())
     }
 }
 
@@ -78,8 +78,8 @@ mod tests {
     #[test]
     fn a_user_may_have_thousands_of_share_groups_but_not_any_number() {
         let fits = |queues, partitions, memory| check_totals("u", &vec![partitions; queues], memory).is_ok();
-        assert_eq!([fits(10_000, 6, 1 << 30), fits(10_001, 1, 1 << 30)], [true, false]);
-        assert_eq!([fits(4_096, 1, 64 << 20), fits(4_097, 1, 64 << 20)], [true, false]);
-        assert_eq!([fits(32, 128, 64 << 20), fits(33, 128, 64 << 20)], [true, false]);
+        assert_eq!([fits(10_000, 6, 256 << 20), fits(10_001, 1, 256 << 20)], [true, false]);
+        assert_eq!([fits(4_096, 1, 16 << 20), fits(4_097, 1, 16 << 20)], [true, false]);
+        assert_eq!([fits(32, 128, 16 << 20), fits(33, 128, 16 << 20)], [true, false]);
     }
 }

@@ -45,6 +45,15 @@ impl ShareGroups {
         calls: Arc<QueueCalls>,
         configs: Arc<GroupConfigs>,
     ) -> Self {
-        Self { share_members: Mutex::default(), node, metadata, ownership, groups, catalog, calls, configs }
+        Self {
+            share_members: Mutex::new(Roster::new(node.pools().groups.empty(None))),
+            node,
+            metadata,
+            ownership,
+            groups,
+            catalog,
+            calls,
+            configs,
+        }
     }
 }

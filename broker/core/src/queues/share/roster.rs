@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::{
     api::{ShareConfig, ShareMember},
     error::RequestError,
+    memory::Charge,
 };
 
 const SESSION_TIMEOUT: Duration = ShareConfig::SESSION_TIMEOUT;
@@ -32,6 +33,8 @@ struct Group {
 pub(super) struct Roster {
     groups: BTreeMap<GroupName, Group>,
     bytes: usize,
+    /// For `bytes`, from the pool of groups.
+    memory: Charge,
     swept: Option<Instant>,
 }
 
@@ -41,6 +44,10 @@ fn size(member: &ShareMember) -> usize {
 }
 
 impl Roster {
+    pub(super) fn new(memory: Charge) -> Self {
+        Self { memory, ..Self::default() }
+    }
+
     /// Removes the members that have been silent for too long.
     pub(super) fn sweep(&mut self, now: Instant) {
         if self.swept.is_some_and(|at| now < at + SWEEP_INTERVAL) {
@@ -52,6 +59,7 @@ impl Roster {
             self.bytes -= silent.map(|(_, (member, _))| size(&member)).sum::<usize>();
             !group.members.is_empty()
         });
+        self.memory.set(self.bytes);
     }
 
     pub(super) fn member(&self, group: &GroupName, id: &str) -> Option<&ShareMember> {
@@ -85,7 +93,7 @@ impl Roster {
         if old.is_none() {
             RequestError::check_count("members", self.count(name) + 1, 1, MAX_MEMBERS)?;
         }
-        if bytes > MAX_BYTES {
+        if bytes > MAX_BYTES || !self.memory.try_resize(bytes) {
             return Err(RequestError::overloaded("this broker coordinates too many members of share groups"));
         }
         self.bytes = bytes;
@@ -98,6 +106,7 @@ impl Roster {
     pub(super) fn remove(&mut self, name: &GroupName, id: &str) {
         let Some(group) = self.groups.get_mut(name) else { return };
         self.bytes -= group.members.remove(id).map_or(0, |(member, _)| size(&member));
+        self.memory.set(self.bytes);
         if group.members.is_empty() {
             self.groups.remove(name);
         }

@@ -1,0 +1,41 @@
+//! Charges the objects in the mirror of the metadata to the broker's memory.
+
+use tidemill_types::ErrorCode;
+
+use super::Metadata;
+use crate::error::RequestError;
+
+/// A topic, a group or an exchange, with its name, its settings and its entries in indexes.
+const RECORD_BYTES: usize = 1_280;
+const BINDING_BYTES: usize = 640;
+const PARTITION_BYTES: usize = 256;
+
+impl Metadata {
+    /// Updates the charge for the mirror.
+    pub(crate) fn charge_objects(&self) {
+        let table = self.mirror.table();
+        let (exchanges, bindings) = table.routing().counts();
+        // These iterate over maps, so they know their lengths.
+        let records = table.topics().size_hint().0
+            + table.groups().size_hint().0
+            + table.temporary_queues().size_hint().0;
+        let partitions = table.partitions().size_hint().0;
+        drop(table);
+        let bytes =
+            (records + exchanges) * RECORD_BYTES + bindings * BINDING_BYTES + partitions * PARTITION_BYTES;
+        self.objects.lock().set(bytes);
+    }
+
+    /// Refuses to create an object while those that exist use all of their memory. `what` names its kind, in the plural.
+    pub(crate) fn check_memory_for(&self, what: &str) -> Result<(), RequestError> {
+        self.charge_objects();
+        let pool = &self.node.pools().objects;
+        if pool.used() < pool.capacity() {
+            return Ok(());
+        }
+        let why = format!(
+            "the broker has no memory for more {what}: delete unused topics, queues and exchanges, or raise memory-bytes"
+        );
+        Err(RequestError::new(ErrorCode::WrongState, why))
+    }
+}
