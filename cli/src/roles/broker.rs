@@ -162,6 +162,10 @@ impl Role for Broker {
         }
     }
 
+    fn has_little_memory(config: &BrokerConfig) -> bool {
+        config.memory_bytes < 256 << 20
+    }
+
     fn routes(listen: SocketAddr) -> axum::Router {
         CONSOLE.routes(listen)
     }

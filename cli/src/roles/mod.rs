@@ -1,5 +1,6 @@
 //! `tidemill meta|bookie|broker`: one role in the foreground, configured by file, environment and flags.
 
+mod allocator;
 pub(crate) mod bookie;
 pub(crate) mod broker;
 mod fronts;
@@ -123,6 +124,12 @@ pub(crate) fn run<R: Role>(global: &Global, flags: RoleFlags, matches: &ArgMatch
         tidemill_cli_common::output::print(&layers.print())?;
     } else {
         logs::start(global, logs::level(global, logs::SERVER))?;
+    }
+    if !flags.print_config
+        && R::has_little_memory(&config)
+        && let Err(error) = allocator::restart_frugally(flags.config.as_deref())
+    {
+        tracing::warn!(%error, "cannot configure the allocator; the process may exceed its memory budget");
     }
     flags.tls.install(&global.role)?;
     global.role.check_role(R::NAME)?;

@@ -20,6 +20,11 @@ pub(crate) trait Role {
     const CORES_PER_WORKER: usize = 1;
     /// Whether records go out through it, so that it needs `bulk_threads`.
     const SERVES_READERS: bool = false;
+    /// Whether its budget is so small that the allocator must return freed memory at once.
+    fn has_little_memory(_config: &Self::Config) -> bool {
+        false
+    }
+
     /// Its defaults in a container with this memory limit, in bytes. No budget exceeds the ordinary default.
     fn defaults_within(_memory_limit: u64) -> Self::Config {
         Self::Config::default()
