@@ -286,7 +286,7 @@ impl<T> Link<T> {
             if recall {
                 flow.phase = Phase::RecallSent;
             }
-            if flow.room() > window || (recall && flow.room() > 0) {
+            if flow.room() > window.min(flow.affordable) || (recall && flow.room() > 0) {
                 windowed.push(*id);
             }
             consumers.push(ConsumerState { id: *id, role: flow.role, credit: flow.outstanding, recall });
