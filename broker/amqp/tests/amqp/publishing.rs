@@ -145,23 +145,25 @@ fn a_transaction_holds_publishes_and_settlements_until_its_commit() {
 #[test]
 fn a_publisher_is_blocked_while_memory_is_short() {
     let (_cluster, node) = start();
-    let (mut holder, mut client) = (node.connect(), node.connect());
+    let (mut holders, mut client) = ([node.connect(), node.connect()], node.connect());
     client.ok(queue("q"));
     client.ok(ConfirmSelect::default());
-    // Two announced bodies take nearly all of the 16 MiB for requests.
-    for channel in [2, 3] {
-        holder.open(channel);
-        holder.send(to("", "q"));
-        holder.write(|out| out.header(channel, 8_300_000, &Properties::default()));
+    // Four announced bodies take nearly all of the 32 MiB for requests.
+    for holder in &mut holders {
+        for channel in [2, 3] {
+            holder.open(channel);
+            holder.send(to("", "q"));
+            holder.write(|out| out.header(channel, 8_300_000, &Properties::default()));
+        }
+        holder.open(4);
     }
-    holder.open(4);
 
-    let body = "x".repeat(200_000);
+    let body = "x".repeat(400_000);
     client.send(to("", "q"));
     client.write(|out| out.header(1, body.len() as u64, &Properties::default()));
     assert_eq!(client.next(), "connection.blocked");
     assert_eq!(node.metric(&["amqp_blocked_connections"]), "1");
-    drop(holder);
+    drop(holders);
     assert_eq!(client.next(), "connection.unblocked");
     for part in body.as_bytes().chunks(100_000) {
         client.write(|out| out.frame(&body_frame(1, part)));

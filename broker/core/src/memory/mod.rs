@@ -106,7 +106,10 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::node::test_support::system;
+
+    fn system() -> RequestContext {
+        RequestContext::system(Deadline::NONE)
+    }
 
     /// Waits for at most 10 seconds.
     fn memory() -> Memory {
