@@ -1,6 +1,7 @@
 //! Frees what the parts keep for a partition once it is deleted.
 //!
-//! A part adds an entry only while the mirror has the partition, so the event of the deletion always comes after it.
+//! An end offset is cached only while the mirror has its partition, so the event of the deletion comes after it. A sender that
+//! starts after that event ends by itself.
 
 use std::sync::Arc;
 
