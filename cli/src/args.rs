@@ -49,7 +49,7 @@ pub(crate) fn command() -> clap::Command {
         .mut_subcommand("meta", roles::with_keys::<roles::meta::Meta>)
         .mut_subcommand("bookie", roles::with_keys::<roles::bookie::Bookie>)
         .mut_subcommand("broker", roles::with_keys::<roles::broker::Broker>);
-    crate::help::complete(command)
+    crate::help::complete(crate::choices::in_any_case(command))
 }
 
 /// What was typed; wrong usage ends the process with exit code 2.
@@ -76,7 +76,7 @@ pub(crate) enum Command {
     Broker(RoleFlags),
     #[command(flatten)]
     Client(ClientCommand),
-    /// Save the addresses and credentials of clusters under names, and choose the current one.
+    /// Save clusters and their credentials under names, and choose the current one.
     #[command(subcommand)]
     Context(tidemill_cli_admin::context::ContextCommand),
     /// Print a shell completion script. In bash, zsh and fish it also completes the names of topics, groups, queues, exchanges and mirrors.
@@ -143,13 +143,15 @@ pub(crate) struct CompletionArgs {
 /// Commands that talk to a cluster.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Create or update topics, consumer groups, exchanges, mirrors and users from manifests.
+    /// Create or update topics, groups, queues, exchanges, mirrors and users from manifests.
     Apply(manifest::ApplyArgs),
-    /// List topics, consumer groups, exchanges or mirrors, or print them as manifests.
+    /// Export objects as manifests with -o yaml, or show which manifests manage them.
     Get(manifest::GetArgs),
     /// Show the owner, configuration and state of a topic, consumer group, exchange or mirror.
+    #[command(hide = true)]
     Describe(manifest::DescribeArgs),
-    /// Delete topics, exchanges, mirrors, consumer group objects, or the users in manifests. A deleted topic can be restored with `apply` until it is purged.
+    /// Delete the objects in manifests. A deleted topic can be restored with `apply` until it is purged. On a terminal, this asks for confirmation.
+    #[command(override_usage = "tidemill delete [OPTIONS] --filename <FILE|DIR|->")]
     Delete(manifest::DeleteArgs),
     /// Show what `apply` would change, and exit with code 1 if there are changes.
     Diff(manifest::DiffArgs),
@@ -186,36 +188,52 @@ pub(crate) enum ClientCommand {
     /// Inspect your own credentials.
     #[command(subcommand)]
     Auth(user::AuthCommand),
-    /// Write and read test records, and check that none is lost, duplicated or reordered.
+    /// The same as `tidemill admin verify`.
+    #[command(hide = true)]
     Verify(verify::VerifyArgs),
     /// Show the cluster's health and members, or initialise it.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Inspect the ledgers that store a partition's records.
-    #[command(subcommand)]
+    /// Inspect ledgers, as with `tidemill admin ledger`.
+    #[command(subcommand, hide = true)]
     Ledger(ledger::LedgerCommand),
-    /// Inspect a partition.
-    #[command(subcommand)]
+    /// The same as `tidemill admin partition`.
+    #[command(subcommand, hide = true)]
     Partition(ledger::PartitionCommand),
     /// Inspect the bucket of tiered storage.
     #[command(subcommand)]
     Offload(offload::OffloadCommand),
-    /// Back up the metadata, and run irreversible recovery and upgrade operations.
+    /// Back up, recover, upgrade, inspect, test and benchmark a cluster.
     #[command(subcommand)]
-    Admin(admin::AdminCommand),
-    /// Measure throughput and latency.
+    Admin(AdminCommand),
+    /// The same as `tidemill admin bench`.
+    #[command(hide = true)]
     Bench(BenchArgs),
     /// Show live rates, lag and queue depth.
     Top(top::TopArgs),
-    /// Show sizes, rates, lag, connections and recent traffic of the whole cluster.
+    /// Show the connections, workers and recent traffic of the whole cluster.
     #[command(subcommand)]
     Stats(stats::StatsCommand),
-    /// Show the version of this program, and the cluster's feature level.
+    /// Show the version of this program, and what the cluster supports.
     Version {
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
+}
+
+/// Below `tidemill admin`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum AdminCommand {
+    #[command(flatten)]
+    Request(admin::AdminCommand),
+    /// Inspect a partition.
+    #[command(subcommand)]
+    Partition(ledger::PartitionCommand),
+    /// Write and read test records, and check that none is lost, duplicated or reordered.
+    Verify(Box<verify::VerifyArgs>),
+    /// Measure throughput and latency.
+    Bench(Box<BenchArgs>),
 }
 
 /// Below `tidemill queue`.

@@ -9,7 +9,9 @@ use tidemill_cli_common::{error::CliError, global::Global, table};
 use tidemill_cli_records::{consume, copy, produce, publish, send, verify};
 
 use crate::{
-    args::{BookieArgs, BookieCommand, Cli, ClientCommand, Command, ExchangeCommand, QueueCommand},
+    args::{
+        AdminCommand, BookieArgs, BookieCommand, Cli, ClientCommand, Command, ExchangeCommand, QueueCommand,
+    },
     completion, roles, up, version,
 };
 
@@ -44,7 +46,7 @@ pub(crate) fn run(mut cli: Cli, matches: &ArgMatches) -> Result<(), CliError> {
         },
         Command::Broker(flags) => roles::run::<roles::broker::Broker>(&cli.global, flags, matches),
         Command::Client(command) => client(&cli.global, command),
-        Command::Context(command) => context::run(&cli.global, command),
+        Command::Context(command) => context::run(&cli.global, matches, command),
         Command::Completion(args) => completion::run(&cli.global, &args),
     }
 }
@@ -74,9 +76,13 @@ fn client(global: &Global, command: ClientCommand) -> Result<(), CliError> {
         ClientCommand::Verify(a) => verify::run(global, a),
         ClientCommand::Cluster(c) => cluster::run(global, c),
         ClientCommand::Ledger(c) => ledger::run(global, c),
-        ClientCommand::Partition(c) => ledger::run_partition(global, c),
+        ClientCommand::Partition(c) | ClientCommand::Admin(AdminCommand::Partition(c)) => {
+            ledger::run_partition(global, c)
+        }
         ClientCommand::Offload(c) => offload::run(global, c),
-        ClientCommand::Admin(c) => admin::run(global, c),
+        ClientCommand::Admin(AdminCommand::Request(c)) => admin::run(global, c),
+        ClientCommand::Admin(AdminCommand::Verify(a)) => verify::run(global, *a),
+        ClientCommand::Admin(AdminCommand::Bench(a)) => tidemill_cli_bench::run(global, *a),
         ClientCommand::Bench(c) => tidemill_cli_bench::run(global, c),
         ClientCommand::Top(a) => top::run(global, &a),
         ClientCommand::Stats(c) => stats::run(global, c),

@@ -154,14 +154,15 @@ fn expected(words: &[String]) -> Option<Names> {
         (["get" | "describe" | "delete"], 1..) => match positionals[0] {
             "topic" | "topics" | "tmt" => Some(Names::Topics),
             "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Some(Names::Groups),
+            "queue" | "queues" => Some(Names::Queues),
             "exchange" | "exchanges" | "tmx" => Some(Names::Exchanges),
             "mirror" | "mirrors" | "tmm" => Some(Names::Mirrors),
             _ => None,
         },
         ([_, "create" | "list" | "import"], _) => None,
-        (["consume"], _) | (["copy"], 0 | 1) | (["produce"] | ["topic" | "partition", _], 0) => {
-            Some(Names::Topics)
-        }
+        (["consume"], _)
+        | (["copy"], 0 | 1)
+        | (["produce"] | ["topic" | "partition", _] | ["admin", "partition", _], 0) => Some(Names::Topics),
         (["group", _], 0) => Some(Names::Groups),
         (["queue", _] | ["stats", "workers"], 0) => Some(Names::Queues),
         (["exchange", _], 0) => Some(Names::Exchanges),

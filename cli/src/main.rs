@@ -1,6 +1,7 @@
 //! The command line of Tidemill: a cluster on a laptop, single roles, and everything that talks to a cluster.
 
 mod args;
+mod choices;
 mod commands;
 mod completion;
 mod help;

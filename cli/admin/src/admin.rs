@@ -1,4 +1,4 @@
-//! `tidemill admin`: what cannot be undone.
+//! `tidemill admin`: recovery, backups and upgrades.
 
 use clap::Subcommand;
 use tidemill_cli_common::{
@@ -12,7 +12,7 @@ use tidemill_types::ErrorCode;
 
 use crate::{
     bookie_drain,
-    confirm::Sure,
+    confirm::{Confirm, Sure},
     feature_level::{self, FeatureLevelCommand},
 };
 
@@ -22,17 +22,21 @@ pub enum AdminCommand {
     /// Declare a bookie lost, or retire it.
     #[command(subcommand)]
     Bookie(BookieCommand),
-    /// Force-close a ledger that cannot be recovered.
+    /// Inspect the ledgers that store a partition's records, or force-close one that cannot be recovered.
     #[command(subcommand)]
     Ledger(LedgerCommand),
-    /// Show or raise the feature level, the last step of an upgrade.
+    /// Enable the features of a new version, the last step of an upgrade.
     #[command(subcommand)]
     FeatureLevel(FeatureLevelCommand),
     /// Back up the metadata quorum, or restore it.
     #[command(subcommand)]
     Metadata(crate::metadata::MetadataCommand),
     /// Make the cluster forget a bucket that its brokers no longer use. Fails while records are stored in it.
-    ForgetBucket,
+    ForgetBucket {
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
+    },
 }
 
 /// Below `tidemill admin bookie`.
@@ -60,6 +64,9 @@ pub enum BookieCommand {
 /// Below `tidemill admin ledger`.
 #[derive(Debug, Subcommand)]
 pub enum LedgerCommand {
+    /// The commands that change nothing.
+    #[command(flatten)]
+    Read(crate::ledger::LedgerCommand),
     /// Close a ledger with lost replicas at its last recoverable entry. Records stored only on the lost bookies are
     /// lost. Without --execute, this only shows what would be lost.
     ForceClose {
@@ -100,7 +107,9 @@ pub fn run(global: &Global, command: AdminCommand) -> Result<(), CliError> {
                     .help("`tidemill cluster status` shows the progress of repairs"))
             })
         }
-        AdminCommand::ForgetBucket => connect::run(global, |client| async move {
+        AdminCommand::Ledger(LedgerCommand::Read(command)) => crate::ledger::run(global, command),
+        AdminCommand::ForgetBucket { confirm } => connect::run(global, |client| async move {
+            confirm.ask("this makes the cluster forget its bucket".to_owned()).await?;
             client.admin().forget_bucket().await.map_err(|e| failed(&e))?;
             output::print("the cluster no longer expects a bucket\n")
         }),

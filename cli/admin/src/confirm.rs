@@ -35,11 +35,31 @@ fn failed(error: &impl std::fmt::Display) -> CliError {
     CliError::new("cannot ask for confirmation", error.to_string(), ErrorCode::Internal)
 }
 
-/// `--yes`.
+/// `--yes`, for a command that asks on a terminal and runs unasked in a script.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Confirm {
+    /// Do not ask for confirmation.
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Confirm {
+    /// Whether [`Self::ask`] will ask. Lookups for the question are needed only then.
+    pub(super) fn is_needed(self) -> bool {
+        !self.yes && is_interactive()
+    }
+
+    /// Fails if the user is asked and declines.
+    pub(super) async fn ask(self, consequence: String) -> Result<(), CliError> {
+        if self.is_needed() { ask_async(consequence).await } else { Ok(()) }
+    }
+}
+
+/// `--yes`, for a command that needs it in a script.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Sure {
     /// Do not ask for confirmation.
-    #[arg(long)]
+    #[arg(long, short)]
     yes: bool,
 }
 

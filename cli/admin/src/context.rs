@@ -6,6 +6,7 @@ use clap::{ArgMatches, Subcommand, parser::ValueSource};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tidemill_cli_common::{
+    connect,
     credentials::{ClientSettings, Saved},
     error::{CliError, json_reason},
     global::Global,
@@ -13,6 +14,8 @@ use tidemill_cli_common::{
     table::{self, Output, Row},
 };
 use tidemill_types::ErrorCode;
+
+use crate::confirm::Confirm;
 
 /// The largest contexts file, in bytes.
 const MAX_FILE: u64 = 1 << 20;
@@ -32,16 +35,19 @@ pub enum ContextCommand {
         /// Context name.
         name: String,
     },
-    /// List the contexts.
+    /// List the contexts, and mark the cluster that commands use.
     List {
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a context.
+    /// Delete a context and the credentials saved in it. On a terminal, this asks for confirmation.
     Delete {
         /// Context name.
         name: String,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -126,11 +132,22 @@ impl Contexts {
     }
 }
 
+/// The flag or variable that names the servers in place of any context.
+fn overridden_by(global: &Global, matches: &ArgMatches) -> Option<&'static str> {
+    match (matches.value_source("server"), &global.context) {
+        (Some(ValueSource::CommandLine), _) => Some("--server"),
+        (Some(ValueSource::EnvVariable), None) => Some("TIDEMILL_SERVER"),
+        _ => None,
+    }
+}
+
 /// Takes the servers from a context, unless something with higher precedence names them.
 pub fn apply(global: &mut Global, matches: &ArgMatches) -> Result<(), CliError> {
-    match (matches.value_source("server"), &global.context) {
-        (Some(ValueSource::CommandLine), _) | (Some(ValueSource::EnvVariable), None) => return Ok(()),
-        _ => {}
+    if let Some(source) = overridden_by(global, matches) {
+        output::warn(
+            global.context.iter().map(|name| format!("--context {name} has no effect with {source}")),
+        );
+        return Ok(());
     }
     let all = Contexts::load()?;
     let Some(name) = global.context.as_ref().or(all.current.as_ref()) else { return Ok(()) };
@@ -150,10 +167,10 @@ pub fn select(global: &mut Global, name: &str) -> Result<(), CliError> {
 }
 
 /// Runs it.
-pub fn run(global: &Global, command: ContextCommand) -> Result<(), CliError> {
+pub fn run(global: &Global, matches: &ArgMatches, command: ContextCommand) -> Result<(), CliError> {
     let mut all = Contexts::load()?;
     let done = match command {
-        ContextCommand::List { output } => return list(&all, output),
+        ContextCommand::List { output } => return list(&all, global, overridden_by(global, matches), output),
         ContextCommand::Add { name } => {
             for server in &global.server {
                 tidemill_runtime::net::endpoint(server.strip_prefix("https://").unwrap_or(server))
@@ -180,8 +197,14 @@ pub fn run(global: &Global, command: ContextCommand) -> Result<(), CliError> {
             }
             format!("the current context is {}", all.current.insert(name))
         }
-        ContextCommand::Delete { name } => {
+        ContextCommand::Delete { name, confirm } => {
             all.get(&name)?;
+            if confirm.is_needed() {
+                let question = format!("this deletes context {name} and any credentials saved in it");
+                connect::run_without_client(global, confirm.ask(question))?;
+                // Another command may have changed the file while the question was open.
+                all = Contexts::load()?;
+            }
             all.contexts.remove(&name);
             all.current.take_if(|current| *current == name);
             format!("context {name} deleted")
@@ -191,27 +214,38 @@ pub fn run(global: &Global, command: ContextCommand) -> Result<(), CliError> {
     output::print(&format!("{done}\n"))
 }
 
-fn list(all: &Contexts, form: Output) -> Result<(), CliError> {
+fn list(all: &Contexts, global: &Global, overridden_by: Option<&str>, form: Output) -> Result<(), CliError> {
+    let used = global.context.as_ref().or(all.current.as_ref()).filter(|_| overridden_by.is_none());
+    if let Some(name) = used.filter(|_| global.context.is_some()) {
+        all.get(name)?;
+    }
     let row = |(name, context): (&String, &Context)| {
         let current = all.current.as_ref() == Some(name);
         let (tls, credentials) = (context.uses_tls(), context.settings.credentials());
         Row {
             name: name.clone(),
-            columns: vec![if current { "*" } else { "" }.to_owned(), name.clone(), context.servers.join(",")],
+            columns: vec![
+                if used == Some(name) { "*" } else { "" }.to_owned(),
+                name.clone(),
+                context.servers.join(","),
+            ],
             wide: vec![if tls { "yes" } else { "no" }.to_owned(), credentials.to_owned()],
             json: json!({
                 "name": name,
                 "current": current,
+                "inUse": used == Some(name),
                 "servers": context.servers,
                 "tls": tls,
                 "credentials": credentials,
             }),
         }
     };
-    table::print(
-        form,
-        &["CURRENT", "NAME", "SERVERS"],
-        &["TLS", "CREDENTIALS"],
-        all.contexts.iter().map(row).collect(),
-    )
+    let mut rows: Vec<Row> = all.contexts.iter().map(row).collect();
+    // Programs get only the saved contexts.
+    if used.is_none() && matches!(form, Output::Table | Output::Wide) {
+        let name = format!("({})", overridden_by.unwrap_or("default"));
+        let columns = vec!["*".to_owned(), name.clone(), global.server.join(",")];
+        rows.push(Row { name, columns, wide: vec!["-".to_owned(); 2], json: serde_json::Value::Null });
+    }
+    table::print(form, &["CURRENT", "NAME", "SERVERS"], &["TLS", "CREDENTIALS"], rows)
 }

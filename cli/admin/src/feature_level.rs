@@ -16,13 +16,13 @@ use crate::confirm::Sure;
 /// Below `tidemill admin feature-level`.
 #[derive(Clone, Copy, Debug, Subcommand)]
 pub enum FeatureLevelCommand {
-    /// Show the current feature level and the highest one that every quorum member supports.
+    /// Show the current level and the highest one that every quorum member supports.
     Show {
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Raise the feature level to the highest one that every quorum member supports. This cannot be undone: older
+    /// Raise the level to the highest one that every quorum member supports. This cannot be undone: older
     /// versions can no longer join.
     Raise {
         #[command(flatten)]

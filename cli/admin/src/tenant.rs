@@ -7,6 +7,7 @@ use tidemill_cli_common::{
     error::CliError,
     global::Global,
     output,
+    patterns::Names,
     table::{self, Output, Row},
 };
 use tidemill_client::{Client, v1};
@@ -15,6 +16,8 @@ use tidemill_types::{
     tenant::rounded_size,
     units::{format_size, is_unlimited, parse_size},
 };
+
+use crate::confirm::Confirm;
 
 /// Below `tidemill tenant`.
 #[derive(Debug, Subcommand)]
@@ -27,10 +30,13 @@ pub enum TenantCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a tenant's limits. Its topics and queues stay.
+    /// Delete a tenant's limits. Its topics and queues stay. On a terminal, this asks for confirmation.
     Delete {
         /// Tenant name.
         name: String,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -39,11 +45,11 @@ pub enum TenantCommand {
 pub struct SetArgs {
     /// Tenant name: 1 to 63 letters, digits and '.', '_' or '-'.
     name: String,
-    /// Name of its topics and queues, or a prefix that ends in *. Repeatable.
-    #[arg(long = "names", value_name = "PATTERN", required = true)]
+    /// Name of its topics and queues, or a prefix that ends in *. Comma-separated or repeated.
+    #[arg(long = "names", value_name = "PATTERN", value_delimiter = ',', required = true)]
     names: Vec<String>,
-    /// Name or prefix of the users whose queues with generated names count as its own. Repeatable. [default: none]
-    #[arg(long = "users", value_name = "PATTERN")]
+    /// Name or prefix of the users whose queues with generated names count as its own. Comma-separated or repeated. [default: none]
+    #[arg(long = "users", value_name = "PATTERN", value_delimiter = ',')]
     users: Vec<String>,
     /// Most partitions of all its topics. [default: unlimited]
     #[arg(long, value_name = "N", value_parser = count_limit)]
@@ -99,6 +105,8 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
     match command {
         TenantCommand::Set(args) => {
             warn_if_managed(&args.name).await?;
+            Names::Topics.warn(&args.names);
+            Names::Users.warn(&args.users);
             let tenant = v1::Tenant {
                 name: args.name.clone(),
                 topics: args.names.clone(),
@@ -120,8 +128,9 @@ async fn execute(client: Client, command: TenantCommand) -> Result<(), CliError>
             let rows = users.list_tenants().await.map_err(|e| failed(&e))?.into_iter().map(row).collect();
             table::print(output, &["NAME", "PARTITIONS", "QUEUES", "STORED"], &["TOPICS", "MANAGED"], rows)
         }
-        TenantCommand::Delete { name } => {
+        TenantCommand::Delete { name, confirm } => {
             warn_if_managed(&name).await?;
+            confirm.ask(format!("this deletes tenant {name} and lifts its limits")).await?;
             if !users.delete_tenant(&name).await.map_err(|e| failed(&e))? {
                 let error = CliError::usage("delete tenant", format!("tenant {name:?} does not exist"));
                 return Err(error.help("`tidemill tenant list` shows the tenants"));

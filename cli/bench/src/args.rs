@@ -87,7 +87,7 @@ pub(crate) struct LoadArgs {
 /// Flags of `bench consume`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReadArgs {
-    /// Topic to read. `tidemill bench produce` fills it.
+    /// Topic to read. `tidemill admin bench produce` fills it.
     #[arg(long, default_value = "tidemill-bench")]
     pub(super) topic: String,
     /// Number of consumers. Each has its own connection and reads every record.

@@ -51,7 +51,7 @@ impl BenchArgs {
                 Ok(BenchCommand::Produce(LoadArgs { report, ..defaults }))
             }
             (None, None) => Err(CliError::usage("bench", "a subcommand or --report is required")
-                .help("see `tidemill bench --help`")),
+                .help("see `tidemill admin bench --help`")),
             (Some(_), Some(_)) => {
                 Err(CliError::usage("--report", "use it without a subcommand, or after `produce` or `e2e`"))
             }

@@ -33,7 +33,7 @@ pub(super) async fn run(
     stop: &CancellationToken,
 ) -> Result<Report, CliError> {
     let all = partitions(client, &args.topic).await.map_err(|e| {
-        e.help(format!("`tidemill bench produce --topic {}` creates and fills it", args.topic))
+        e.help(format!("`tidemill admin bench produce --topic {}` creates and fills it", args.topic))
     })?;
     let settings = args.settings(all.len());
     let mut clients = vec![client.clone()];

@@ -298,12 +298,12 @@ pub fn help(code: ErrorCode) -> Option<&'static str> {
             "give a valid token with TIDEMILL_TOKEN or --token-file, or a certificate with --cert-file and --key-file"
         }
         ErrorCode::PermissionDenied => {
-            "`tidemill auth whoami` shows your grants; an administrator adds one with `tidemill user update NAME --allow GRANT`"
+            "`tidemill auth whoami` shows your grants; an administrator adds one with `tidemill user alter NAME --allow GRANT`"
         }
         ErrorCode::QuotaExceeded => "`tidemill auth whoami` shows your quotas",
         ErrorCode::UnknownUser => "`tidemill user list` shows the users",
         ErrorCode::UserExists => {
-            "`tidemill user update` changes it, `tidemill user rotate` replaces its token"
+            "`tidemill user alter` changes it, `tidemill user rotate` replaces its token"
         }
         ErrorCode::UserClaimed => "`tidemill user describe NAME` shows which object owns it",
         ErrorCode::UnknownTopic => {
@@ -323,7 +323,7 @@ pub fn help(code: ErrorCode) -> Option<&'static str> {
             "`tidemill topic describe NAME` shows it, `tidemill topic alter` changes it"
         }
         ErrorCode::TopicClaimed => {
-            "`tidemill describe topic NAME` shows which object owns it; change or delete that object"
+            "`tidemill topic describe NAME` shows which object owns it; change or delete that object"
         }
         ErrorCode::TopicTombstoned => {
             "`tidemill apply` restores it, `tidemill topic delete NAME` deletes it permanently"

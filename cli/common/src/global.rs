@@ -23,9 +23,9 @@ pub struct Global {
     #[arg(long, global = true, value_name = "NAME")]
     pub context: Option<String>,
     /// Connect to a broker at a different address than it advertises, for example through `kubectl port-forward`:
-    /// demo-broker-0=127.0.0.1:7460. BROKER is its advertised address, host, or leading DNS labels. Repeatable.
-    /// [default: none]
-    #[arg(long, global = true, value_name = "BROKER=ADDRESS", value_parser = detour)]
+    /// demo-broker-0=127.0.0.1:7460. BROKER is its advertised address, host, or leading DNS labels.
+    /// Comma-separated or repeated. [default: none]
+    #[arg(long, global = true, value_name = "BROKER=ADDRESS", value_parser = detour, value_delimiter = ',')]
     pub connect_to: Vec<(String, String)>,
     /// Timeout for one request, including retries. Produced records use --delivery-timeout instead.
     #[arg(long, global = true, default_value = "30s", value_name = "DURATION", value_parser = units::parse_duration)]
@@ -40,10 +40,24 @@ pub struct Global {
     #[arg(long, short, global = true, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Log format.
-    #[arg(long, global = true, value_enum, default_value = "text")]
+    #[arg(
+        long,
+        global = true,
+        value_enum,
+        default_value = "text",
+        value_name = "text|json",
+        hide_possible_values = true
+    )]
     pub log_format: Format,
-    /// When to colour text logs.
-    #[arg(long, global = true, value_enum, default_value = "auto")]
+    /// When to colour text logs: always, never, or auto (on a terminal, unless `NO_COLOR` is set).
+    #[arg(
+        long,
+        global = true,
+        value_enum,
+        default_value = "auto",
+        value_name = "WHEN",
+        hide_possible_values = true
+    )]
     pub color: Color,
     /// The settings of the context in use.
     #[arg(skip)]
@@ -63,7 +77,7 @@ pub fn server(value: &str) -> Result<String, String> {
         address => {
             let (scheme, host) = match address.split_once("://") {
                 Some((scheme, host)) if scheme.eq_ignore_ascii_case("https") => ("https://", host),
-                Some(("http", host)) => ("", host),
+                Some((scheme, host)) if scheme.eq_ignore_ascii_case("http") => ("", host),
                 _ => ("", address),
             };
             let is_host = (!host.contains([':', '/']) && host.parse::<u16>().is_err()) || host.ends_with(']');

@@ -10,6 +10,7 @@ pub mod json;
 pub mod logs;
 pub mod output;
 pub mod partitions;
+pub mod patterns;
 pub mod progress;
 mod reachability;
 pub mod runtime;

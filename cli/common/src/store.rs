@@ -23,7 +23,8 @@ pub struct StoreArgs {
 }
 
 fn source(text: &str) -> Result<String, String> {
-    text.parse::<CredentialSource>().map(|_| text.to_owned())
+    let text = text.to_ascii_lowercase();
+    text.parse::<CredentialSource>().map(|_| text)
 }
 
 impl StoreArgs {

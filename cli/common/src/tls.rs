@@ -30,7 +30,7 @@ pub struct RoleCertificate {
     #[arg(long, global = true, env = "TIDEMILL_TLS_DOMAIN", value_name = "DOMAIN", default_value = DEFAULT_TRUST_DOMAIN)]
     pub tls_domain: String,
     /// Mutual TLS between the roles: off, optional (during a rolling update) or required. [default: required with --tls-dir]
-    #[arg(long, global = true, env = "TIDEMILL_INTERNAL_TLS", value_name = "MODE")]
+    #[arg(long, global = true, env = "TIDEMILL_INTERNAL_TLS", value_name = "MODE", value_parser = mode)]
     pub internal_tls: Option<Mode>,
 }
 
@@ -44,13 +44,17 @@ pub struct ListenerCertificate {
     #[arg(long, env = "TIDEMILL_TLS_CLIENT_CA_FILE", value_name = "FILE")]
     pub tls_client_ca_file: Option<PathBuf>,
     /// TLS on the HTTP port, with --tls-dir: off, optional or required.
-    #[arg(long, env = "TIDEMILL_HTTP_TLS", value_name = "MODE", default_value = "optional")]
+    #[arg(long, env = "TIDEMILL_HTTP_TLS", value_name = "MODE", value_parser = mode, default_value = "optional")]
     pub http_tls: Mode,
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
 fn unusable(error: TlsError) -> CliError {
     CliError::usage("TLS", error.to_string())
+}
+
+fn mode(text: &str) -> Result<Mode, TlsError> {
+    text.to_ascii_lowercase().parse()
 }
 
 impl RoleCertificate {

@@ -103,7 +103,9 @@ async fn copy(
     result?;
     if copier.lost {
         let error = CliError::new(copier.what, "some offsets of the source are lost", ErrorCode::DataLoss);
-        return Err(error.help("the gaps are listed above; `tidemill partition describe` shows the ledgers"));
+        return Err(
+            error.help("the gaps are listed above; `tidemill admin partition describe` shows the ledgers")
+        );
     }
     if stop.is_cancelled() { Err(CliError::quiet(Exit::Interrupted)) } else { Ok(()) }
 }

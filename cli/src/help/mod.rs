@@ -1,6 +1,7 @@
 //! Completes the derived help: an example for each command, and a value name that shows each flag's unit.
 
 mod examples;
+mod overview;
 #[cfg(test)]
 mod reference;
 #[cfg(test)]
@@ -17,13 +18,17 @@ Values:
   SIZE      4096 (bytes), 512KiB, 10Gi or 500MB
   POSITION  earliest, latest, an offset, -1h, 2026-01-31 (UTC), 2026-01-31T12:00:00Z or @UNIX_MS";
 
+/// Shown in the help of every command, in place of the global options.
+const GLOBAL_OPTIONS: &str = "`tidemill --help` lists the global options, such as --server.";
+
 pub(crate) fn complete(command: Command) -> Command {
-    add_details(command, "").after_help(format!("{VALUES}\n\n{}", example_section("")))
+    overview::arrange(add_details(command, "")).after_help(format!("{VALUES}\n\n{}", example_section("")))
 }
 
 /// `path` is the command without the program's name, such as `topic create`.
 fn add_details(command: Command, path: &str) -> Command {
-    command.mut_args(name_value).after_help(example_section(path)).mut_subcommands(|subcommand| {
+    let footer = format!("{}\n\n{GLOBAL_OPTIONS}", example_section(path));
+    command.mut_args(name_value).after_help(footer.trim_start().to_owned()).mut_subcommands(|subcommand| {
         let path = format!("{path} {}", subcommand.get_name());
         let alias = (subcommand.get_name() == "list").then_some("ls");
         add_details(subcommand.visible_aliases(alias), path.trim_start())

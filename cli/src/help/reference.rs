@@ -13,6 +13,8 @@ use crate::roles::{bookie::Bookie, broker::Broker, keys, meta::Meta, role::Role}
 const REGENERATE: &str = "UPDATE_REFERENCE=1 cargo test -p tidemill reference";
 
 const CONFIGURATION_INTRO: &str = "\
+These are the keys of the server roles. Topics and queues have [their own settings](settings.md).
+
 `tidemill meta`, `tidemill bookie` and `tidemill broker` read each key from these sources. A later source overrides an earlier one.
 
 | source | example |

@@ -2,15 +2,23 @@
 
 use clap::{Arg, Command};
 
-use super::examples::EXAMPLES;
+use super::{examples::EXAMPLES, overview::TASKS};
 use crate::args;
 
-/// Every command with its path, in the order of the help.
+fn names_by_task() -> impl Iterator<Item = &'static str> {
+    TASKS.into_iter().flat_map(|(_, names)| names.iter().copied())
+}
+
+/// Every documented command with its path, in the order of the help.
 pub(super) fn commands() -> Vec<(String, Command)> {
     fn walk(path: &str, command: &Command, all: &mut Vec<(String, Command)>) {
         all.push((path.to_owned(), command.clone()));
-        let mut subcommands: Vec<&Command> = command.get_subcommands().collect();
-        subcommands.sort_by_key(|subcommand| subcommand.get_display_order());
+        let mut subcommands: Vec<&Command> =
+            command.get_subcommands().filter(|sub| !sub.is_hide_set()).collect();
+        subcommands.sort_by_key(|subcommand| {
+            let by_task = names_by_task().position(|name| path.is_empty() && name == subcommand.get_name());
+            (by_task, subcommand.get_display_order())
+        });
         for subcommand in subcommands {
             walk(format!("{path} {}", subcommand.get_name()).trim_start(), subcommand, all);
         }
@@ -92,6 +100,63 @@ fn every_example_parses() {
     for (path, arguments) in EXAMPLES {
         let line = format!("tidemill {path} {arguments}");
         if let Err(error) = args::command().try_get_matches_from(line.split_whitespace()) {
+            panic!("{line}: {error}");
+        }
+    }
+}
+
+/// What `tidemill PATH --help` prints.
+fn page(path: &str) -> String {
+    let line = format!("tidemill {path} --help");
+    args::command().term_width(100).try_get_matches_from(line.split_whitespace()).unwrap_err().to_string()
+}
+
+#[test]
+fn every_documented_command_belongs_to_one_task() {
+    let root = args::command();
+    let mut shown: Vec<&str> =
+        root.get_subcommands().filter(|c| !c.is_hide_set()).map(Command::get_name).collect();
+    let mut listed: Vec<&str> = names_by_task().collect();
+    shown.sort_unstable();
+    listed.sort_unstable();
+    assert_eq!(listed, shown, "correct TASKS in help/overview.rs");
+    let overview = page("");
+    assert!(overview.contains("\nQueues:\n  queue        Create work queues"), "{overview}");
+    let long: Vec<&str> = overview.lines().filter(|line| line.len() > 100).collect();
+    assert!(long.is_empty(), "shorten {long:#?}");
+}
+
+#[test]
+fn global_options_are_shown_once_and_accepted_everywhere() {
+    assert!(page("").contains("--connect-to <"));
+    for path in ["topic list", "produce", "admin ledger list", "bookie drain"] {
+        assert!(!page(path).contains("--connect-to <"), "{path}");
+    }
+    for line in
+        ["--server a:1 -q topic list", "topic --server a:1 list -q", "admin ledger list --server a:1 -q"]
+    {
+        let words = std::iter::once("tidemill").chain(line.split(' '));
+        let matches = args::command().try_get_matches_from(words).unwrap();
+        assert_eq!(matches.get_one::<String>("server").map(String::as_str), Some("a:1"), "{line}");
+        assert!(matches.get_flag("quiet"), "{line}");
+    }
+}
+
+#[test]
+fn hidden_forms_still_parse() {
+    for line in [
+        "describe topic orders",
+        "delete topic orders --purge-after 1h",
+        "ledger list",
+        "partition describe orders 0",
+        "verify",
+        "bench produce",
+        "stats topics --sort disk --limit 10",
+        "stats groups --topic orders",
+        "stats queues",
+    ] {
+        let words = std::iter::once("tidemill").chain(line.split(' '));
+        if let Err(error) = args::command().try_get_matches_from(words) {
             panic!("{line}: {error}");
         }
     }

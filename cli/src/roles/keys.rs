@@ -32,6 +32,23 @@ pub(crate) fn of<R: Role>() -> Vec<Key> {
     R::KEYS.iter().map(key).collect()
 }
 
+/// The value in lower case, if the key takes one of a few words.
+pub(crate) fn plain_value(key: &str, value: &str) -> String {
+    const WORDS: [&str; 6] = [
+        "auth",
+        "console",
+        "kafka-auto-create-topics",
+        "offload-checksums",
+        "offload-credentials",
+        "restore-accept-gaps",
+    ];
+    if WORDS.contains(&key) || key.ends_with("-optional") {
+        value.to_ascii_lowercase()
+    } else {
+        value.to_owned()
+    }
+}
+
 fn value_name(name: &str, default: &Value) -> &'static str {
     match (Unit::of_key(name), name) {
         (Some(Unit::Millis), _) => "DURATION",

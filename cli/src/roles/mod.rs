@@ -74,7 +74,10 @@ pub(crate) fn with_keys<R: Role>(command: Command) -> Command {
 /// The keys of [`with_keys`] that were given.
 fn given<R: Role>(matches: &ArgMatches) -> Vec<(&'static str, String)> {
     let Some(matches) = matches.subcommand_matches(R::NAME) else { return Vec::new() };
-    R::KEYS.iter().filter_map(|(key, _)| Some((*key, matches.get_one::<String>(key)?.clone()))).collect()
+    R::KEYS
+        .iter()
+        .filter_map(|(key, _)| Some((*key, keys::plain_value(key, matches.get_one::<String>(key)?))))
+        .collect()
 }
 
 /// The layers of a role: defaults, file, environment, flags.

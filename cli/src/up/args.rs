@@ -85,7 +85,11 @@ fn parse_set(text: &str) -> Result<Setting, String> {
     if !["meta", "bookie", "broker"].contains(&role) {
         return Err(format!("unknown role {role:?}: expected meta, bookie or broker"));
     }
-    Ok(Setting { target: target.to_owned(), key: key.to_owned(), value: value.to_owned() })
+    Ok(Setting {
+        target: target.to_owned(),
+        key: key.to_owned(),
+        value: crate::roles::keys::plain_value(key, value),
+    })
 }
 
 fn parse_metas(text: &str) -> Result<u8, String> {
@@ -111,7 +115,7 @@ pub(crate) struct BucketArgs {
     #[arg(long, value_name = "KEY", env = "TIDEMILL_OFFLOAD_KMS_KEY")]
     pub(super) offload_kms_key: Option<String>,
     /// Whether uploads to S3 have a checksum: auto (if the bucket requires one), always or never. [default: auto]
-    #[arg(long, value_name = "WHEN", env = "TIDEMILL_OFFLOAD_CHECKSUMS")]
+    #[arg(long, value_name = "WHEN", env = "TIDEMILL_OFFLOAD_CHECKSUMS", value_parser = |text: &str| Ok::<_, String>(text.to_ascii_lowercase()))]
     pub(super) offload_checksums: Option<String>,
     /// Start a new cluster that serves what another one offloaded to this prefix. The prefix is never changed. [default: none]
     #[arg(long, value_name = "URL")]

@@ -18,7 +18,7 @@ pub(crate) enum Listen {
 
 impl Listen {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        if text == "off" {
+        if text.eq_ignore_ascii_case("off") {
             return Ok(Self::Off);
         }
         units::parse_listen_address(text).map(Self::At).map_err(|e| format!("{e}, or \"off\""))

@@ -9,6 +9,7 @@ use tidemill_cli_common::{
     connect::failed,
     error::{CliError, unreadable},
     output,
+    patterns::Names,
 };
 use tidemill_client::{Client, v1};
 use tidemill_types::{mirror::check_patterns, user::NamePattern};
@@ -152,6 +153,8 @@ impl MirrorArgs {
                 CliError::usage(format!("invalid {flag} {}", e.found), format!("expected {}", e.allowed))
             })?;
         }
+        Names::Topics.warn(&self.mirror_topics);
+        Names::Groups.warn(&self.mirror_groups);
         let tls = self.tls()?;
         let sasl = self.sasl(tls.is_some())?;
         let source = json!({"name": self.mirror_name, "bootstrap-servers": self.mirror_from, "tls": tls, "sasl": sasl});

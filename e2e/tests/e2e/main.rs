@@ -5,6 +5,7 @@ mod chaos;
 mod checker;
 mod comfort;
 mod compaction;
+mod consistency;
 mod declared;
 mod declared_groups;
 mod exchanges;

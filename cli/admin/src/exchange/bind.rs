@@ -6,6 +6,7 @@ use tidemill_client::{Exchanges, v1};
 use tidemill_types::exchange::{Binding, HeaderCondition, HeaderFilter};
 
 use super::show;
+use crate::{confirm::Confirm, no_effect};
 
 /// Where a binding leads.
 #[derive(Debug, Args)]
@@ -77,11 +78,22 @@ fn in_order(mut filter: HeaderFilter) -> HeaderFilter {
 pub(super) async fn bind(exchanges: &Exchanges, args: BindingArgs) -> Result<(), CliError> {
     let binding = args.binding()?;
     let is_new = exchanges.bind(v1::Binding::from(&binding)).await.map_err(|e| failed(&e))?;
+    if !binding.key.is_empty() {
+        output::warn(match exchanges.describe(binding.source.as_str()).await {
+            Ok(exchange) => no_effect::of_binding(&binding, &exchange.config.unwrap_or_default().kind),
+            Err(e) => Some(format!("cannot check whether the key suits the exchange: {e}")),
+        });
+    }
     output::print(&format!("{}: {binding}\n", if is_new { "bound" } else { "already bound" }))
 }
 
 /// It ignores the arguments that other protocols store in a binding, which no flag can express.
-pub(super) async fn unbind(exchanges: &Exchanges, args: BindingArgs, all: bool) -> Result<(), CliError> {
+pub(super) async fn unbind(
+    exchanges: &Exchanges,
+    args: BindingArgs,
+    all: bool,
+    confirm: Confirm,
+) -> Result<(), CliError> {
     let wanted = args.binding()?;
     let destination = Some(v1::Destination::from(&wanted.destination));
     let mut found = show::fetch_bindings(exchanges, wanted.source.to_string(), destination).await?;
@@ -90,6 +102,8 @@ pub(super) async fn unbind(exchanges: &Exchanges, args: BindingArgs, all: bool) 
     });
     if found.is_empty() {
         output::note(&format!("note: there is no binding {wanted}"));
+    } else if all {
+        confirm.ask(format!("this removes {} bindings of exchange {}", found.len(), wanted.source)).await?;
     }
     for (binding, _) in &found {
         exchanges.unbind(v1::Binding::from(binding)).await.map_err(|e| failed(&e))?;

@@ -15,7 +15,7 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, Exchanges, v1};
 
 use self::bind::{BindingArgs, DestinationArgs};
-use crate::confirm;
+use crate::confirm::{self, Confirm};
 
 /// The commands that manage exchanges.
 #[derive(Debug, Subcommand)]
@@ -81,9 +81,12 @@ pub enum Request {
         /// The binding.
         #[command(flatten)]
         binding: BindingArgs,
-        /// Remove every binding from the exchange to the destination.
+        /// Remove every binding from the exchange to the destination. On a terminal, this asks for confirmation.
         #[arg(long, conflicts_with_all = ["key", "headers", "any"])]
         all: bool,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
     },
     /// List bindings, optionally those of one exchange or to one destination.
     Bindings {
@@ -155,7 +158,7 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
             show::describe(&exchanges, output, &describe(&exchanges, &name).await?).await
         }
         Request::Bind(binding) => bind::bind(&exchanges, binding).await,
-        Request::Unbind { binding, all } => bind::unbind(&exchanges, binding, all).await,
+        Request::Unbind { binding, all, confirm } => bind::unbind(&exchanges, binding, all, confirm).await,
         Request::Bindings { name, to, output } => {
             let found = show::fetch_bindings(&exchanges, name.unwrap_or_default(), to.destination()).await?;
             show::bindings(output, &found)

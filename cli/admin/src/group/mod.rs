@@ -14,16 +14,18 @@ use tidemill_cli_common::{
     global::Global,
     table::Output,
 };
+use tidemill_client::{Client, ResetTo};
+
+use crate::{
+    confirm::Confirm,
+    stats::{self, GroupListArgs, View},
+};
 
 /// Below `tidemill group`.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List consumer groups.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(GroupListArgs),
     /// Show a group's members, assignments, committed offsets and lag.
     Describe {
         /// Group name.
@@ -45,35 +47,44 @@ pub enum GroupCommand {
     Reset {
         /// Group name.
         name: String,
-        /// Reset this topic. Repeatable. [default: every topic with committed offsets]
-        #[arg(long = "topic", value_name = "TOPIC")]
+        /// Topics to reset, comma-separated or repeated. [default: every topic with committed offsets]
+        #[arg(long = "topic", value_name = "TOPIC", value_delimiter = ',')]
         topics: Vec<String>,
-        /// Reset only this partition of the topics. Repeatable. [default: all partitions]
-        #[arg(long = "partition", value_name = "N", requires = "topics")]
+        /// Reset only these partitions of the topics, comma-separated or repeated. [default: all partitions]
+        #[arg(long = "partition", value_name = "N", value_delimiter = ',', requires = "topics")]
         partitions: Vec<u32>,
         /// New position: earliest, latest, an offset, or a time such as -1h, 2026-01-31, 2026-01-31T12:00:00Z or
         /// @UNIX_MS.
         #[arg(long, value_name = "POSITION", value_parser = tidemill_cli_common::from::parse_start, allow_hyphen_values = true)]
         to: tidemill_client::Start,
-        /// Apply the change instead of showing the plan.
+        /// Apply the change instead of showing the plan. On a terminal, this asks for confirmation.
         #[arg(long)]
         execute: bool,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a group that has no members, including its committed offsets.
+    /// Delete a group that has no members, including its committed offsets. On a terminal, this asks for confirmation.
     Delete {
         /// Group name.
         name: String,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
     },
-    /// Delete the committed offsets of some topics from a group that has no members.
+    /// Delete the committed offsets of some topics from a group that has no members. On a terminal, this asks for confirmation.
     DeleteOffsets {
         /// Group name.
         name: String,
-        /// Topic whose offsets are deleted. Repeatable.
-        #[arg(long = "topic", value_name = "TOPIC", required = true)]
+        /// Topics whose offsets are deleted, comma-separated or repeated.
+        #[arg(long = "topic", value_name = "TOPIC", value_delimiter = ',', required = true)]
         topics: Vec<String>,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
@@ -90,13 +101,38 @@ pub enum GroupCommand {
         /// File to read, or - for standard input.
         #[arg(long, short, default_value = "-")]
         file: PathBuf,
-        /// Apply the change instead of showing the plan.
+        /// Apply the change instead of showing the plan. On a terminal, this asks for confirmation.
         #[arg(long)]
         execute: bool,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
+}
+
+async fn delete(client: &Client, name: &str, confirm: Confirm) -> Result<(), CliError> {
+    let groups = client.groups();
+    if confirm.is_needed() {
+        let lookup_failed = |e| connect::lookup_failed(&e, "manage:group");
+        let question = match groups.config(name).await.map_err(lookup_failed)? {
+            Some((config, _)) if retention::is_queue(&config) => {
+                format!(
+                    "group {name} is a queue; this deletes it, and the record of which messages were acknowledged"
+                )
+            }
+            Some(_) => format!("this deletes group {name} with its settings and committed offsets"),
+            None => {
+                let offsets =
+                    groups.describe(name).await.map_err(lookup_failed)?.summary.unwrap_or_default().offsets;
+                format!("this deletes group {name} and its {offsets} committed offsets")
+            }
+        };
+        confirm.ask(question).await?;
+    }
+    groups.delete(name).await.map_err(|e| failed(&e))
 }
 
 /// Runs it.
@@ -109,24 +145,26 @@ pub fn run(global: &Global, command: GroupCommand) -> Result<(), CliError> {
     connect::run(global, |client| async move {
         let groups = client.groups();
         match command {
-            GroupCommand::List { output } => show::list(&client, output).await,
+            GroupCommand::List(args) => match args.view() {
+                View::Plain(form) => show::list(&client, form).await,
+                View::Statistics(command) => Box::pin(stats::ask(&client, command)).await,
+            },
             GroupCommand::Describe { name, output } => show::describe(&client, &name, output).await,
             GroupCommand::Alter { name, offsets_retention } => {
                 retention::alter(&groups, &name, offsets_retention).await
             }
-            GroupCommand::Reset { name, topics, partitions, to, execute, output } => {
+            GroupCommand::Reset { name, topics, partitions, to, execute, confirm, output } => {
                 let to = reset::target(to);
-                reset::run(&client, &name, &topics, &partitions, &to, (execute, output)).await
+                reset::run(&client, &name, &topics, &partitions, &to, (execute, confirm, output)).await
             }
-            GroupCommand::Delete { name } => groups.delete(&name).await.map_err(|e| failed(&e)),
-            GroupCommand::DeleteOffsets { name, topics, output } => {
-                reset::run(&client, &name, &topics, &[], &tidemill_client::ResetTo::Remove, (true, output))
-                    .await
+            GroupCommand::Delete { name, confirm } => delete(&client, &name, confirm).await,
+            GroupCommand::DeleteOffsets { name, topics, confirm, output } => {
+                reset::run(&client, &name, &topics, &[], &ResetTo::Remove, (true, confirm, output)).await
             }
             GroupCommand::Export { name } => offsets::export(&client, &name).await,
-            GroupCommand::Import { name, execute, output, .. } => {
+            GroupCommand::Import { name, execute, confirm, output, .. } => {
                 let to = offsets::parse(&input.unwrap_or_default())?;
-                reset::run(&client, &name, &[], &[], &to, (execute, output)).await
+                reset::run(&client, &name, &[], &[], &to, (execute, confirm, output)).await
             }
         }
     })

@@ -9,6 +9,11 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, ErrorCode, ResetTo, Start};
 
+use crate::confirm::Confirm;
+
+/// Partitions listed before the question.
+const LISTED: usize = 20;
+
 pub(super) fn target(to: Start) -> ResetTo {
     match to {
         Start::Earliest => ResetTo::Earliest,
@@ -24,15 +29,31 @@ pub(super) async fn run(
     topics: &[String],
     partitions: &[u32],
     to: &ResetTo,
-    (execute, form): (bool, Output),
+    (execute, confirm, form): (bool, Confirm, Output),
 ) -> Result<(), CliError> {
-    let done = client.groups().reset(name, topics, partitions, to, execute).await;
-    let done = done.map_err(|e| match (e.code, topics, to) {
-        (_, _, ResetTo::Exact(_)) => failed(&e),
-        (Some(ErrorCode::InvalidArgument), [], _) => failed(&e).help("name the topics to reset with --topic"),
-        _ => failed(&e),
-    })?;
+    let groups = client.groups();
+    let reset = async |execute: bool| {
+        groups.reset(name, topics, partitions, to, execute).await.map_err(|e| match (e.code, topics, to) {
+            (_, _, ResetTo::Exact(_)) => failed(&e),
+            (Some(ErrorCode::InvalidArgument), [], _) => {
+                failed(&e).help("name the topics to reset with --topic")
+            }
+            _ => failed(&e),
+        })
+    };
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
+    if execute && confirm.is_needed() {
+        let mut lost = reset(false).await?.changes;
+        lost.retain(|change| change.from >= 0 && change.from != change.to);
+        for c in lost.iter().take(LISTED) {
+            output::note(&format!("{}/{}: {} -> {}", c.topic, c.partition, c.from, known(c.to)));
+        }
+        if !lost.is_empty() {
+            let verb = if matches!(to, ResetTo::Remove) { "deletes" } else { "replaces" };
+            confirm.ask(format!("this {verb} {} committed offsets of group {name}", lost.len())).await?;
+        }
+    }
+    let done = reset(execute).await?;
     let or_null = |n: i64| (n >= 0).then_some(n);
     let rows = done
         .changes

@@ -30,7 +30,7 @@ pub(super) fn parse(text: &str) -> Result<u64, String> {
     }
 }
 
-fn is_queue(config: &v1::GroupConfig) -> bool {
+pub(super) fn is_queue(config: &v1::GroupConfig) -> bool {
     !matches!(config.mode.as_str(), "" | "stream")
 }
 

@@ -1,5 +1,8 @@
 //! `group list`, `group describe`.
 
+use std::collections::BTreeSet;
+
+use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tidemill_cli_common::{
     connect::failed,
@@ -11,9 +14,16 @@ use tidemill_client::{Client, v1};
 use tidemill_types::text::escape;
 
 use super::retention;
+use crate::queue;
+
+/// Queues that `list` describes at once.
+const CONCURRENCY: usize = 16;
 
 pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> {
-    let all = client.groups().list().await.map_err(|e| failed(&e))?;
+    let mut all = client.groups().list().await.map_err(|e| failed(&e))?;
+    if form != Output::Name {
+        use_states_of_queues(client, &mut all.groups).await;
+    }
     if !all.missing.is_empty() {
         let n = all.missing.len();
         output::note(&format!("warning: {n} coordinators did not respond, so their groups are not listed"));
@@ -37,6 +47,20 @@ pub(super) async fn list(client: &Client, form: Output) -> Result<(), CliError> 
     table::print(form, &["GROUP", "STATE", "MEMBERS", "OFFSETS", "ASSIGNOR"], &["EPOCH", "COORDINATOR"], rows)
 }
 
+/// A queue that a manifest declares is listed as a group, whose coordinator does not know its state.
+async fn use_states_of_queues(client: &Client, groups: &mut [v1::GroupSummary]) {
+    let queues: BTreeSet<String> = match queue::state::all(client).await {
+        Ok(queues) => queues.into_iter().map(|queue| queue.name).collect(),
+        Err(e) => return output::note(&format!("warning: the states of queues are missing: {e}")),
+    };
+    let of_queues = groups.iter_mut().filter(|group| queues.contains(&group.name));
+    stream::iter(of_queues)
+        .for_each_concurrent(CONCURRENCY, |group| async move {
+            group.state = queue::state::of_group(client, &group.name).await.0;
+        })
+        .await;
+}
+
 fn json_of(g: &v1::GroupSummary) -> Value {
     json!({
         "name": g.name, "state": g.state, "members": g.members, "offsets": g.offsets, "assignor": g.assignor,
@@ -46,11 +70,17 @@ fn json_of(g: &v1::GroupSummary) -> Value {
 
 pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliError> {
     let d = client.groups().describe(name).await.map_err(|e| failed(&e))?;
-    let s = d.summary.clone().unwrap_or_default();
-    let config = client.groups().config(name).await.map_err(|e| failed(&e))?;
-    let retention = retention::shown(config.map(|(config, _)| config).as_ref(), d.declaration.as_ref());
+    let mut s = d.summary.clone().unwrap_or_default();
+    let config = client.groups().config(name).await.map_err(|e| failed(&e))?.map(|(config, _)| config);
+    let is_queue = config.as_ref().is_some_and(retention::is_queue);
+    let retention = retention::shown(config.as_ref(), d.declaration.as_ref());
     let known = |n: i64| if n < 0 { "-".to_owned() } else { n.to_string() };
-    let total: i64 = d.offsets.iter().map(|o| o.lag.max(0)).sum();
+    let mut lag =
+        (!d.offsets.is_empty()).then(|| d.offsets.iter().map(|o| o.lag.max(0).unsigned_abs()).sum());
+    if is_queue {
+        (s.state, lag) = queue::state::of_group(client, name).await;
+    }
+    let total: u64 = lag.unwrap_or(0);
     let offsets: Vec<Vec<String>> = d
         .offsets
         .iter()
@@ -79,7 +109,7 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
             ]
         })
         .collect();
-    let lag = if d.offsets.is_empty() { "unknown".to_owned() } else { total.to_string() };
+    let lag = if lag.is_some() { total.to_string() } else { "unknown".to_owned() };
     let mut text = format!(
         "group: {}\nstate: {}\nassignor: {}\nepoch: {}\ncoordinator: {}\nlag: {lag}\n",
         s.name,
@@ -90,6 +120,12 @@ pub(super) async fn describe(client: &Client, name: &str, form: Output) -> Resul
     );
     if let Some((shown, _)) = &retention {
         text += &format!("offsets retention: {shown}\n");
+    }
+    if is_queue {
+        text += &format!("mode: queue (`tidemill queue describe {}` counts its messages)\n", s.name);
+    }
+    if let Some(claim) = d.declaration.as_ref().and_then(|declaration| declaration.claim.as_ref()) {
+        text += &format!("managed by: {}\n", escape(&claim.owner));
     }
     if !members.is_empty() {
         text.push('\n');

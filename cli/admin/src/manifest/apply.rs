@@ -19,7 +19,7 @@ use super::{
     read::{self, Manifest},
     read_only,
     topics::{self, Done},
-    users,
+    users, warnings,
 };
 
 /// Applies everything that can be; what was refused is told at the end.
@@ -33,11 +33,8 @@ pub(super) async fn apply(
     cluster::warn(manifests);
     let seen = observe::named(client, topics::names(manifests)).await?;
     let plans = topics::plans(manifests, &seen, false);
-    for (m, plan) in &plans {
-        for warning in &plan.warnings {
-            output::note(&format!("warning: {}: {}: {warning}", m.at, m.full_name()));
-        }
-    }
+    warnings::of_patterns(manifests);
+    Box::pin(warnings::of_topics(client, &plans, &seen)).await;
     let clusters = manifests.iter().filter(|m| m.kind() == Kind::Cluster).map(|m| (m, Done::Unchanged));
     let mut done: Vec<(&Manifest, Done)> = clusters.collect();
     done.extend(topics::apply(client, plans, dry_run, wait).await?);

@@ -8,7 +8,7 @@ use tidemill_crd::{
     Outcome, plan,
     wire::{self, topic::Request},
 };
-use tidemill_types::ErrorCode;
+use tidemill_types::{ErrorCode, units::format_millis};
 
 use super::{
     apply, bindings, exchanges, groups,
@@ -19,9 +19,28 @@ use super::{
     topics::{self, Done},
     users,
 };
+use crate::{confirm::Confirm, topic::state};
 
+/// Objects listed before the question.
+const LISTED: usize = 20;
 /// Deletions of one call.
 const BATCH: usize = 1_000;
+
+/// Lists the objects of the manifests, and asks whether to delete them.
+pub(super) async fn confirm_manifests(all: &[Manifest], confirm: Confirm) -> Result<(), CliError> {
+    let objects: Vec<&Manifest> = all.iter().filter(|m| m.kind() != Kind::Cluster).collect();
+    if !confirm.is_needed() || objects.is_empty() {
+        return Ok(());
+    }
+    for m in objects.iter().take(LISTED) {
+        output::note(&m.full_name());
+    }
+    if objects.len() > LISTED {
+        output::note(&format!("and {} more", objects.len() - LISTED));
+    }
+    let count = objects.len();
+    confirm.ask(format!("this deletes {count} objects by their deletionPolicy; only topics can be restored, until they are purged")).await
+}
 
 /// What stands in manifests, by their own policies.
 pub(super) async fn manifests(client: &Client, all: &[Manifest], dry_run: bool) -> Result<(), CliError> {
@@ -86,15 +105,17 @@ pub(super) async fn named(
     namespace: &str,
     purge_after: Duration,
     dry_run: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
+    // The group and its offsets stay, so there is nothing to confirm.
     if kind == Kind::ConsumerGroup {
         return groups::let_go(client, names, namespace, dry_run).await;
     }
     if kind == Kind::Exchange {
-        return exchanges::delete_named(client, names, namespace, dry_run).await;
+        return exchanges::delete_named(client, names, namespace, dry_run, confirm).await;
     }
     if kind == Kind::Mirror {
-        return Box::pin(mirrors::delete_named(client, names, namespace, dry_run)).await;
+        return Box::pin(mirrors::delete_named(client, names, namespace, dry_run, confirm)).await;
     }
     let all = observe::all(client).await?;
     let purge_after_ms = i64::try_from(purge_after.as_millis()).unwrap_or(i64::MAX);
@@ -110,6 +131,16 @@ pub(super) async fn named(
             let why = format!("topic {} is claimed by {}", topic.name, claim.owner);
             return Err(CliError::new(format!("{}/{name}", kind.full()), why, ErrorCode::TopicClaimed)
                 .help("delete the object that owns it, or give its namespace with -n"));
+        }
+        state::check_not_own_topic(client, topic).await?;
+        if !dry_run && confirm.is_needed() {
+            let (after, queues) = (
+                format_millis(purge_after_ms.unsigned_abs()),
+                state::affected_queues(client, &topic.name).await,
+            );
+            confirm
+                .ask(format!("this deletes topic {}, and after {after} all its records{queues}", topic.name))
+                .await?;
         }
         deletions.push(v1::TopicDeletion {
             name: topic.name.clone(),

@@ -12,8 +12,8 @@ pub(super) async fn describe(
     names: &[String],
     namespace: &str,
 ) -> Result<(), CliError> {
-    if kind == Kind::ConsumerGroup {
-        return groups::describe(client, names, namespace).await;
+    if matches!(kind, Kind::ConsumerGroup | Kind::Queue) {
+        return groups::describe(client, kind, names, namespace).await;
     }
     if kind == Kind::Exchange {
         return exchanges::describe(client, names, namespace).await;

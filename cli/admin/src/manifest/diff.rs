@@ -12,12 +12,13 @@ use super::{
     apply, bindings, cluster, exchanges, groups, mirrors, observe,
     read::Manifest,
     topics::{self, Done},
-    users,
+    users, warnings,
 };
 
 /// Exit code 1 when something would change, as kubectl's.
 pub(super) async fn diff(client: &Client, manifests: &[Manifest]) -> Result<(), CliError> {
     cluster::warn(manifests);
+    warnings::of_patterns(manifests);
     // What fails must not look like a difference.
     let of_diff = |e: CliError| if e.exit == Exit::Failed { e.exit(Exit::Usage) } else { e };
     let seen = observe::named(client, topics::names(manifests)).await.map_err(of_diff)?;

@@ -21,6 +21,7 @@ use super::{
     show::{cluster_ref, not_found},
     topics::Done,
 };
+use crate::confirm::Confirm;
 
 /// Exchanges that are applied at once.
 const AT_ONCE: usize = 16;
@@ -167,6 +168,7 @@ pub(super) async fn delete_named(
     names: &[String],
     namespace: &str,
     dry_run: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
     for (name, exchange) in names.iter().zip(listed(client, names, namespace).await?) {
         let full = format!("{}/{name}", Kind::Exchange.full());
@@ -178,6 +180,12 @@ pub(super) async fn delete_named(
                 .help("delete the object that owns it, or give its namespace with -n"));
         }
         if !dry_run {
+            confirm
+                .ask(format!(
+                    "this deletes exchange {}, which has {} bindings",
+                    exchange.name, exchange.bindings
+                ))
+                .await?;
             let request =
                 v1::DeleteExchangeRequest { name: exchange.name, if_unused: false, claim_uid: claim.uid };
             client.exchanges().delete(request).await.map_err(|e| failed(&e))?;

@@ -36,7 +36,7 @@ pub(super) async fn listing(
     form: Output,
 ) -> Result<Listing, CliError> {
     let (heads, wide_heads, mut rows) = match kind {
-        Kind::ConsumerGroup => groups::listing(client, names, namespace).await?,
+        Kind::ConsumerGroup | Kind::Queue => groups::listing(client, kind, names, namespace).await?,
         Kind::Exchange => exchanges::listing(client, names, namespace).await?,
         Kind::Mirror => Box::pin(mirrors::listing(client, names)).await?,
         _ => topic_listing(client, names, namespace).await?,

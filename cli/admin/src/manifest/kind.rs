@@ -8,6 +8,8 @@ pub(crate) enum Kind {
     Cluster,
     Topic,
     ConsumerGroup,
+    /// Typed in place of a kind: the ConsumerGroups that are queues.
+    Queue,
     Exchange,
     Mirror,
     User,
@@ -16,15 +18,9 @@ pub(crate) enum Kind {
 impl Kind {
     /// By the name in a manifest.
     pub(super) fn of(kind: &str) -> Option<Self> {
-        Some(match kind {
-            "Cluster" => Self::Cluster,
-            "Topic" => Self::Topic,
-            "ConsumerGroup" => Self::ConsumerGroup,
-            "Exchange" => Self::Exchange,
-            "Mirror" => Self::Mirror,
-            "User" => Self::User,
-            _ => return None,
-        })
+        [Self::Cluster, Self::Topic, Self::ConsumerGroup, Self::Exchange, Self::Mirror, Self::User]
+            .into_iter()
+            .find(|known| known.name().eq_ignore_ascii_case(kind))
     }
 
     /// The name in a manifest.
@@ -32,7 +28,7 @@ impl Kind {
         match self {
             Self::Cluster => "Cluster",
             Self::Topic => "Topic",
-            Self::ConsumerGroup => "ConsumerGroup",
+            Self::ConsumerGroup | Self::Queue => "ConsumerGroup",
             Self::Exchange => "Exchange",
             Self::Mirror => "Mirror",
             Self::User => "User",
@@ -45,6 +41,7 @@ impl Kind {
         Some(match text.strip_suffix(".tidemill.dev").unwrap_or(&text) {
             "topic" | "topics" | "tmt" => Self::Topic,
             "consumergroup" | "consumergroups" | "group" | "groups" | "tmcg" => Self::ConsumerGroup,
+            "queue" | "queues" => Self::Queue,
             "exchange" | "exchanges" | "tmx" => Self::Exchange,
             "mirror" | "mirrors" | "tmm" => Self::Mirror,
             "cluster" | "clusters" | "tmc" => Self::Cluster,
@@ -58,7 +55,7 @@ impl Kind {
         match self {
             Self::Cluster => "cluster.tidemill.dev",
             Self::Topic => "topic.tidemill.dev",
-            Self::ConsumerGroup => "consumergroup.tidemill.dev",
+            Self::ConsumerGroup | Self::Queue => "consumergroup.tidemill.dev",
             Self::Exchange => "exchange.tidemill.dev",
             Self::Mirror => "mirror.tidemill.dev",
             Self::User => "user.tidemill.dev",
@@ -69,7 +66,7 @@ impl Kind {
 /// `KIND NAME...`, `KIND/NAME NAME...`.
 pub(super) fn parse(text: &str, mut names: Vec<String>) -> Result<(Kind, Vec<String>), CliError> {
     let (kind, first) = text.split_once('/').map_or((text, None), |(k, n)| (k, Some(n)));
-    let allowed = "topic (tmt), consumergroup (tmcg), exchange (tmx) or mirror (tmm)";
+    let allowed = "topic (tmt), consumergroup (tmcg), queue, exchange (tmx) or mirror (tmm)";
     let kind = Kind::typed(kind)
         .ok_or_else(|| CliError::usage(format!("unknown kind {kind:?}"), format!("expected {allowed}")))?;
     if kind == Kind::Cluster {

@@ -21,7 +21,10 @@ use super::{
     show::{cluster_ref, not_found},
     topics::Done,
 };
-use crate::mirror::{find, note_unpromoted, show};
+use crate::{
+    confirm::Confirm,
+    mirror::{deletion_question, find, note_unpromoted, show},
+};
 
 fn mirrors_of(manifests: &[Manifest]) -> Vec<(&Manifest, &Mirror)> {
     let all = manifests.iter();
@@ -123,6 +126,7 @@ pub(super) async fn delete_named(
     names: &[String],
     namespace: &str,
     dry_run: bool,
+    confirm: Confirm,
 ) -> Result<(), CliError> {
     for (name, status) in names.iter().zip(listed(client, names).await?) {
         let full = format!("{}/{name}", Kind::Mirror.full());
@@ -134,6 +138,7 @@ pub(super) async fn delete_named(
                 .help("delete the object that owns it, or give its namespace with -n"));
         }
         if !dry_run {
+            confirm.ask(deletion_question(name, &status)).await?;
             let request = v1::DeleteMirrorRequest { name: name.clone(), claim_uid: claim.uid };
             client.mirrors().delete(request).await.map_err(|e| failed(&e))?;
         }

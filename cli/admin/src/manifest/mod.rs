@@ -21,18 +21,25 @@ mod read_only;
 mod show;
 mod topics;
 mod users;
+mod warnings;
 mod watch;
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use tidemill_cli_common::{connect, error::CliError, global::Global, table::Output};
+use tidemill_cli_common::{connect, error::CliError, global::Global, output, table::Output};
 
 pub use self::apply::apply_files;
+use self::kind::Kind;
+use crate::confirm::Confirm;
+
+/// How long a topic that is deleted by name keeps its records, unless --purge-after is given.
+const PURGE_AFTER: Duration = Duration::from_hours(72);
+
 /// Where manifests come from.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Files {
-    /// Manifest file, directory of .yaml, .yml and .json files, or - for standard input. Repeatable.
+    /// Manifest file, directory of .yaml, .yml and .json files, or - for standard input. Comma-separated or repeated.
     #[arg(short = 'f', long = "filename", required = true, value_name = "FILE|DIR|-")]
     pub(crate) files: Vec<PathBuf>,
     /// Also read the subdirectories of directories.
@@ -53,7 +60,7 @@ pub struct ApplyArgs {
     dry_run: bool,
     /// How long to wait for every partition to get an owner (at most 30s), and for readOnly to take effect.
     #[arg(long, default_value = "10s", value_parser = tidemill_types::units::parse_duration)]
-    wait: std::time::Duration,
+    wait: Duration,
     /// Output format.
     #[arg(long, short, value_enum, default_value = "table")]
     output: Output,
@@ -62,7 +69,7 @@ pub struct ApplyArgs {
 /// `tidemill get`.
 #[derive(Debug, Args)]
 pub struct GetArgs {
-    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -81,7 +88,7 @@ pub struct GetArgs {
 /// `tidemill describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
+    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
     #[arg(value_name = "KIND[/NAME]")]
     kind: String,
     /// Object names.
@@ -94,13 +101,14 @@ pub struct DescribeArgs {
 /// `tidemill delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// Kind of object: topic, consumergroup, exchange or mirror, optionally followed by /NAME.
-    #[arg(value_name = "KIND[/NAME]", required_unless_present = "files")]
+    /// Kind of object: topic, consumergroup, queue, exchange or mirror, optionally followed by /NAME.
+    #[arg(value_name = "KIND[/NAME]", required_unless_present = "files", hide = true)]
     kind: Option<String>,
     /// Object names.
+    #[arg(hide = true)]
     names: Vec<String>,
-    /// Delete the objects in these manifests, following their deletionPolicy and purgeAfter. Repeatable. [default:
-    /// none]
+    /// Delete the objects in these manifests, following their deletionPolicy and purgeAfter. Comma-separated or
+    /// repeated. [default: required]
     #[arg(short = 'f', long = "filename", value_name = "FILE|DIR|-", conflicts_with = "kind")]
     files: Vec<PathBuf>,
     /// Also read the subdirectories of directories.
@@ -110,11 +118,13 @@ pub struct DeleteArgs {
     #[arg(short = 'n', long, default_value = "default")]
     namespace: String,
     /// How long a topic that is deleted by name keeps its records.
-    #[arg(long, default_value = "72h", value_parser = tidemill_types::units::parse_duration)]
-    purge_after: std::time::Duration,
+    #[arg(long, hide = true, value_parser = tidemill_types::units::parse_duration)]
+    purge_after: Option<Duration>,
     /// Show what would happen without changing anything.
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 /// `tidemill diff`.
@@ -171,10 +181,35 @@ pub fn delete(global: &Global, args: DeleteArgs) -> Result<(), CliError> {
             return Err(CliError::usage("delete", "a name is required")
                 .help("for example: tidemill delete topic orders"));
         }
+        if kind == Kind::Queue {
+            return Err(CliError::usage("delete", "queues have their own command")
+                .help("use `tidemill queue delete NAME`"));
+        }
+        if kind != Kind::Topic && args.purge_after.is_some() {
+            output::note("warning: --purge-after has no effect, because only topics can be restored");
+        }
+        let purge_after = args.purge_after.unwrap_or(PURGE_AFTER);
         return connect::run(global, |client| async move {
-            delete::named(&client, kind, &names, &args.namespace, args.purge_after, args.dry_run).await
+            Box::pin(delete::named(
+                &client,
+                kind,
+                &names,
+                &args.namespace,
+                purge_after,
+                args.dry_run,
+                args.confirm,
+            ))
+            .await
         });
     }
+    if args.purge_after.is_some() {
+        output::note("warning: --purge-after has no effect with -f; set spec.purgeAfter in the manifests");
+    }
     let manifests = read::all(&args.files, args.recursive, &args.namespace)?;
-    connect::run(global, |client| async move { delete::manifests(&client, &manifests, args.dry_run).await })
+    connect::run(global, |client| async move {
+        if !args.dry_run {
+            delete::confirm_manifests(&manifests, args.confirm).await?;
+        }
+        delete::manifests(&client, &manifests, args.dry_run).await
+    })
 }

@@ -7,7 +7,7 @@ use tidemill_types::units::{
     format_millis, format_size, is_unlimited, parse_absolute_time, parse_millis, parse_size,
 };
 
-use crate::topic::config::plain_value;
+use crate::{setting::plain_value, user::plain_grant};
 
 type Rewrite = fn(&str) -> Result<String, String>;
 
@@ -85,12 +85,50 @@ pub(super) fn normalise(manifest: &mut Value) -> Findings {
     for (key, value) in spec.get_mut("config").and_then(Value::as_object_mut).into_iter().flatten() {
         findings.rewrite(&format!("spec.config[{key}]"), value, |text| plain_value(key, text));
     }
+    for (i, grant) in spec.get_mut("grants").and_then(Value::as_array_mut).into_iter().flatten().enumerate() {
+        findings.rewrite(&format!("spec.grants[{i}]"), grant, |text| Ok(plain_grant(text)));
+    }
     // The default ack quorum of 2 is impossible with one replica.
     if let Some(replication) = spec.get_mut("replication").filter(|r| **r == json!({"copies": 1})) {
         replication["ackQuorum"] = json!(1);
         findings.notes.push("spec.replication: for kubectl, add ackQuorum: 1".to_owned());
     }
     findings
+}
+
+/// Gives the values of enumerations the spelling of the schema, such as `DropHead` for `drop-head`. Returns a note for each.
+pub(super) fn normalise_choices(schema: &Value, manifest: &mut Value) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(spec) = manifest.get_mut("spec") {
+        choices(&schema["properties"]["spec"], spec, "spec", &mut notes);
+    }
+    notes
+}
+
+fn choices(schema: &Value, value: &mut Value, field: &str, notes: &mut Vec<String>) {
+    let letters = |text: &str| text.replace(['-', '_'], "").to_ascii_lowercase();
+    match value {
+        Value::Object(map) => {
+            for (key, value) in map {
+                choices(&schema["properties"][key.as_str()], value, &format!("{field}.{key}"), notes);
+            }
+        }
+        Value::Array(items) => {
+            for (i, item) in items.iter_mut().enumerate() {
+                choices(&schema["items"], item, &format!("{field}[{i}]"), notes);
+            }
+        }
+        Value::String(text) => {
+            let mut allowed = schema["enum"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            if let Some(choice) = allowed.find(|choice| letters(choice) == letters(text))
+                && choice != text.as_str()
+            {
+                notes.push(format!("{field}: for kubectl, write {choice:?}"));
+                choice.clone_into(text);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
 }
 
 impl Findings {
@@ -189,5 +227,17 @@ mod tests {
             let errors = normalise(&mut manifest).errors;
             assert!(errors.len() == 1 && errors[0].starts_with(start), "{errors:?}");
         }
+    }
+
+    #[test]
+    fn choices_are_accepted_in_any_case() {
+        let schema = tidemill_crd::structure::schema_of("ConsumerGroup").unwrap().unwrap();
+        let mut manifest =
+            json!({"spec": {"mode": "fifo-queue", "groupName": "queue", "adoption": "ifmatches"}});
+        assert_eq!(normalise_choices(&schema, &mut manifest).len(), 2);
+        assert_eq!(
+            manifest["spec"],
+            json!({"mode": "FifoQueue", "groupName": "queue", "adoption": "IfMatches"})
+        );
     }
 }

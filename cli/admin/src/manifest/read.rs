@@ -20,7 +20,12 @@ use tidemill_crd::{
     topic::{self, Violation},
 };
 
-use super::{documents, folders, kind::Kind, normalise::normalise, users};
+use super::{
+    documents, folders,
+    kind::Kind,
+    normalise::{normalise, normalise_choices},
+    users,
+};
 
 /// Largest file, bytes.
 const MAX_FILE: u64 = 16 << 20;
@@ -71,6 +76,13 @@ impl Manifest {
         format!("{}/{}", self.kind().full(), self.name)
     }
 
+    /// Prints warnings about this object.
+    pub(crate) fn warn(&self, warnings: impl IntoIterator<Item = String>) {
+        output::warn(
+            warnings.into_iter().map(|warning| format!("{}: {}: {warning}", self.at, self.full_name())),
+        );
+    }
+
     /// Under which it claims.
     pub(crate) fn uid(&self) -> String {
         plan::manifest_uid(&self.namespace, &self.name)
@@ -100,7 +112,8 @@ impl Manifest {
 pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result<Vec<Manifest>, CliError> {
     let mut problems = Vec::new();
     let mut out: Vec<Manifest> = Vec::new();
-    let files = if recursive { folders::with_subfolders(files)? } else { files.to_vec() };
+    let files: Vec<PathBuf> = files.iter().flat_map(|file| split(file)).collect();
+    let files = if recursive { folders::with_subfolders(&files)? } else { files };
     for path in paths(&files, recursive)? {
         let (name, text) = content(&path)?;
         documents(&name, &text, namespace, &mut out, &mut problems);
@@ -125,6 +138,14 @@ pub(crate) fn all(files: &[PathBuf], recursive: bool, namespace: &str) -> Result
         return Err(CliError::usage("manifests", "the input contains no objects"));
     }
     Ok(out)
+}
+
+/// The paths of a comma-separated list, unless a file has that name.
+fn split(file: &Path) -> Vec<PathBuf> {
+    match file.to_str().filter(|_| !file.exists()) {
+        Some(list) => list.split(',').map(PathBuf::from).collect(),
+        None => vec![file.to_owned()],
+    }
 }
 
 /// Files as given; those of a folder in order of name, not of its subfolders.
@@ -239,6 +260,13 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
     }
     let Some(kind) = kind.filter(|_| wrong.is_empty()) else { return Err(wrong) };
     let schema = schema(kind).as_ref().map_err(|e| vec![e.clone()])?;
+    if kind_name != kind.name() {
+        output::note(&format!("note: {at}: kind: for kubectl, write {:?}", kind.name()));
+        value["kind"] = kind.name().into();
+    }
+    for note in normalise_choices(schema, &mut value) {
+        output::note(&format!("note: {at}: {note}"));
+    }
     wrong.extend(structure::check(schema, &value).into_iter().map(|p| format!("{}: {}", p.field, p.message)));
     if !wrong.is_empty() {
         return Err(wrong);
@@ -269,7 +297,7 @@ fn check(at: String, mut value: Value, namespace: &str) -> Result<Manifest, Vec<
             violations(topic::validate(&topic, None))?;
             Object::Topic(Box::new(topic))
         }
-        Kind::ConsumerGroup => {
+        Kind::ConsumerGroup | Kind::Queue => {
             let group: ConsumerGroup = serde_json::from_value(value).map_err(malformed)?;
             violations(group::validate(&group, None))?;
             Object::Group(Box::new(group))
@@ -302,7 +330,7 @@ fn schema(kind: Kind) -> &'static Result<Value, String> {
     let slot = match kind {
         Kind::Cluster => &SCHEMAS[0],
         Kind::Topic => &SCHEMAS[1],
-        Kind::ConsumerGroup => &SCHEMAS[2],
+        Kind::ConsumerGroup | Kind::Queue => &SCHEMAS[2],
         Kind::User => &SCHEMAS[3],
         Kind::Exchange => &SCHEMAS[4],
         Kind::Mirror => &SCHEMAS[5],

@@ -35,6 +35,7 @@ pub(super) fn is_named(t: &v1::TopicState, namespace: &str, name: &str) -> bool 
 pub(super) fn not_found(kind: Kind, name: &str) -> CliError {
     let (code, help) = match kind {
         Kind::ConsumerGroup => (ErrorCode::UnknownGroup, "`tidemill get consumergroups` lists the groups"),
+        Kind::Queue => (ErrorCode::UnknownQueue, "`tidemill queue list` shows the queues"),
         Kind::Exchange => (ErrorCode::UnknownTopic, "`tidemill get exchanges` lists the exchanges"),
         Kind::Mirror => (ErrorCode::UnknownTopic, "`tidemill get mirrors` lists the mirrors"),
         _ => (ErrorCode::UnknownTopic, "`tidemill get topics` lists the topics"),

@@ -5,6 +5,7 @@ use tidemill_cli_common::{
     connect::{failed, lookup_failed},
     error::CliError,
     output,
+    patterns::grant_problems,
 };
 use tidemill_client::{Client, ClientError, ErrorCode, Users, v1};
 use tidemill_crd::{
@@ -30,6 +31,8 @@ pub(crate) struct Desired {
     user: v1::User,
     /// Whether it may have a generated token.
     uses_token: bool,
+    /// The problems of the patterns in its grants.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Desired {
@@ -47,6 +50,7 @@ impl Desired {
         if let Some(problem) = allowed.problem {
             return Err(problem.message);
         }
+        let warnings = grant_problems(&allowed.grants);
         // The owner differs from the operator's, so that neither changes or deletes the other's users.
         let owner = format!("manifest {}", object.claim_owner());
         let user = v1::User {
@@ -57,7 +61,7 @@ impl Desired {
             claim: Some(v1::UserClaim { uid: plan::manifest_uid(namespace, name), owner }),
             ..v1::User::default()
         };
-        Ok(Self { user, uses_token: object.secret_name().is_some() })
+        Ok(Self { user, uses_token: object.secret_name().is_some(), warnings })
     }
 
     /// What applying it would change in `stored`.

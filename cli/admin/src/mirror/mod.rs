@@ -14,6 +14,7 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, Subcode, v1};
 
+pub(crate) use self::settings::pattern_problems;
 use self::{promote::PromoteArgs, settings::Settings};
 use crate::confirm;
 
@@ -69,7 +70,7 @@ pub enum MirrorCommand {
         /// Mirror name.
         name: String,
         /// The topics. Each must be a mirror topic, or have read.only=true.
-        #[arg(value_name = "TOPIC", required = true)]
+        #[arg(value_name = "TOPIC", required = true, value_delimiter = ',')]
         topics: Vec<String>,
         /// An ID that makes the command safe to repeat, because each ID is carried out once. [default: a new one]
         #[arg(long)]
@@ -124,6 +125,7 @@ async fn create(
     config: v1::MirrorConfig,
     form: Output,
 ) -> Result<(), CliError> {
+    output::warn(pattern_problems(&config));
     let request = v1::ApplyMirrorRequest { name, config: Some(config), dry_run: true, ..Default::default() };
     let mut applied = mirrors.apply(request.clone()).await.map_err(|e| failed(&e))?;
     if applied.created {
@@ -145,8 +147,9 @@ async fn alter(mirrors: &Mirrors, name: String, settings: Settings, form: Output
             .help("`tidemill mirror alter --help` lists the options"));
     }
     let stored = look_up(mirrors, &name).await?.mirror.and_then(|mirror| mirror.config).unwrap_or_default();
-    let request =
-        v1::ApplyMirrorRequest { name, config: Some(settings.apply_to(stored)), ..Default::default() };
+    let config = settings.apply_to(stored);
+    output::warn(pattern_problems(&config));
+    let request = v1::ApplyMirrorRequest { name, config: Some(config), ..Default::default() };
     let applied = mirrors.apply(request).await.map_err(|e| failed(&e))?;
     show::definition(form, &applied.mirror.unwrap_or_default())
 }
@@ -186,10 +189,14 @@ async fn resync(
     }
 }
 
+pub(crate) fn deletion_question(name: &str, status: &v1::MirrorStatus) -> String {
+    let left = unpromoted(status).map(|text| format!("; {text}")).unwrap_or_default();
+    format!("this deletes mirror {name}{left}")
+}
+
 async fn delete(mirrors: &Mirrors, name: String, yes: bool) -> Result<(), CliError> {
     let status = look_up(mirrors, &name).await?;
-    let left = unpromoted(&status).map(|text| format!("; {text}")).unwrap_or_default();
-    confirm_unless(yes, format!("this deletes mirror {name}{left}")).await?;
+    confirm_unless(yes, deletion_question(&name, &status)).await?;
     let request = v1::DeleteMirrorRequest { name: name.clone(), claim_uid: String::new() };
     mirrors.delete(request).await.map_err(|e| failed(&e))?;
     note_unpromoted(&status);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use clap::Args;
-use tidemill_cli_common::{connect::failed, error::CliError, output};
+use tidemill_cli_common::{connect::failed, error::CliError, output, patterns::Names};
 use tidemill_client::{Client, ClientError, ErrorCode, Mirrors, v1};
 use tidemill_crd::plan::problem_text;
 use tidemill_types::{mirror::READ_ONLY, units::parse_duration, user::NamePattern};
@@ -27,7 +27,7 @@ pub struct PromoteArgs {
     /// Mirror name.
     name: String,
     /// Topic names, or prefixes that end in *. Without any, all topics that the mirror has now.
-    #[arg(value_name = "TOPIC")]
+    #[arg(value_name = "TOPIC", value_delimiter = ',')]
     topics: Vec<String>,
     /// Promote at once, without contacting the source. Records that were not copied stay there.
     #[arg(long)]
@@ -58,6 +58,7 @@ pub(super) async fn run(client: &Client, args: PromoteArgs) -> Result<(), CliErr
     let mirrors = &client.mirrors();
     let PromoteArgs { name, topics, force, cancel, wait, no_wait, yes } = args;
     let topics = if topics.is_empty() { vec!["*".to_owned()] } else { topics };
+    Names::Topics.warn(&topics);
     let patterns: Vec<NamePattern> = topics.iter().map(|text| NamePattern::parse(text)).collect();
     let is_named = |topic: &str| patterns.iter().any(|pattern| pattern.matches(topic));
     let before = look_up(mirrors, &name).await?;

@@ -1,8 +1,12 @@
 //! The flags that configure a mirror.
 
 use clap::Args;
+use tidemill_cli_common::patterns::Names;
 use tidemill_client::v1;
-use tidemill_types::units::{is_unlimited, parse_millis, parse_size};
+use tidemill_types::{
+    units::{is_unlimited, parse_millis, parse_size},
+    user::NamePattern,
+};
 
 /// What a mirror copies, and its limits.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
@@ -49,6 +53,29 @@ fn filter(stored: Option<v1::MirrorFilter>, include: Vec<String>, exclude: Vec<S
     filter
 }
 
+/// The patterns of a mirror that select nothing.
+pub(crate) fn pattern_problems(config: &v1::MirrorConfig) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (names, filter) in [(Names::Topics, &config.topics), (Names::Groups, &config.groups)] {
+        let Some(filter) = filter else { continue };
+        problems.extend(
+            filter.include.iter().chain(&filter.exclude).filter_map(|pattern| names.problem(pattern)),
+        );
+        for included in filter.include.iter().filter(|pattern| *pattern != "*" || names == Names::Topics) {
+            let covers = |excluded: &&String| match NamePattern::parse(excluded) {
+                NamePattern::Prefix(prefix) => included.starts_with(&prefix),
+                NamePattern::Exact(name) => *included == name,
+            };
+            if let Some(excluded) = filter.exclude.iter().find(covers) {
+                problems.push(format!(
+                    "the pattern {included:?} matches nothing, because {excluded:?} is excluded"
+                ));
+            }
+        }
+    }
+    problems
+}
+
 impl Settings {
     /// `config` with the flags that were given.
     pub(super) fn apply_to(self, mut config: v1::MirrorConfig) -> v1::MirrorConfig {
@@ -84,5 +111,17 @@ mod tests {
         let unlimited =
             Settings { bytes_per_second: Some(rate("unlimited").unwrap()), ..Settings::default() };
         assert_eq!(unlimited.apply_to(altered).bytes_per_second, None);
+    }
+
+    #[test]
+    fn patterns_that_select_nothing_are_reported() {
+        let problems = |topics: &[&str], excluded: &[&str]| {
+            let settings =
+                Settings { topics: texts(topics), exclude_topics: texts(excluded), ..Settings::default() };
+            pattern_problems(&settings.apply_to(v1::MirrorConfig::default()))
+        };
+        assert_eq!(problems(&["shop-*", "a"], &["shop-tmp*", "ab"]), Vec::<String>::new());
+        assert!(problems(&["shop-(a|b)*"], &[])[0].contains("shop-("));
+        assert!(problems(&["shop-a*"], &["shop-*"])[0].contains("is excluded"));
     }
 }

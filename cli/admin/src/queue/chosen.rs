@@ -12,7 +12,7 @@ pub struct DeleteMessagesArgs {
     /// Queue name.
     name: String,
     /// Up to 1000 positions, as `queue peek` prints them.
-    #[arg(required = true, value_name = "POSITION")]
+    #[arg(required = true, value_name = "POSITION", value_delimiter = ',')]
     position: Vec<String>,
     /// Do not ask for confirmation.
     #[arg(long, short)]

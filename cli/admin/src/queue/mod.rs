@@ -7,9 +7,10 @@ mod receive;
 mod redrive;
 mod settings;
 mod show;
+pub(crate) mod state;
 mod work;
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use clap::{Args, Subcommand};
 use tidemill_cli_common::{
@@ -27,30 +28,33 @@ use self::{
     numbers::total,
     settings::{CreateArgs, SettingsArgs},
 };
-use crate::confirm;
+use crate::{
+    confirm::{self, Confirm},
+    no_effect::{self, Config},
+    stats::{self, QueueListArgs, View},
+};
 
 /// The commands that make one request.
 #[derive(Debug, Subcommand)]
 pub enum Request {
     /// Create a queue, with a topic of the same name unless --topic is given.
     Create(CreateArgs),
-    /// Change a queue's settings.
+    /// Change a queue's settings. On a terminal, this asks before a lower TTL or length limit removes messages.
     Alter {
         /// Queue name.
         name: String,
         /// The settings to change.
         #[command(flatten)]
         settings: SettingsArgs,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
     /// List queues with their message counts.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
+    List(QueueListArgs),
     /// Show a queue's settings and message counts.
     Describe {
         /// Queue name.
@@ -107,8 +111,8 @@ pub enum Request {
         /// Maximum number of messages to move. [default: all]
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
-        /// Move only the message at this position, as `queue peek` prints it. Repeat it for up to 1000. [default: all]
-        #[arg(long, value_name = "POSITION", conflicts_with = "max")]
+        /// Move only the message at this position, as `queue peek` prints it. Up to 1000, comma-separated or repeated. [default: all]
+        #[arg(long, value_name = "POSITION", conflicts_with = "max", value_delimiter = ',')]
         message: Vec<String>,
     },
     /// Remove chosen messages from a queue. On a terminal, this asks for confirmation.
@@ -151,18 +155,27 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
     let queues = client.queues();
     match request {
         Request::Create(args) => {
-            let output = args.output;
-            show::definition(output, &queues.create(args.request()?).await.map_err(|e| failed(&e))?)
+            let (form, request) = (args.output, args.request()?);
+            let queue = queues.create(request.clone()).await.map_err(|e| failed(&e))?;
+            output::warn(no_effect::of_queue(&Config::new(&request.settings), &Config::new(&queue.settings)));
+            output::warn(no_effect::without_bucket(&client, &Config::new(&request.topic_config)).await);
+            show::definition(form, &queue)
         }
-        Request::Alter { name, settings, output } => {
+        Request::Alter { name, settings, confirm, output } => {
             let changes = settings.pairs();
             if changes.is_empty() {
                 return Err(CliError::usage("queue alter", "no change was given")
                     .help("`tidemill queue alter --help` lists the settings"));
             }
-            show::definition(output, &queues.alter(&name, changes).await.map_err(|e| failed(&e))?)
+            confirm_limits(&client, &name, &changes, confirm).await?;
+            let queue = queues.alter(&name, changes.clone()).await.map_err(|e| failed(&e))?;
+            output::warn(no_effect::of_queue(&Config::new(&changes), &Config::new(&queue.settings)));
+            show::definition(output, &queue)
         }
-        Request::List { output } => show::list(&queues, output).await,
+        Request::List(args) => match args.view() {
+            View::Plain(form) => show::list(&queues, form).await,
+            View::Statistics(command) => Box::pin(stats::ask(&client, command)).await,
+        },
         Request::Describe { name, output } => show::describe(&queues, &name, output).await,
         Request::Peek(args) => peek::run(&queues, args).await,
         Request::Receive(args) => receive::run(&queues, args).await,
@@ -200,6 +213,33 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
     }
 }
 
+/// Asks before a queue that holds messages gets a lower TTL or length limit.
+async fn confirm_limits(
+    client: &Client,
+    name: &str,
+    changes: &HashMap<String, String>,
+    confirm: Confirm,
+) -> Result<(), CliError> {
+    const LIMITS: [&str; 3] = ["queue.ttl.ms", "queue.max.length", "queue.max.length.bytes"];
+    if !confirm.is_needed() || !LIMITS.iter().any(|key| changes.contains_key(*key)) {
+        return Ok(());
+    }
+    let queue =
+        client.queues().describe(name).await.map_err(|e| connect::lookup_failed(&e, "manage:queue"))?;
+    let limit = |settings: &HashMap<String, String>, key: &str| {
+        settings.get(key).and_then(|value| value.parse().ok()).unwrap_or(u64::MAX)
+    };
+    let messages = total(&queue.counts.unwrap_or_default());
+    match LIMITS.iter().find(|key| limit(changes, key) < limit(&queue.settings, key)) {
+        Some(key) if messages > 0 => {
+            confirm
+                .ask(format!("a lower {key} can remove some of the {messages} messages of queue {name}"))
+                .await
+        }
+        _ => Ok(()),
+    }
+}
+
 impl Receipts {
     async fn settle(self, client: &Client, settlement: Settlement) -> Result<(), CliError> {
         let total = self.receipt.len();
@@ -232,5 +272,5 @@ impl Confirmed {
 
 /// Runs a command that makes one request.
 pub fn run(global: &Global, request: Request) -> Result<(), CliError> {
-    connect::run(global, |client| execute(client, request))
+    connect::run(global, |client| Box::pin(execute(client, request)))
 }

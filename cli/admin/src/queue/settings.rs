@@ -2,12 +2,12 @@
 
 use std::collections::HashMap;
 
-use clap::Args;
+use clap::{Args, builder::PossibleValue};
 use tidemill_cli_common::{error::CliError, from, table::Output, values::key_value};
 use tidemill_client::{Start, v1};
 use tidemill_types::units::{parse_millis, parse_size};
 
-use crate::topic::config::plain_value;
+use crate::setting::{self, Settings};
 
 /// `tidemill queue create`.
 #[derive(Debug, Args)]
@@ -26,9 +26,9 @@ pub struct CreateArgs {
     /// Number of partitions of the new topic. It does not limit the number of workers.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Set a configuration key of the new topic. Repeatable. [default: none]
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
-    config: Vec<(String, String)>,
+    /// Set a configuration key of the new topic. Comma-separated or repeated. [default: none]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting::of_topic)]
+    config: Vec<Settings>,
     #[command(flatten)]
     settings: SettingsArgs,
     /// Succeed if the queue already exists with the same settings.
@@ -71,7 +71,7 @@ pub struct SettingsArgs {
     #[arg(long)]
     dedup_content: bool,
     /// Take only records whose key matches a pattern, such as orders.*.eu. `*` is one word, `#` any number of words.
-    /// Repeatable. [default: all records]
+    /// Comma-separated or repeated. [default: all records]
     #[arg(long, value_name = "PATTERN")]
     filter_key: Vec<String>,
     /// Take only records with this header value. Repeatable. [default: all records]
@@ -82,9 +82,9 @@ pub struct SettingsArgs {
     allow_compacted: bool,
     #[command(flatten)]
     delivery: Box<DeliveryArgs>,
-    /// Set any queue setting, or reset it with an empty value. Repeatable. [default: none]
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
-    set: Vec<(String, String)>,
+    /// Set any queue setting, or reset it with an empty value. Comma-separated or repeated. [default: none]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting::of_queue)]
+    set: Vec<Settings>,
 }
 
 /// The settings that need feature level 13.
@@ -105,7 +105,7 @@ struct DeliveryArgs {
     max_length_bytes: Option<u64>,
     /// What happens at a length limit: remove the oldest messages, refuse new ones, or make new ones dead letters.
     /// [default: drop-head for a new queue]
-    #[arg(long, value_name = "POLICY", value_parser = ["drop-head", "reject-publish", "reject-publish-dlx"])]
+    #[arg(long, value_name = "POLICY", value_parser = overflow_policies())]
     overflow: Option<String>,
     /// Highest priority of a message, up to 255. Higher ones count as this. [default: 9 for a new queue]
     #[arg(long, value_name = "N")]
@@ -118,10 +118,13 @@ struct DeliveryArgs {
     consumer_timeout: Option<u64>,
 }
 
-fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = key_value(text)?;
-    let value = plain_value(&key, &value)?;
-    Ok((key, value))
+/// The aliases are the words of a topic's --retention-overflow.
+fn overflow_policies() -> [PossibleValue; 3] {
+    [
+        PossibleValue::new("drop-head").alias("drop-oldest"),
+        PossibleValue::new("reject-publish").alias("reject"),
+        PossibleValue::new("reject-publish-dlx"),
+    ]
 }
 
 impl SettingsArgs {
@@ -154,7 +157,7 @@ impl SettingsArgs {
             .filter_header
             .into_iter()
             .map(|(name, value)| (format!("queue.filter.header.{name}"), value));
-        self.set.into_iter().chain(flags).chain(headers).collect()
+        self.set.into_iter().flat_map(|settings| settings.0).chain(flags).chain(headers).collect()
     }
 }
 
@@ -178,7 +181,7 @@ impl CreateArgs {
             fifo: self.fifo,
             settings,
             partitions: if self.topic.is_empty() { self.partitions } else { 0 },
-            topic_config: self.config.into_iter().collect(),
+            topic_config: self.config.into_iter().flat_map(|settings| settings.0).collect(),
             start_at: at.map(|at| v1::StartAt { at: Some(at) }),
             if_not_exists: self.if_not_exists,
             // The flag is among the settings, which a broker that does not know it rejects.

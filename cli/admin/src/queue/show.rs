@@ -76,6 +76,7 @@ fn json_of(queue: &v1::Queue) -> Value {
         "settings": queue.settings.iter().collect::<BTreeMap<_, _>>(),
     });
     if let Some(counts) = &queue.counts {
+        value["state"] = json!(super::state::of(queue));
         value["available"] = json!(counts.available + counts.unread);
         value["inFlight"] = json!(counts.in_flight);
         value["delayed"] = json!(counts.delayed);
@@ -121,27 +122,25 @@ pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> 
     let all: Vec<Option<v1::Queue>> =
         stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
     let heads = ["NAME", "TYPE", "AVAILABLE", "IN-FLIGHT", "DELAYED", "OLDEST", "STATE"];
-    // The last column appears only if a queue is paused.
-    let shown = heads.len() - usize::from(!all.iter().flatten().any(|queue| queue.paused));
     let row = |queue: &v1::Queue| {
         let counts = queue.counts.unwrap_or_default();
-        let columns = [
+        let columns = vec![
             queue.name.clone(),
             kind(queue).to_owned(),
             (counts.available + counts.unread).to_string(),
             counts.in_flight.to_string(),
             counts.delayed.to_string(),
             age(&counts),
-            if queue.paused { "paused" } else { "running" }.to_owned(),
+            super::state::of(queue),
         ];
         Row {
             name: queue.name.clone(),
-            columns: columns.into_iter().take(shown).collect(),
+            columns,
             wide: vec![queue.topics.join(","), dead_letters(queue)],
             json: json_of(queue),
         }
     };
-    table::print(form, &heads[..shown], &["TOPICS", "DEAD-LETTER"], all.iter().flatten().map(row).collect())
+    table::print(form, &heads, &["TOPICS", "DEAD-LETTER"], all.iter().flatten().map(row).collect())
 }
 
 pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Result<(), CliError> {
@@ -155,6 +154,7 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
     let lines = [
         ("name", queue.name.clone()),
         ("type", kind(queue).to_owned()),
+        ("state", super::state::of(queue)),
         ("topics", or_none(&queue.topics.join(", "))),
         ("partitions", queue.partitions.to_string()),
         ("lease", format_millis(queue.lease_ms.into())),

@@ -1,5 +1,6 @@
 //! `tidemill stats`: sizes, rates, lag, connections and recent traffic.
 
+mod lists;
 mod show;
 
 use std::time::Duration;
@@ -14,6 +15,11 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, v1};
 use tidemill_types::units::parse_duration;
 
+pub(crate) use self::lists::View;
+pub use self::lists::{GroupListArgs, QueueListArgs, TopicListArgs};
+
+/// Rows of one page, unless --max is given.
+const DEFAULT_ROWS: u32 = 50;
 const TOPIC_COLUMNS: [&str; 7] = ["name", "partitions", "size", "disk", "rate", "throughput", "lag"];
 const GROUP_COLUMNS: [&str; 4] = ["name", "members", "lag", "rate"];
 const QUEUE_COLUMNS: [&str; 9] =
@@ -24,6 +30,7 @@ const CONNECTION_COLUMNS: [&str; 5] = ["user", "protocol", "address", "broker", 
 #[derive(Debug, Subcommand)]
 pub enum StatsCommand {
     /// List topics with their sizes, write rates and largest lags. Sizes are those of one replica.
+    #[command(hide = true)]
     Topics {
         /// Column that orders the rows.
         #[arg(long, value_name = "COLUMN", default_value = "size", value_parser = TOPIC_COLUMNS)]
@@ -33,6 +40,7 @@ pub enum StatsCommand {
         page: PageArgs,
     },
     /// List consumer groups with their lag and rates.
+    #[command(hide = true)]
     Groups {
         /// Column that orders the rows.
         #[arg(long, value_name = "COLUMN", default_value = "lag", value_parser = GROUP_COLUMNS)]
@@ -45,6 +53,7 @@ pub enum StatsCommand {
         page: PageArgs,
     },
     /// List queues with their backlogs, sizes and rates.
+    #[command(hide = true)]
     Queues {
         /// Column that orders the rows.
         #[arg(long, value_name = "COLUMN", default_value = "available", value_parser = QUEUE_COLUMNS)]
@@ -96,9 +105,9 @@ pub struct PageArgs {
     /// Reverse the order, which is ascending for text and descending for numbers.
     #[arg(long)]
     reverse: bool,
-    /// Number of rows to show, at most 1000.
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1_000))]
-    limit: u32,
+    /// Number of rows to show, at most 1000. [default: 50]
+    #[arg(long, alias = "limit", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    max: Option<u32>,
     /// Number of rows to skip.
     #[arg(long, default_value_t = 0)]
     skip: u32,
@@ -110,7 +119,17 @@ pub struct PageArgs {
 impl PageArgs {
     fn query(&self, sort_by: String) -> v1::ListQuery {
         let search = self.search.clone().unwrap_or_default();
-        v1::ListQuery { search, sort_by, reverse: self.reverse, offset: self.skip, limit: self.limit }
+        v1::ListQuery {
+            search,
+            sort_by,
+            reverse: self.reverse,
+            offset: self.skip,
+            limit: self.max.unwrap_or(DEFAULT_ROWS),
+        }
+    }
+
+    fn selects_rows(&self) -> bool {
+        self.search.is_some() || self.reverse || self.max.is_some() || self.skip > 0
     }
 }
 
@@ -127,7 +146,7 @@ pub fn run(global: &Global, command: StatsCommand) -> Result<(), CliError> {
     connect::run(global, |client| async move { ask(&client, command).await })
 }
 
-async fn ask(client: &Client, command: StatsCommand) -> Result<(), CliError> {
+pub(crate) async fn ask(client: &Client, command: StatsCommand) -> Result<(), CliError> {
     let admin = client.admin();
     match command {
         StatsCommand::Topics { sort, page } => {

@@ -4,6 +4,38 @@ use std::collections::BTreeSet;
 
 use tidemill_client::v1;
 
+/// What cannot be undone in a requested change, if anything.
+pub(super) fn irreversible(
+    before: &v1::Topic,
+    partitions: Option<u32>,
+    requested: &[(String, String)],
+) -> Option<String> {
+    let wanted = |key: &str| requested.iter().rfind(|(name, _)| name == key).map(|(_, value)| value.as_str());
+    let stored = |key: &str| before.config.get(key).map_or("", String::as_str);
+    let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
+    let is_lowered = |key: &str| wanted(key).is_some_and(|value| limit(value) < limit(stored(key)));
+    let old = stored("cleanup.policy");
+    let new = wanted("cleanup.policy").map_or(old, |value| if value.is_empty() { "delete" } else { value });
+    let rejects = wanted("retention.overflow").unwrap_or(stored("retention.overflow")) == "reject";
+    let keeps_less =
+        !old.contains("delete") || is_lowered("retention.ms") || is_lowered("retention.bytes") && !rejects;
+    let effects: Vec<&str> = [
+        (
+            partitions.is_some_and(|n| n as usize > before.partitions.len()),
+            "adds partitions that can never be removed",
+        ),
+        (new.contains("delete") && keeps_less, "permanently deletes the records beyond the retention"),
+        (
+            new.contains("compact") && !old.contains("compact"),
+            "permanently deletes all but the last record of each key",
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(applies, effect)| applies.then_some(effect))
+    .collect();
+    (!effects.is_empty()).then(|| format!("this change of topic {} {}", before.name, effects.join(", and ")))
+}
+
 /// One line for each change, and for each requested number that the cluster replaced.
 pub(super) fn lines(before: &v1::Topic, after: &v1::Topic, requested: &[(String, String)]) -> Vec<String> {
     let mut lines = Vec::new();
@@ -28,4 +60,27 @@ pub(super) fn lines(before: &v1::Topic, after: &v1::Topic, requested: &[(String,
         lines.push("nothing changed".to_owned());
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_more_partitions_and_deletions_are_irreversible() {
+        let pair = |(key, value): (&str, &str)| (key.to_owned(), value.to_owned());
+        let config =
+            [("cleanup.policy", "delete"), ("retention.ms", "100"), ("retention.bytes", "")].map(pair).into();
+        let topic = v1::Topic { config, partitions: vec![v1::Partition::default()], ..v1::Topic::default() };
+        for (partitions, setting, expected) in [
+            (Some(2), ("roll.ms", "5"), true),
+            (Some(1), ("retention.ms", "200"), false),
+            (None, ("retention.ms", "-1"), false),
+            (None, ("retention.ms", "99"), true),
+            (None, ("retention.bytes", "1024"), true),
+            (None, ("cleanup.policy", "compact"), true),
+        ] {
+            assert_eq!(irreversible(&topic, partitions, &[pair(setting)]).is_some(), expected, "{setting:?}");
+        }
+    }
 }

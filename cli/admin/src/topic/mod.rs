@@ -2,12 +2,15 @@
 
 mod changes;
 mod compaction;
-pub(super) mod config;
+mod config;
 mod copies;
 mod extent;
 mod ownership;
 mod remove;
+pub(crate) mod state;
 mod tiers;
+
+use std::time::Duration;
 
 use clap::Subcommand;
 use serde_json::json;
@@ -21,6 +24,11 @@ use tidemill_cli_common::{
 use tidemill_client::{Client, v1};
 
 use self::config::ConfigArgs;
+use crate::{
+    confirm::Confirm,
+    no_effect::{self, Config},
+    stats::{self, TopicListArgs, View},
+};
 
 /// Below `tidemill topic`.
 #[derive(Debug, Subcommand)]
@@ -43,12 +51,8 @@ pub enum TopicCommand {
         output: Output,
     },
     /// List topics.
-    List {
-        /// Output format.
-        #[arg(long, short, value_enum, default_value = "table")]
-        output: Output,
-    },
-    /// Show a topic's configuration, partitions and their owners.
+    List(TopicListArgs),
+    /// Show a topic's state, configuration, partitions and their owners.
     Describe {
         /// Topic name.
         name: String,
@@ -56,7 +60,7 @@ pub enum TopicCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Add partitions to a topic or change its configuration.
+    /// Add partitions to a topic or change its configuration. On a terminal, this asks before a change that cannot be undone.
     Alter {
         /// Topic name.
         name: String,
@@ -67,6 +71,9 @@ pub enum TopicCommand {
         /// is raised to match.
         #[arg(long)]
         force: bool,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// The topic's configuration.
         #[command(flatten)]
         config: ConfigArgs,
@@ -107,6 +114,9 @@ pub enum TopicCommand {
     Delete {
         /// Topic name.
         name: String,
+        /// Keep the records for this long, during which applying a manifest of the topic restores it. [default: they are deleted at once]
+        #[arg(long, value_name = "DURATION", value_parser = tidemill_types::units::parse_duration)]
+        purge_after: Option<Duration>,
         /// Do not ask for confirmation.
         #[arg(long, short)]
         yes: bool,
@@ -122,13 +132,14 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 let config = config.pairs();
                 let wanted = copies::given(&config);
                 let topic = admin
-                    .create_topic(&name, partitions, config, if_not_exists)
+                    .create_topic(&name, partitions, config.clone(), if_not_exists)
                     .await
                     .map_err(|e| failed(&e))?;
                 copies::warn(&client, wanted).await?;
+                warn_of_unused(&client, &config, &topic).await;
                 print(output, vec![topic])
             }
-            TopicCommand::Alter { name, partitions, force, config, output } => {
+            TopicCommand::Alter { name, partitions, force, confirm, config, output } => {
                 let config = config.pairs();
                 if partitions.is_none() && config.is_empty() {
                     return Err(CliError::usage("topic alter", "no change was given")
@@ -138,6 +149,11 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                 let warnings =
                     ownership::check(&client, &name, partitions, !config.is_empty(), force).await?;
                 let before = admin.describe([&name]).await.map_err(|e| failed(&e))?.topics.pop();
+                if let Some(question) =
+                    before.as_ref().and_then(|t| changes::irreversible(t, partitions, &config))
+                {
+                    confirm.ask(question).await?;
+                }
                 let topic = admin
                     .alter_topic(&name, partitions.unwrap_or(0), config.clone())
                     .await
@@ -151,6 +167,7 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
                     tidemill_cli_common::output::note(&warning);
                 }
                 copies::warn(&client, wanted).await?;
+                warn_of_unused(&client, &config, &topic).await;
                 print(output, vec![topic])
             }
             TopicCommand::Truncate { name, before, partition, yes, output } => {
@@ -159,14 +176,28 @@ pub fn run(global: &Global, command: TopicCommand) -> Result<(), CliError> {
             TopicCommand::Offload { name, wait, output } => {
                 tiers::offload(global, &client, &name, wait, output).await
             }
-            TopicCommand::Delete { name, yes } => remove::delete(&client, &name, yes).await,
-            TopicCommand::List { output } => {
-                let all = admin.describe(Vec::<String>::new()).await.map_err(|e| failed(&e))?;
-                print(output, all.topics)
+            TopicCommand::Delete { name, purge_after, yes } => {
+                Box::pin(remove::delete(&client, &name, purge_after, yes)).await
             }
-            TopicCommand::Describe { name, output } => describe(&client, &name, output).await,
+            TopicCommand::List(args) => list(&client, args).await,
+            TopicCommand::Describe { name, output } => Box::pin(describe(&client, &name, output)).await,
         }
     })
+}
+
+async fn list(client: &Client, args: TopicListArgs) -> Result<(), CliError> {
+    match args.view() {
+        View::Plain(form) => {
+            print(form, client.admin().describe(Vec::<String>::new()).await.map_err(|e| failed(&e))?.topics)
+        }
+        View::Statistics(command) => Box::pin(stats::ask(client, command)).await,
+    }
+}
+
+async fn warn_of_unused(client: &Client, given: &[(String, String)], topic: &v1::Topic) {
+    let given = Config::new(given.iter().map(|(key, value)| (key, value)));
+    tidemill_cli_common::output::warn(no_effect::of_topic(&given, &Config::new(&topic.config)));
+    tidemill_cli_common::output::warn(no_effect::without_bucket(client, &given).await);
 }
 
 fn json_of(t: &v1::Topic) -> serde_json::Value {
@@ -222,8 +253,10 @@ async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliEr
         owner.into_iter().chain(known.unwrap_or_else(|| ["?"; 3].map(str::to_owned))).collect()
     };
     let config: std::collections::BTreeMap<_, _> = topic.config.iter().collect();
+    let mut json = json_of(&topic);
+    let state = state::describe(client, &topic, &mut json).await;
     let text = format!(
-        "name: {}\nid: {}\nconfig:\n{}\n{}",
+        "name: {}\nid: {}\n{state}config:\n{}\n{}",
         topic.name,
         topic.id,
         config
@@ -238,7 +271,6 @@ async fn describe(client: &Client, name: &str, form: Output) -> Result<(), CliEr
     let tiers = tiers::of(client, &topic).await;
     let text = text + &tiers::section(&tiers);
     let compaction = compaction::of(client, &topic).await;
-    let mut json = json_of(&topic);
     for (position, p) in topic.partitions.iter().enumerate() {
         if let Some((start, end, size)) = extents.get(&p.index) {
             let fields = &mut json["partitions"][position];

@@ -1,6 +1,6 @@
 //! `topic alter` on a topic that a Kubernetes Topic, a manifest or a mirror manages.
 
-use tidemill_cli_common::{connect::failed, error::CliError};
+use tidemill_cli_common::error::CliError;
 use tidemill_client::{Client, ErrorCode, v1};
 use tidemill_types::mirror::MIRROR_STATE;
 
@@ -16,9 +16,8 @@ pub(super) async fn check(
     changes_config: bool,
     force: bool,
 ) -> Result<Vec<String>, CliError> {
-    let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
-    let found = client.control().list_topics(request).await.map_err(|e| failed(&e))?;
-    let Some(v1::TopicState { claim, partitions: current, config, .. }) = found.topics.into_iter().next()
+    let Some(v1::TopicState { claim, partitions: current, config, .. }) =
+        super::state::find(client, name).await?
     else {
         return Ok(Vec::new());
     };

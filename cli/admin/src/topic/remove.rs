@@ -9,11 +9,14 @@ use tidemill_cli_common::{
     from::now_ms,
     output,
     partitions::{offsets, partitions},
-    progress::count,
+    progress::{count, time},
     table::{self, Output, Row},
 };
-use tidemill_client::{At, Client, ErrorCode, Start, TopicPartition};
+use tidemill_client::{At, Client, ErrorCode, Start, TopicPartition, v1};
+use tidemill_crd::{plan, wire};
+use tidemill_types::units::format_millis;
 
+use super::state;
 use crate::confirm;
 
 /// A time this far in the future is more likely a typo than a request to delete everything.
@@ -23,16 +26,72 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Partitions listed before the question.
 const LISTED: usize = 20;
 
-pub(super) async fn delete(client: &Client, name: &str, yes: bool) -> Result<(), CliError> {
+pub(super) async fn delete(
+    client: &Client,
+    name: &str,
+    purge_after: Option<Duration>,
+    yes: bool,
+) -> Result<(), CliError> {
+    if let Some(purge_after) = purge_after {
+        return delete_restorably(client, name, purge_after, yes).await;
+    }
     if !yes && confirm::is_interactive() {
         let contents = match tokio::time::timeout(COUNT_TIMEOUT, contents(client, name)).await {
             Ok(Ok(contents)) => contents,
             Ok(Err(e)) => format!("all its records (they cannot be counted: {})", e.why),
             Err(_) => "all its records (counting them timed out)".to_owned(),
         };
-        confirm::ask_async(format!("this permanently deletes topic {name} with {contents}")).await?;
+        let queues = state::affected_queues(client, name).await;
+        confirm::ask_async(format!("this permanently deletes topic {name} with {contents}{queues}")).await?;
     }
     client.admin().delete_topic(name).await.map_err(|e| failed(&e))
+}
+
+async fn delete_restorably(
+    client: &Client,
+    name: &str,
+    purge_after: Duration,
+    yes: bool,
+) -> Result<(), CliError> {
+    let error = |why: String, code: ErrorCode| {
+        let error = CliError::new(format!("delete topic {name}"), why, code);
+        match tidemill_cli_common::connect::help(code) {
+            Some(help) => error.help(help),
+            None => error,
+        }
+    };
+    let topic = state::find(client, name).await?.filter(|topic| topic.tombstone.is_none());
+    let topic = topic.ok_or_else(|| error("the topic does not exist".to_owned(), ErrorCode::UnknownTopic))?;
+    if let Some(claim) = &topic.claim {
+        return Err(error(format!("it is claimed by {}", claim.owner), ErrorCode::TopicClaimed));
+    }
+    state::check_not_own_topic(client, &topic).await?;
+    let purge_after_ms = i64::try_from(purge_after.as_millis()).unwrap_or(i64::MAX);
+    if !yes && confirm::is_interactive() {
+        let (after, queues) =
+            (format_millis(purge_after_ms.unsigned_abs()), state::affected_queues(client, name).await);
+        confirm::ask_async(format!("this deletes topic {name}, and after {after} all its records{queues}"))
+            .await?;
+    }
+    let policy = v1::DeletePolicy::Tombstone.into();
+    let topics =
+        vec![v1::TopicDeletion { name: name.to_owned(), claim_uid: String::new(), purge_after_ms, policy }];
+    let request = v1::DeleteTopicsRequest { topics, dry_run: false };
+    for result in client.control().delete_topics(request).await.map_err(|e| failed(&e))?.results {
+        if let Err(refusal) = wire::topic::deleted(&result) {
+            return Err(error(plan::refused(&refusal).message, ErrorCode::Conflict));
+        }
+        if result.done() == v1::DeletionDone::NotHolder {
+            return Err(error("an object has just claimed it".to_owned(), ErrorCode::TopicClaimed));
+        }
+        if let Some(tombstone) = result.topic.and_then(|topic| topic.tombstone) {
+            output::note(&format!(
+                "note: its records are kept until {}; to restore them, apply the output of `tidemill get topic {name} -o yaml` without its status",
+                time(tombstone.purge_at_ms)
+            ));
+        }
+    }
+    Ok(())
 }
 
 async fn contents(client: &Client, name: &str) -> Result<String, CliError> {
@@ -134,8 +193,9 @@ async fn preview(
     if affected.len() > LISTED {
         output::note(&format!("and {} more partitions", affected.len() - LISTED));
     }
+    let queues = state::affected_queues(client, name).await;
     confirm::ask_async(format!(
-        "this permanently deletes up to {} records of topic {name}",
+        "this permanently deletes up to {} records of topic {name}{queues}",
         count(records(&starts, cuts))
     ))
     .await

@@ -12,6 +12,8 @@ use tidemill_cli_common::{
 };
 use tidemill_types::text::escape;
 
+use crate::confirm::Confirm;
+
 /// Below `tidemill transaction`.
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
@@ -29,10 +31,13 @@ pub enum TransactionCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Abort an open transaction now instead of waiting for its timeout.
+    /// Abort an open transaction now instead of waiting for its timeout. On a terminal, this asks for confirmation.
     Abort {
         /// Transactional id.
         id: String,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
     },
 }
 
@@ -42,7 +47,10 @@ pub fn run(global: &Global, command: TransactionCommand) -> Result<(), CliError>
         match command {
             TransactionCommand::List { output } => show::list(&client, output).await,
             TransactionCommand::Describe { id, output } => show::describe(&client, &id, output).await,
-            TransactionCommand::Abort { id } => {
+            TransactionCommand::Abort { id, confirm } => {
+                confirm
+                    .ask(format!("this aborts the open transaction of {id}, and discards its records"))
+                    .await?;
                 let aborted = client.transactions().abort(&id).await.map_err(|e| failed(&e))?;
                 let result = if aborted { "aborted" } else { "has no open transaction" };
                 output::print(&format!("{} {result}\n", escape(&id)))

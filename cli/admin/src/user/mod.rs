@@ -13,11 +13,12 @@ use tidemill_cli_common::{
 };
 use tidemill_client::{Client, ErrorCode, v1};
 
+pub(crate) use self::settings::plain_grant;
 use self::{
     settings::{Additions, Removals},
     show::SecretOutput,
 };
-use crate::confirm;
+use crate::confirm::{self, Confirm};
 
 /// Below `tidemill user`.
 #[derive(Debug, Subcommand)]
@@ -34,6 +35,7 @@ pub enum UserCommand {
         output: SecretOutput,
     },
     /// Add or remove a user's grants and identities, or change its quotas.
+    #[command(name = "alter", alias = "update")]
     Update {
         /// User name.
         name: String,
@@ -43,14 +45,20 @@ pub enum UserCommand {
         /// Grants and identities to remove.
         #[command(flatten)]
         removals: Removals,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format.
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Generate a new token and SQS secret key for a user. The previous ones stop working at once.
+    /// Generate a new token and SQS secret key for a user. The previous ones stop working at once. On a terminal, this asks for confirmation.
     Rotate {
         /// User name.
         name: String,
+        /// Confirmation.
+        #[command(flatten)]
+        confirm: Confirm,
         /// Output format. "token" prints only the token.
         #[arg(long, short, value_enum, default_value = "table")]
         output: SecretOutput,
@@ -69,7 +77,7 @@ pub enum UserCommand {
         #[arg(long, short, value_enum, default_value = "table")]
         output: Output,
     },
-    /// Delete a user and end its open requests.
+    /// Delete a user and end its open requests. On a terminal, this asks for confirmation.
     Delete {
         /// User name.
         name: String,
@@ -97,7 +105,7 @@ pub fn run(global: &Global, command: UserCommand) -> Result<(), CliError> {
         && *removals == Removals::default()
     {
         return Err(CliError::usage("update user", "nothing to change").help(
-            "give --allow, --revoke, an identity or a quota; `tidemill user update --help` lists them",
+            "give --allow, --revoke, an identity or a quota; `tidemill user alter --help` lists them",
         ));
     }
     connect::run(global, |client| execute(client, command, global.quiet))
@@ -140,17 +148,25 @@ async fn execute(client: Client, command: UserCommand, quiet: bool) -> Result<()
             let action = if generates { v1::CredentialAction::Generate } else { Default::default() };
             show::with_secrets(apply(user, action, None).await?, output, quiet)
         }
-        UserCommand::Update { name, additions, removals, output } => {
+        UserCommand::Update { name, additions, removals, confirm, output } => {
             let before = describe(&name).await?;
             let mut user = before.clone();
             removals.remove_from(&mut user)?;
             additions.add_to(&mut user);
+            if removals.credential() == v1::CredentialAction::Remove {
+                confirm.ask(format!("this revokes the token and SQS secret key of user {name}")).await?;
+            }
             let user = apply(user, removals.credential(), Some(before)).await?.user.unwrap_or_default();
             removals.still_allowed(&user).iter().for_each(|warning| output::note(warning));
             show::one(&user, output)
         }
-        UserCommand::Rotate { name, output } => {
+        UserCommand::Rotate { name, confirm, output } => {
             let user = describe(&name).await?;
+            if !user.credential_id.is_empty() {
+                confirm
+                    .ask(format!("this revokes the current token and SQS secret key of user {name}"))
+                    .await?;
+            }
             let applied = apply(user.clone(), v1::CredentialAction::Generate, Some(user)).await?;
             show::with_secrets(applied, output, quiet)
         }

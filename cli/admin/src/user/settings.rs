@@ -1,13 +1,13 @@
 //! The flags that change a user's grants, identities and quotas.
 
 use clap::Args;
-use tidemill_cli_common::error::CliError;
+use tidemill_cli_common::{error::CliError, output, patterns::grant_problems};
 use tidemill_client::v1::{self, user_identity::Kind};
 use tidemill_types::{units, user::Grant};
 
 use super::show;
 
-/// What `user create` and `user update` add or set.
+/// What `user create` and `user alter` add or set.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct Additions {
     /// Grant PERMISSION:KIND:NAME, such as write:topic:orders or 'read:group:billing-*'. Permissions: describe, read, write,
@@ -15,8 +15,8 @@ pub struct Additions {
     /// [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     allow: Vec<Grants>,
-    /// Let a Kubernetes ServiceAccount authenticate as this user. Repeatable. [default: none]
-    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account)]
+    /// Let a Kubernetes ServiceAccount authenticate as this user. Comma-separated or repeated. [default: none]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account, value_delimiter = ',')]
     service_account: Vec<Kind>,
     /// Let a subject of an OIDC issuer authenticate as this user. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
@@ -38,14 +38,14 @@ pub struct Additions {
     quota_connections: Option<u64>,
 }
 
-/// What `user update` takes away.
+/// What `user alter` takes away.
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 pub struct Removals {
     /// Remove a grant. Repeatable. [default: none]
     #[arg(long, value_name = "GRANT", value_parser = grants)]
     revoke: Vec<Grants>,
-    /// Remove a ServiceAccount. Repeatable. [default: none]
-    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account)]
+    /// Remove a ServiceAccount. Comma-separated or repeated. [default: none]
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = service_account, value_delimiter = ',')]
     remove_service_account: Vec<Kind>,
     /// Remove a subject of an OIDC issuer. Repeatable. [default: none]
     #[arg(long, value_name = "ISSUER#SUBJECT", value_parser = oidc)]
@@ -62,10 +62,16 @@ pub struct Removals {
 #[derive(Clone, Debug, PartialEq)]
 struct Grants(Vec<Grant>);
 
+/// A grant with its permissions and kind in lower case.
+pub(crate) fn plain_grant(text: &str) -> String {
+    let (words, name) = text.split_at(text.match_indices(':').nth(1).map_or(text.len(), |(at, _)| at));
+    words.to_ascii_lowercase() + name
+}
+
 fn grants(text: &str) -> Result<Grants, String> {
-    let grants = Grant::parse(text).map_err(|e| format!("expected {}", e.allowed))?;
+    let grants = Grant::parse(&plain_grant(text)).map_err(|e| format!("expected {}", e.allowed))?;
     let is_topic_name = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b));
-    let is_list = |name: &str| name.split(',').skip(1).any(|rest| Grant::parse(rest).is_ok());
+    let is_list = |name: &str| name.split(',').skip(1).any(|rest| Grant::parse(&plain_grant(rest)).is_ok());
     for grant in &grants {
         let name = grant.pattern.text();
         if is_list(name) {
@@ -105,14 +111,14 @@ fn certificate(text: &str) -> Result<Kind, String> {
 }
 
 fn byte_rate(text: &str) -> Result<u64, String> {
-    if text == "unlimited" {
+    if text.eq_ignore_ascii_case("unlimited") {
         return Ok(0);
     }
     units::parse_size(text.strip_suffix("/s").unwrap_or(text)).map_err(|e| e.to_string()).and_then(positive)
 }
 
 fn count(text: &str) -> Result<u64, String> {
-    if text == "unlimited" {
+    if text.eq_ignore_ascii_case("unlimited") {
         return Ok(0);
     }
     let number = text.strip_suffix("/s").unwrap_or(text).parse();
@@ -127,6 +133,7 @@ fn positive(quota: u64) -> Result<u64, String> {
 impl Additions {
     /// The broker drops duplicates.
     pub(super) fn add_to(self, user: &mut v1::User) {
+        output::warn(self.allow.iter().flat_map(|grants| grant_problems(&grants.0)));
         user.grants.extend(self.allow.iter().flat_map(|grants| &grants.0).map(Grant::to_string));
         let identities = [self.service_account, self.oidc, self.certificate].into_iter().flatten();
         user.identities.extend(identities.map(|kind| v1::UserIdentity { kind: Some(kind) }));

@@ -52,6 +52,13 @@ pub fn note(text: &str) {
     to_stderr(&escape(text));
 }
 
+/// Writes each text to standard error as a warning.
+pub fn warn(warnings: impl IntoIterator<Item = String>) {
+    for warning in warnings {
+        note(&format!("warning: {warning}"));
+    }
+}
+
 /// Reports the error that ends the command.
 pub fn error(error: &CliError) {
     to_stderr(&error.to_string());

@@ -19,7 +19,7 @@ use super::{
 #[derive(Clone, Debug, Args)]
 pub struct ConsumeArgs {
     /// Topics to read.
-    #[arg(required = true, value_name = "TOPIC")]
+    #[arg(required = true, value_name = "TOPIC", value_delimiter = ',')]
     pub(super) topics: Vec<String>,
     /// Read only this partition of a single topic. [default: all partitions]
     #[arg(long, short)]
@@ -52,7 +52,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_enum, default_value = "read_committed")]
     pub(super) isolation: IsolationArg,
     /// Print only records whose key matches a pattern, such as orders.*.eu. `*` is one word, `#` any number of words.
-    /// Repeatable. With --group, skipped records are committed too. [default: all records]
+    /// Comma-separated or repeated. With --group, skipped records are committed too. [default: all records]
     #[arg(long, value_name = "PATTERN")]
     filter_key: Vec<String>,
     /// Print only records with this header value. Repeatable. [default: all records]

@@ -30,7 +30,7 @@ pub(super) enum Piece {
 
 /// Reads `value`, `json`, `raw` or a format.
 pub(super) fn parse(text: &str) -> Result<Format, String> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "value" => return Ok(Format::Value),
         "json" => return Ok(Format::Json),
         "raw" => return Ok(Format::Pieces(vec![Piece::Value])),

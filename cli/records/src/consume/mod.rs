@@ -105,7 +105,7 @@ async fn consume(
     match printer.lost {
         0 => Ok(()),
         lost => Err(CliError::new(what, format!("{lost} offsets are lost"), ErrorCode::DataLoss)
-            .help("the gaps are listed above; `tidemill partition describe` shows the ledgers")),
+            .help("the gaps are listed above; `tidemill admin partition describe` shows the ledgers")),
     }
 }
 
@@ -144,7 +144,7 @@ async fn read(
         if let Some(timeout) = args.idle.timeout
             && last.elapsed() >= timeout
         {
-            let help = "--timeout sets how long to wait; `tidemill partition describe` shows whether the partition has an owner";
+            let help = "--timeout sets how long to wait; `tidemill admin partition describe` shows whether the partition has an owner";
             return Err(idle::timed_out(what, timeout, source.last_error(), help));
         }
     }

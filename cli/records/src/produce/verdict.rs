@@ -75,10 +75,13 @@ pub(super) fn verdict(
         why.push_str(&format!("; first failure: {e}"));
     }
     let is_denied = matches!(code, ErrorCode::Unauthenticated | ErrorCode::PermissionDenied);
-    let limit =
-        first.filter(|_| unknown == 0).and_then(|e| tidemill_cli_common::connect::limit_help(&e.message));
-    let mut advice = match limit {
-        Some(limit) => format!("{limit}; then resend the records that were not written"),
+    let remedy = first.filter(|_| unknown == 0).and_then(|e| match e.code {
+        Some(ErrorCode::KeyRequired) => Some("give every record a key with --key-separator, --key or --json"),
+        Some(code @ ErrorCode::MessageTooLarge) => tidemill_cli_common::connect::help(code),
+        _ => tidemill_cli_common::connect::limit_help(&e.message),
+    });
+    let mut advice = match remedy {
+        Some(remedy) => format!("{remedy}; then resend the records that were not written"),
         None => help(stop, not_written, unknown),
     };
     advice.extend(
@@ -208,5 +211,12 @@ mod tests {
     fn what_is_undecided_counts_as_unknown() {
         let c = Counters { sent: 10, acked: 6, not_written: 1, unknown: 0, batch_retries: 0 };
         assert_eq!(Counts::new(c), counts(6, 1, 3));
+    }
+
+    #[test]
+    fn a_record_without_a_key_is_not_blamed_on_the_cluster() {
+        let refused = failure(NotDelivered::NotWritten, Some(ErrorCode::KeyRequired));
+        let help = verdict("t", &Stop::End, 1, counts(0, 1, 0), refused.as_ref()).unwrap_err().help.unwrap();
+        assert!(help.contains("--key-separator") && !help.contains("cluster status"), "{help}");
     }
 }

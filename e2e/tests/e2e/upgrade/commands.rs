@@ -22,14 +22,23 @@ fn flags(help: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with('-') && !["-", "-h", "--help"].contains(word)).collect()
 }
 
-/// The lines of `commands.tsv` for everything below `command`.
+/// Whether a command knows a flag that its help does not show.
+fn is_hidden(command: &str, flag: &str) -> Result<bool> {
+    let args: Vec<&str> = command.split_whitespace().chain([flag, "--help"]).collect();
+    let done = tidemill(&args, b"", LIMIT)?;
+    Ok(done.code == Some(0) || done.stderr.contains("a value is required"))
+}
+
+/// The lines of `commands.tsv` for every documented command below `command`.
 pub(super) fn table(command: &str) -> Result<String> {
     let help = help(command)?;
     let mut lines = String::new();
     if !command.is_empty() {
         lines = format!("{command}\t{}\n", Vec::from_iter(flags(&help)).join(" "));
     }
-    let section = help.lines().skip_while(|l| *l != "Commands:").skip(1).take_while(|l| !l.is_empty());
+    // The commands are between the usage and the arguments or options, under one or more headings.
+    let is_end = |line: &&str| *line == "Arguments:" || line.to_lowercase().ends_with("options:");
+    let section = help.lines().skip_while(|l| !l.starts_with("Usage:")).take_while(|l| !is_end(l));
     // A wrapped description is indented further than a name.
     let names = section.filter_map(|l| l.strip_prefix("  ")?.split(' ').next());
     for name in names.filter(|name| !["", "help"].contains(name)) {
@@ -40,14 +49,21 @@ pub(super) fn table(command: &str) -> Result<String> {
 
 #[test]
 fn no_command_or_flag_is_removed() -> Result<()> {
+    ensure!(is_hidden("topic list", "--server")? && !is_hidden("topic list", "--colour")?);
+    ensure!(table("")?.contains("\ntopic list\t"), "the commands cannot be read from the help");
+    let overview = help("")?;
+    let global = flags(&overview);
     for_each_release(|release| {
         let mut missing = Vec::new();
         for line in fs::read_to_string(release.join("commands.tsv"))?.lines() {
             let (command, released) = line.split_once('\t').context("a line without a tab")?;
             let help = help(command)?;
             let current = flags(&help);
-            let removed = released.split_whitespace().filter(|flag| !current.contains(flag));
-            missing.extend(removed.map(|flag| format!("{command} {flag}")));
+            for flag in released.split_whitespace() {
+                if !(current.contains(flag) || global.contains(flag) || is_hidden(command, flag)?) {
+                    missing.push(format!("{command} {flag}"));
+                }
+            }
         }
         ensure!(missing.is_empty(), "removed: {missing:#?}");
         Ok(())

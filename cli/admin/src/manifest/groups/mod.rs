@@ -5,6 +5,8 @@ mod dry_run;
 mod queue;
 mod show;
 
+use std::collections::BTreeSet;
+
 use futures::{StreamExt, TryStreamExt, stream};
 use tidemill_cli_common::{
     connect::{failed, lookup_failed},
@@ -28,6 +30,7 @@ use super::{
     show::not_found,
     topics::Done,
 };
+use crate::no_effect::{self, Config};
 
 /// Groups that are asked for at once.
 const AT_ONCE: usize = 16;
@@ -105,7 +108,7 @@ async fn applied(
         && spec.offsets_retention.is_none()
         && spec.reset.is_none();
     let mut done = Done::Unchanged;
-    for _ in 0..ROUNDS {
+    for round in 0..ROUNDS {
         let (plan, declared) =
             planned(groups, m, group, false).await.map_err(|e| lookup_failed(&e, "manage:group"))?;
         let same = if declared { plan.differences.is_empty() && spec.reset.is_none() } else { bare };
@@ -125,6 +128,10 @@ async fn applied(
             });
         }
         for action in plan.actions {
+            if let (GroupAction::Declare { wish, .. }, 0) = (&action, round) {
+                let settings = Config::new(&wish.settings);
+                m.warn(no_effect::of_queue(&settings, &settings));
+            }
             let result = match action {
                 action if !dry_run => carry_out(groups, action).await,
                 // A new consumer group has no settings that the cluster could refuse.
@@ -230,7 +237,7 @@ pub(super) async fn let_go(
     namespace: &str,
     dry_run: bool,
 ) -> Result<(), CliError> {
-    let all = listed(client, names, namespace).await?;
+    let all = listed(client, Kind::ConsumerGroup, names, namespace).await?;
     for (name, s) in names.iter().zip(all) {
         let full = format!("{}/{name}", Kind::ConsumerGroup.full());
         let Some(claim) = s.claim else {
@@ -257,17 +264,17 @@ pub(super) async fn let_go(
 /// The groups and queues that are named, or all.
 async fn listed(
     client: &Client,
+    kind: Kind,
     names: &[String],
     namespace: &str,
 ) -> Result<Vec<v1::GroupSummary>, CliError> {
     let mut all = client.groups().list().await.map_err(|e| failed(&e))?;
     // The coordinators of groups know only the queues that an object declares.
-    let queues = match client.queues().list().await {
-        Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => {
-            Vec::new()
-        }
-        listed => listed.map_err(|e| failed(&e))?,
-    };
+    let queues = crate::queue::state::all(client).await.map_err(|e| failed(&e))?;
+    if kind == Kind::Queue {
+        let names: BTreeSet<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
+        all.groups.retain(|group| names.contains(group.name.as_str()));
+    }
     all.groups
         .extend(queues.into_iter().map(|queue| v1::GroupSummary { name: queue.name, ..Default::default() }));
     // The sort is stable, so the summary with a claim is the one that stays.
@@ -282,12 +289,17 @@ async fn listed(
     }
     let find = |name: &String| {
         let is = |g: &&v1::GroupSummary| show::is_named(g.claim.as_ref(), &g.name, namespace, name);
-        all.groups.iter().find(is).cloned().ok_or_else(|| not_found(Kind::ConsumerGroup, name))
+        all.groups.iter().find(is).cloned().ok_or_else(|| not_found(kind, name))
     };
     names.iter().map(find).collect()
 }
 
-async fn shown(client: &Client, names: &[String], namespace: &str) -> Result<Vec<Shown>, CliError> {
+async fn shown(
+    client: &Client,
+    kind: Kind,
+    names: &[String],
+    namespace: &str,
+) -> Result<Vec<Shown>, CliError> {
     let groups = client.groups();
     let one = |s: v1::GroupSummary| {
         let groups = groups.clone();
@@ -303,7 +315,7 @@ async fn shown(client: &Client, names: &[String], namespace: &str) -> Result<Vec
             Ok::<_, ClientError>(shown)
         }
     };
-    let all = listed(client, names, namespace).await?;
+    let all = listed(client, kind, names, namespace).await?;
     let found: Vec<Option<Shown>> =
         stream::iter(all).map(one).buffered(AT_ONCE).try_collect().await.map_err(|e| failed(&e))?;
     // One that went meanwhile is not there.
@@ -312,10 +324,11 @@ async fn shown(client: &Client, names: &[String], namespace: &str) -> Result<Vec
 
 pub(super) async fn listing(
     client: &Client,
+    kind: Kind,
     names: &[String],
     namespace: &str,
 ) -> Result<table::Listing, CliError> {
-    let rows = shown(client, names, namespace).await?.iter().map(show::row).collect();
+    let rows = shown(client, kind, names, namespace).await?.iter().map(show::row).collect();
     Ok((
         &["NAME", "READY", "REASON", "STATE", "MEMBERS", "LAG"],
         &["GROUP", "CLAIMED-BY", "ASSIGNMENT", "TOPICS"],
@@ -323,8 +336,13 @@ pub(super) async fn listing(
     ))
 }
 
-pub(super) async fn describe(client: &Client, names: &[String], namespace: &str) -> Result<(), CliError> {
-    for (i, s) in shown(client, names, namespace).await?.iter().enumerate() {
+pub(super) async fn describe(
+    client: &Client,
+    kind: Kind,
+    names: &[String],
+    namespace: &str,
+) -> Result<(), CliError> {
+    for (i, s) in shown(client, kind, names, namespace).await?.iter().enumerate() {
         let text = show::text(s);
         output::print(&if i > 0 { format!("\n{text}") } else { text })?;
     }

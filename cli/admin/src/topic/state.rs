@@ -1,0 +1,89 @@
+//! The state of a topic, what manages it, and the queue that it belongs to.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tidemill_cli_common::{connect::failed, error::CliError, progress::time};
+use tidemill_client::{Client, ClientError, ErrorCode, v1};
+use tidemill_types::text::escape;
+
+/// A topic must be describable while the metadata quorum or a queue's coordinator is down.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The topic with its claim and tombstone, if it exists.
+pub(super) async fn find(client: &Client, name: &str) -> Result<Option<v1::TopicState>, CliError> {
+    let request = v1::ListTopicsRequest { names: vec![name.to_owned()], ..v1::ListTopicsRequest::default() };
+    Ok(client.control().list_topics(request).await.map_err(|e| failed(&e))?.topics.into_iter().next())
+}
+
+/// The queues that read a topic.
+pub(crate) async fn readers(client: &Client, topic: &str) -> Result<Vec<v1::Queue>, ClientError> {
+    let mut queues = crate::queue::state::all(client).await?;
+    queues.retain(|queue| queue.topics.iter().any(|read| read == topic));
+    Ok(queues)
+}
+
+/// Refuses to delete the topic that was created with a queue, by the same rule as the broker's `DeleteTopic`.
+pub(crate) async fn check_not_own_topic(client: &Client, topic: &v1::TopicState) -> Result<(), CliError> {
+    if topic.config.get("delete.on.ack").is_none_or(|value| value != "true") {
+        return Ok(());
+    }
+    let readers = readers(client, &topic.name).await.map_err(|e| failed(&e))?;
+    let Some(queue) = readers.iter().find(|queue| !queue.settings.contains_key("queue.topics")) else {
+        return Ok(());
+    };
+    let why = format!("it holds the messages of queue {}", queue.name);
+    Err(CliError::new(format!("delete topic {}", topic.name), why, ErrorCode::InvalidArgument)
+        .help(format!("`tidemill queue delete {}` deletes both", queue.name)))
+}
+
+/// The end of a question, which names the queues that would lose messages with a topic's records.
+pub(crate) async fn affected_queues(client: &Client, topic: &str) -> String {
+    match tokio::time::timeout(TIMEOUT, readers(client, topic)).await {
+        Ok(Ok(queues)) if queues.is_empty() => String::new(),
+        Ok(Ok(queues)) => {
+            let names: Vec<&str> = queues.iter().map(|queue| queue.name.as_str()).collect();
+            format!(", including messages of queue {}", names.join(", "))
+        }
+        Ok(Err(_)) | Err(_) => ", including any messages of queues".to_owned(),
+    }
+}
+
+/// Adds the state to `json`, and returns it as lines. What cannot be looked up in time is left out.
+pub(super) async fn describe(client: &Client, topic: &v1::Topic, json: &mut Value) -> String {
+    let queues = async {
+        let mut described = Vec::new();
+        for queue in readers(client, &topic.name).await? {
+            described.push(client.queues().describe(&queue.name).await?);
+        }
+        Ok::<_, ClientError>(described)
+    };
+    let (stored, queues) = tokio::join!(
+        tokio::time::timeout(TIMEOUT, find(client, &topic.name)),
+        tokio::time::timeout(TIMEOUT, queues)
+    );
+    let state = match (topic.deleted, topic.partitions.iter().all(|p| !p.owner.is_empty())) {
+        (true, _) => "deleted",
+        (false, true) => "ready",
+        (false, false) => "waiting for owners",
+    };
+    json["state"] = json!(state);
+    let mut text = format!("state: {state}\n");
+    if let Ok(Ok(Some(stored))) = stored {
+        if let Some(tombstone) = stored.tombstone {
+            json["purgeAtMs"] = json!(tombstone.purge_at_ms);
+            text += &format!("records kept until: {}\n", time(tombstone.purge_at_ms));
+        }
+        if let Some(claim) = stored.claim {
+            json["claimedBy"] = json!(claim.owner);
+            text += &format!("managed by: {}\n", escape(&claim.owner));
+        }
+    }
+    if let Ok(Ok(queues)) = queues {
+        json["queues"] = queues.iter().map(|queue| queue.name.as_str()).collect();
+        for queue in &queues {
+            text += &format!("read by queue: {} ({})\n", escape(&queue.name), crate::queue::state::of(queue));
+        }
+    }
+    text
+}

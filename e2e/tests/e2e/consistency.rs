@@ -1,0 +1,200 @@
+//! All forms of a command have the same guards and show the same state, and input that does nothing is reported.
+
+use std::{fs, process::Command, time::Duration};
+
+use anyhow::{Result, ensure};
+use serde_json::Value;
+use tidemill_e2e::{Cluster, Finished, Options, binary, program, run, tidemill};
+
+const LIMIT: Duration = Duration::from_secs(90);
+
+fn start() -> Result<Cluster> {
+    Cluster::start(Options { processes: false, ..Options::default() })
+}
+
+/// Runs a command whose arguments contain no spaces.
+fn cli(cluster: &Cluster, line: &str, input: &str) -> Result<Finished> {
+    let line = format!("{line} --server={}", cluster.server());
+    tidemill(&line.split(' ').collect::<Vec<_>>(), input.as_bytes(), LIMIT)
+}
+
+fn stdout(cluster: &Cluster, line: &str) -> Result<String> {
+    Ok(cli(cluster, line, "")?.ok()?.stdout)
+}
+
+fn json(cluster: &Cluster, line: &str) -> Result<Value> {
+    Ok(serde_json::from_str(&stdout(cluster, &format!("{line} -o json"))?)?)
+}
+
+fn manifest(kind: &str, name: &str, spec: &str) -> String {
+    format!(
+        "apiVersion: tidemill.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {{clusterRef: {{name: c}}, {spec}}}\n---\n"
+    )
+}
+
+#[test]
+fn no_form_of_delete_removes_the_topic_of_a_queue() -> Result<()> {
+    let mut cluster = start()?;
+    stdout(&cluster, "queue create jobs")?;
+    stdout(&cluster, "queue send jobs one")?;
+    for line in [
+        "topic delete jobs",
+        "topic delete jobs --purge-after 1h",
+        "delete topic jobs",
+        "delete tmt/jobs --dry-run",
+    ] {
+        let done = cli(&cluster, line, "")?;
+        ensure!(
+            done.code == Some(2) && done.stderr.contains("holds the messages of queue jobs"),
+            "{line}: {done:?}"
+        );
+    }
+    assert_eq!(stdout(&cluster, "queue receive jobs --wait 60s -o value")?, "one\n");
+    cluster.stop()
+}
+
+/// `script` from util-linux provides the terminal.
+#[test]
+fn a_terminal_is_asked_before_anything_that_cannot_be_undone() -> Result<()> {
+    let mut cluster = start()?;
+    stdout(&cluster, "topic create t")?;
+    cli(&cluster, "produce t", "a\nb\n")?.ok()?;
+    let file = cluster.root().join("exchange.yaml");
+    fs::write(&file, manifest("Exchange", "managed", "type: Topic"))?;
+    for line in [
+        "consume t --group g --until-end",
+        "queue create q",
+        "queue send q one",
+        "exchange create x",
+        "exchange bind x --queue q",
+        "tenant set shop --names shop-*",
+        "user create u",
+        &format!("apply -f {}", file.display()),
+    ] {
+        stdout(&cluster, line)?;
+    }
+    let state = || {
+        let lines =
+            ["group export g", "exchange list", "topic list -o wide", "tenant list", "user describe u"];
+        lines.into_iter().map(|line| stdout(&cluster, line)).collect::<Result<Vec<_>>>()
+    };
+    let on_terminal = |line: &str, answer: &[u8]| {
+        let line = format!("'{}' {line} --server={}", binary()?.display(), cluster.server());
+        run(Command::new("script").args(["-qec", &line, "/dev/null"]), answer, LIMIT)
+    };
+    let before = state()?;
+    for line in [
+        "group delete g",
+        "group delete-offsets g --topic t",
+        "group reset g --to earliest --execute",
+        "delete topic t",
+        "delete exchange x",
+        &format!("delete -f {}", file.display()),
+        "topic delete t --purge-after 1h",
+        "topic alter t --partitions 2",
+        "topic alter t --retention 1h",
+        "queue alter q --ttl 1s",
+        "exchange unbind x --queue q --all",
+        "tenant delete shop",
+        "user rotate u",
+        "user alter u --remove-token",
+        "transaction abort id",
+    ] {
+        let declined = on_terminal(line, b"n\n")?;
+        ensure!(declined.code == Some(4) && declined.stdout.contains("Continue?"), "{line}: {declined:?}");
+    }
+    assert_eq!(state()?, before);
+    on_terminal("group delete g", b"y\n")?.ok()?;
+    assert_eq!(cli(&cluster, "group describe g", "")?.code, Some(3));
+    on_terminal("delete exchange x --yes", b"")?.ok()?;
+    assert_eq!(cli(&cluster, "exchange describe x", "")?.code, Some(3));
+    cluster.stop()
+}
+
+#[test]
+fn every_command_shows_the_same_state() -> Result<()> {
+    let mut cluster = start()?;
+    let manifests =
+        manifest("Topic", "t", "partitions: 1") + &manifest("ConsumerGroup", "q", "mode: queue, topics: [t]");
+    cli(&cluster, "apply -f -", &manifests)?.ok()?;
+    for (change, state) in [("queue send q one", "waiting"), ("queue pause q", "paused")] {
+        stdout(&cluster, change)?;
+        for (line, pointer) in [
+            ("queue describe q", "/state"),
+            ("queue list", "/0/state"),
+            ("group describe q", "/state"),
+            ("group list", "/0/state"),
+            ("get queues", "/0/status/state"),
+            ("get consumergroups", "/0/status/state"),
+        ] {
+            assert_eq!(json(&cluster, line)?.pointer(pointer).and_then(Value::as_str), Some(state), "{line}");
+        }
+    }
+    assert_eq!(json(&cluster, "group describe q")?["lag"], 1);
+    assert_eq!(stdout(&cluster, "queue list --sort name -o name")?, "q\n");
+
+    stdout(&cluster, "topic create gone")?;
+    stdout(&cluster, "topic delete gone --purge-after 1h")?;
+    assert_eq!(json(&cluster, "topic describe gone")?["state"], "deleted");
+    assert_eq!(json(&cluster, "get topic gone")?[0]["status"]["conditions"][0]["reason"], "Deleted");
+    cluster.stop()
+}
+
+#[test]
+fn patterns_and_settings_that_do_nothing_are_reported() -> Result<()> {
+    let mut cluster = start()?;
+    stdout(&cluster, "exchange create x --type Fanout")?;
+    for (line, input, says) in [
+        ("tenant set a --names a-(1|2)", String::new(), "matches nothing"),
+        ("user create u --allow read:exchange:a.#", String::new(), "matches nothing"),
+        ("mirror create m --source east --topics a?", String::new(), "matches nothing"),
+        (
+            "topic create t -c cleanup.policy=Compact,retention.ms=1d",
+            String::new(),
+            "retention.ms has no effect",
+        ),
+        ("topic alter t -c local.retention.ms=1h", String::new(), "until the cluster has a bucket"),
+        ("queue create q --overflow reject", String::new(), "queue.overflow has no effect"),
+        ("exchange bind x --queue q --key k", String::new(), "has no effect"),
+        ("apply -f -", manifest("User", "v", "grants: ['read:topic:a,read:group:b']"), "matches nothing"),
+        (
+            "apply -f -",
+            manifest("Topic", "w", "retentionOverflow: Reject"),
+            "retention.overflow has no effect",
+        ),
+    ] {
+        let stderr = cli(&cluster, line, &input)?.ok()?.stderr;
+        ensure!(stderr.lines().any(|l| l.starts_with("warning: ") && l.contains(says)), "{line}: {stderr}");
+    }
+    stdout(&cluster, "tenant set shop --names shop-a,shop-b --max-partitions 1")?;
+    let refused = cli(&cluster, "topic create shop-b --partitions 4", "")?;
+    ensure!(refused.stderr.contains("TENANT_LIMIT"), "{refused:?}");
+    cluster.stop()
+}
+
+#[test]
+fn context_list_marks_the_cluster_in_use() -> Result<()> {
+    let home = tempfile::tempdir()?;
+    let with = |server: Option<&str>, line: &str| {
+        let mut command = program()?;
+        command.args(line.split(' ')).env("XDG_CONFIG_HOME", home.path()).env_remove("TIDEMILL_SERVER");
+        command.envs(server.map(|server| ("TIDEMILL_SERVER", server)));
+        anyhow::Ok(run(&mut command, b"", LIMIT)?.ok()?.stdout)
+    };
+    for line in ["context add a --server 127.0.0.1:1", "context add b --server 127.0.0.1:2", "context use a"]
+    {
+        with(None, line)?;
+    }
+    for (server, line, address) in [
+        (None, "context list", "127.0.0.1:1"),
+        (None, "context list --context b", "127.0.0.1:2"),
+        (Some("127.0.0.1:3"), "context list", "127.0.0.1:3"),
+        (Some("127.0.0.1:3"), "context list --context b", "127.0.0.1:2"),
+        (None, "context list --server 127.0.0.1:4", "127.0.0.1:4"),
+    ] {
+        let listed = with(server, line)?;
+        let marked: Vec<&str> = listed.lines().filter(|row| row.starts_with('*')).collect();
+        ensure!(matches!(marked[..], [row] if row.ends_with(address)), "{line}: {listed}");
+    }
+    Ok(())
+}
