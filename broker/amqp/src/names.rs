@@ -1,15 +1,18 @@
 //! Virtual hosts, and the names under which the core stores their queues and exchanges.
 
 use tidemill_broker_core::{
-    api::exchanges::{namespace_prefix, scoped_name},
+    api::{
+        ApplicationName,
+        exchanges::{namespace_prefix, scoped_name},
+    },
     names::is_generated_queue_name,
 };
 use tidemill_types::Settings;
 
 /// The setting with the name that a client has declared, if the stored name is sanitised.
-pub(crate) const NAME_KEY: &str = "amqp.name";
+pub(crate) const NAME_KEY: &str = ApplicationName::NAME_KEY;
 /// The setting with the virtual host, unless that is `/`.
-const VHOST_KEY: &str = "amqp.vhost";
+const VHOST_KEY: &str = ApplicationName::VIRTUAL_HOST_KEY;
 /// Clients cannot create queues and exchanges whose names begin with this.
 pub(crate) const RESERVED_PREFIX: &str = "amq.";
 /// The names that the broker generates for queues begin with this.

@@ -2,7 +2,7 @@
 
 use axum::{
     extract::Path,
-    http::{StatusCode, header::CONTENT_TYPE},
+    http::{StatusCode, Uri, header::CONTENT_TYPE},
     response::{Html, IntoResponse, Response},
 };
 
@@ -30,14 +30,19 @@ const FILES: &[(&str, &str, &str)] = &files! {
     "queues.js": SCRIPT,
     "record.js": SCRIPT,
     "records.js": SCRIPT,
+    "tenants.js": SCRIPT,
     "topics.js": SCRIPT,
     "traffic.js": SCRIPT,
     "users.js": SCRIPT,
 };
 
-/// Every page is the same document. Its script reads the path.
-pub(crate) async fn page() -> Html<&'static str> {
-    Html(include_str!("../assets/index.html"))
+/// No page is this many folders below `/ui/`.
+const MAX_DEPTH: usize = 16;
+
+/// Every page is the same document. Its script reads the path. Its links are relative, because a proxy may add a prefix.
+pub(crate) async fn page(uri: Uri) -> Html<String> {
+    let depth = uri.path().matches('/').skip(2).take(MAX_DEPTH).count();
+    Html(include_str!("../assets/index.html").replace("=\"./", &format!("=\"./{}", "../".repeat(depth))))
 }
 
 pub(crate) async fn file(Path(name): Path<String>) -> Response {

@@ -48,7 +48,7 @@ impl Console {
     /// The routes for an HTTP port that listens on `listen`.
     pub fn routes(&self, listen: SocketAddr) -> Router {
         Router::new()
-            .route("/ui", get(async || Redirect::temporary("/ui/")))
+            .route("/ui", get(async || Redirect::temporary("ui/")))
             .route("/ui/", get(assets::page))
             .route("/ui/assets/{name}", get(assets::file))
             .route("/ui/api/{operation}", any(api::serve))
@@ -77,6 +77,18 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_page_refers_to_its_files_by_relative_paths() {
+        for (path, expected) in [("/ui/", "./"), ("/ui/topics", "./"), ("/ui/topics/a", "./../")] {
+            let request = Request::builder().uri(path).body(Body::empty()).unwrap();
+            let routes = Console::default().routes("0.0.0.0:1".parse().unwrap());
+            let body = routes.oneshot(request).await.unwrap().into_body();
+            let page = String::from_utf8(axum::body::to_bytes(body, 1 << 20).await.unwrap().into()).unwrap();
+            assert!(page.contains(&format!("src=\"{expected}assets/app.js\"")), "{path}: {page}");
+            assert!(!page.contains("=\"/"), "{page}");
+        }
+    }
 
     #[tokio::test]
     async fn a_redirect_keeps_the_scheme() {

@@ -190,6 +190,7 @@ impl Connection {
             let (frame, mut charge) = self.read_frame(&mut input, start, len).await?;
             self.settings.metrics.count_request(api);
             let (header, mut body) = RequestHeader::decode(api, frame).inspect_err(|_| request.fail())?;
+            self.session.set_client_name(&header.client_id);
             body.limit_elements(max_elements);
             if api == ApiKey::ApiVersions {
                 let reply = dispatch::api_versions(&meter, header, !self.session.is_open());

@@ -7,6 +7,7 @@ pub mod cluster;
 mod cluster_init;
 mod confirm;
 pub mod context;
+mod declared_name;
 pub mod exchange;
 mod feature_level;
 pub mod group;

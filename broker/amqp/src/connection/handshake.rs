@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 use tidemill_amqp_wire::{
     self as wire, Encoder, Exception, FRAME_MIN, FrameKind, Method, MethodId, PROTOCOL_HEADER, ReplyCode,
-    is_supported_protocol,
+    Value, is_supported_protocol,
     methods::{ConnectionOpen, ConnectionStart, ConnectionStartOk, ConnectionTune, ConnectionTuneOk},
 };
 use tidemill_broker_core::{Broker, Credentials, Deadline, RequestError, listener::Session, quoted};
@@ -97,6 +97,9 @@ impl Handshake<'_> {
             Method::ConnectionStartOk(start) => start,
             other => return Err(unexpected(&other, ConnectionStartOk::ID)),
         };
+        if let Some(name) = start.client_properties.get("connection_name").and_then(Value::as_str) {
+            self.session.set_client_name(name);
+        }
         let (broker, session_end) = self.await_broker().await.map_err(|error| exception(&error))?;
         let user = self.log_in(&start).await.map_err(|error| login_exception(&error, &start.mechanism))?;
 

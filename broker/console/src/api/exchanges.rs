@@ -5,18 +5,26 @@ use tidemill_broker_core::{
     RequestError,
     api::{
         Header,
-        exchanges::{Binding, BindingQuery, ExchangeInfo, ExchangeName},
+        exchanges::{Binding, BindingQuery, Destination, ExchangeInfo, ExchangeName},
     },
+    names::group_name,
     quoted,
 };
+use tidemill_types::user::Permission;
 
-use super::{Call, Reply};
+use super::{
+    Call, Reply,
+    names::{self, Names},
+};
 
 /// The most bindings, destinations or steps that a page shows in one list.
 const SHOWN: u16 = 200;
 
-fn row(exchange: &ExchangeInfo) -> Value {
+fn row(call: &Call<'_>, names: &mut Names, exchange: &ExchangeInfo) -> Value {
     let (record, config) = (&exchange.record, &exchange.record.config);
+    for name in std::iter::once(&record.name).chain(&config.alternate) {
+        names.add_exchange(call, name.as_str());
+    }
     json!({
         "name": record.name.as_str(),
         "type": config.kind.as_str(),
@@ -29,7 +37,8 @@ fn row(exchange: &ExchangeInfo) -> Value {
     })
 }
 
-fn binding(binding: &Binding) -> Value {
+fn binding(call: &Call<'_>, names: &mut Names, binding: &Binding) -> Value {
+    names.add_binding(call, binding);
     json!({
         "source": binding.source.as_str(),
         "kind": binding.destination.kind(),
@@ -41,26 +50,44 @@ fn binding(binding: &Binding) -> Value {
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let all = call.broker.exchanges().list_exchanges(&call.ctx).await?;
-    let (exchanges, total) = call.page(all, |exchange| exchange.record.name.as_str())?;
-    Ok(json!({ "rows": exchanges.iter().map(row).collect::<Vec<_>>(), "total": total }))
+    let (exchanges, total) = call.page_with_aliases(
+        all,
+        |exchange| exchange.record.name.as_str(),
+        |exchange| names::of_exchange(&exchange.record).map(|declared| declared.name),
+    )?;
+    let mut names = Names::default();
+    let rows: Vec<Value> = exchanges.iter().map(|exchange| row(call, &mut names, exchange)).collect();
+    Ok(names.attach_to(json!({ "rows": rows, "total": total })))
 }
 
-pub(super) async fn describe(call: &Call<'_>) -> Reply {
-    let exchanges = call.broker.exchanges();
-    let exchange = exchanges.describe_exchange(&call.ctx, call.text("name")).await?;
-    let source = Some(exchange.record.name.clone());
-    let query = BindingQuery { source, limit: SHOWN.into(), ..BindingQuery::default() };
-    let page = exchanges.list_bindings(&call.ctx, query).await?;
+/// Adds the first bindings that `query` selects to `reply`.
+async fn with_bindings(call: &Call<'_>, mut names: Names, query: BindingQuery, mut reply: Value) -> Reply {
+    let query = BindingQuery { limit: SHOWN.into(), ..query };
+    let page = call.broker.exchanges().list_bindings(&call.ctx, query).await?;
     let mut rows = Vec::new();
     for record in &page.bindings {
-        let mut row = binding(&record.binding);
+        let mut row = binding(call, &mut names, &record.binding);
         row["owner"] = json!(record.claim.as_ref().map(|claim| &claim.owner));
         rows.push(row);
     }
-    let mut reply = row(&exchange);
     reply["rows"] = Value::Array(rows);
     reply["more"] = json!(!page.next_page_token.is_empty());
-    Ok(reply)
+    Ok(names.attach_to(reply))
+}
+
+pub(super) async fn bindings_of_queue(call: &Call<'_>) -> Reply {
+    call.ctx.require_queue(Permission::Describe, call.text("name"))?;
+    let destination = Some(Destination::Queue(group_name(call.text("name"))?));
+    with_bindings(call, Names::default(), BindingQuery { destination, ..BindingQuery::default() }, json!({}))
+        .await
+}
+
+pub(super) async fn describe(call: &Call<'_>) -> Reply {
+    let exchange = call.broker.exchanges().describe_exchange(&call.ctx, call.text("name")).await?;
+    let source = Some(exchange.record.name.clone());
+    let mut names = Names::default();
+    let reply = row(call, &mut names, &exchange);
+    with_bindings(call, names, BindingQuery { source, ..BindingQuery::default() }, reply).await
 }
 
 /// One header from a line of the form.
@@ -76,8 +103,12 @@ pub(super) async fn route(call: &Call<'_>) -> Reply {
     let (keys, shown) = ([call.text("key").to_owned()], usize::from(SHOWN));
     let explained =
         call.broker.exchanges().explain_route(&call.ctx, call.text("name"), &keys, &headers).await?;
+    let mut names = Names::default();
+    for visit in explained.visits.iter().take(shown) {
+        names.add_exchange(call, visit.exchange.as_str());
+    }
     let routes = explained.routes.iter().take(shown).map(|route| {
-        let mut row = binding(&route.binding);
+        let mut row = binding(call, &mut names, &route.binding);
         row["delayMs"] = json!(route.delay_ms);
         row
     });
@@ -86,5 +117,5 @@ pub(super) async fn route(call: &Call<'_>) -> Reply {
         json!({ "exchange": visit.exchange.as_str(), "matched": visit.matched.len(), "alternate": alternate })
     });
     let (routes, steps): (Vec<Value>, Vec<Value>) = (routes.collect(), steps.collect());
-    Ok(json!({ "routes": routes, "total": explained.routes.len(), "steps": steps }))
+    Ok(names.attach_to(json!({ "routes": routes, "total": explained.routes.len(), "steps": steps })))
 }

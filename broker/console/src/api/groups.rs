@@ -56,6 +56,12 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
     }))
 }
 
+/// The recent lag of a group, or the recent backlog of a queue.
+pub(super) async fn backlog(call: &Call<'_>) -> Reply {
+    let samples = call.broker.statistics().backlog(&call.ctx, &group_name(call.text("name"))?).await?;
+    Ok(json!({ "values": samples.values, "stepMs": samples.step_ms }))
+}
+
 /// Shows what a reset would change, and changes it with `execute`.
 pub(super) async fn reset(call: &Call<'_>) -> Reply {
     let group = group_name(call.text("name"))?;

@@ -39,6 +39,7 @@ pub(super) fn reply<T>(page: &ListPage<T>, row: impl Fn(&T) -> Value) -> Value {
 fn connection(c: &ClientConnection) -> Value {
     json!({
         "user": c.user,
+        "name": c.name,
         "protocol": c.protocol,
         "address": c.address,
         "tls": c.tls,

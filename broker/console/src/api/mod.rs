@@ -8,8 +8,10 @@ mod groups;
 mod lists;
 mod messages;
 mod mirrors;
+mod names;
 mod queues;
 mod records;
+mod tenants;
 mod topics;
 mod users;
 
@@ -44,9 +46,13 @@ const PAGE: usize = 50;
 /// Requests in progress. A browser keeps idle connections open, so only a running request counts as a connection.
 const MAX_REQUESTS: usize = 10_000;
 /// The operations of [`run`].
-const OPERATIONS: [&str; 31] = [
+const OPERATIONS: [&str; 35] = [
     "session",
     "users",
+    "tenants",
+    "resolve",
+    "backlog",
+    "bindings",
     "cluster",
     "disks",
     "traffic",
@@ -111,9 +117,20 @@ impl Call<'_> {
     }
 
     /// The items on the requested page among those whose name contains `search`, and the number of all that do.
-    fn page<T>(&self, mut items: Vec<T>, name: impl Fn(&T) -> &str) -> Result<(Vec<T>, usize), RequestError> {
+    fn page<T>(&self, items: Vec<T>, name: impl Fn(&T) -> &str) -> Result<(Vec<T>, usize), RequestError> {
+        self.page_with_aliases(items, name, |_| None)
+    }
+
+    /// As [`Self::page`], for items that can also be found by a second name.
+    fn page_with_aliases<T>(
+        &self,
+        mut items: Vec<T>,
+        name: impl Fn(&T) -> &str,
+        alias: impl Fn(&T) -> Option<String>,
+    ) -> Result<(Vec<T>, usize), RequestError> {
         let search = self.text("search").to_lowercase();
-        items.retain(|item| name(item).to_lowercase().contains(&search));
+        let matches = |text: &str| text.to_lowercase().contains(&search);
+        items.retain(|item| matches(name(item)) || alias(item).is_some_and(|alias| matches(&alias)));
         items.sort_by(|a, b| name(a).cmp(name(b)));
         let (total, first) = (items.len(), self.first_row()?);
         Ok((items.into_iter().skip(first).take(PAGE).collect(), total))
@@ -218,6 +235,10 @@ async fn run(call: &Call<'_>, is_action: bool, operation: &str) -> Reply {
     match (is_action, operation) {
         (false, "session") => Ok(caller::session(call)),
         (false, "users") => users::list(call).await,
+        (false, "tenants") => tenants::list(call).await,
+        (false, "resolve") => Ok(names::resolve(call)),
+        (false, "backlog") => groups::backlog(call).await,
+        (false, "bindings") => exchanges::bindings_of_queue(call).await,
         (false, "cluster") => cluster::status(call).await,
         (false, "disks") => cluster::disks(call).await,
         (false, "traffic") => cluster::traffic(call).await,

@@ -10,7 +10,7 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::{Call, Reply, lists};
+use super::{Call, Reply, lists, names::Names};
 
 fn row(queue: &QueueInfo, stats: Option<QueueStats>) -> Value {
     json!({
@@ -41,7 +41,11 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
         value["acknowledgedPerSecond"] = json!(q.acknowledged_per_second);
         value
     };
-    Ok(lists::reply(&page, with_figures))
+    let mut names = Names::default();
+    for queue in &page.rows {
+        names.add_queue(&queue.info);
+    }
+    Ok(names.attach_to(lists::reply(&page, with_figures)))
 }
 
 pub(super) async fn describe(call: &Call<'_>) -> Reply {
@@ -67,13 +71,21 @@ pub(super) async fn describe(call: &Call<'_>) -> Reply {
             overview => reply["owner"] = json!(overview?.owner),
         }
     }
+    let mut names = Names::default();
+    names.add_queue(&queue);
+    if let Some(exchange) = &queue.options.dead_letter_exchange {
+        names.add_exchange(call, exchange);
+    }
     if let Some(topic) = &queue.options.dead_letter_topic
         && call.ctx.permits(Permission::Describe, ResourceKind::Group, topic.as_str())
     {
-        reply["deadLetterIsQueue"] =
-            json!(call.broker.queues().catalog().queue_info(&call.ctx, topic.as_str()).await.is_ok());
+        let target = call.broker.queues().catalog().queue_info(&call.ctx, topic.as_str()).await;
+        reply["deadLetterIsQueue"] = json!(target.is_ok());
+        if let Ok(target) = &target {
+            names.add_queue(target);
+        }
     }
-    Ok(reply)
+    Ok(names.attach_to(reply))
 }
 
 pub(super) async fn set_paused(call: &Call<'_>, paused: bool) -> Reply {

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use serde_json::json;
 use tidemill_broker_core::{
     RequestError,
-    api::{TopicInfo, TopicQuery, TopicStatistics},
+    api::{QueueInfo, TopicInfo, TopicQuery, TopicStatistics},
     quoted,
 };
 use tidemill_types::{
@@ -14,7 +14,15 @@ use tidemill_types::{
     user::{Permission, ResourceKind},
 };
 
-use super::{Call, PAGE, Reply, lists};
+use super::{
+    Call, PAGE, Reply, lists,
+    names::{Names, known_queue},
+};
+
+/// The queue that stores its messages in the topic of its own name.
+fn own_queue(call: &Call<'_>, topic: &str) -> Option<QueueInfo> {
+    known_queue(call, topic).filter(|queue| queue.topics.iter().any(|own| own.name == topic))
+}
 
 pub(super) async fn list(call: &Call<'_>) -> Reply {
     let query = lists::query(call)?;
@@ -23,11 +31,14 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
     // Without names, it would describe all topics.
     let described =
         if names.is_empty() { Vec::new() } else { call.broker.admin().describe(&call.ctx, names)?.topics };
+    let queues: Vec<QueueInfo> = page.rows.iter().filter_map(|t| own_queue(call, &t.name)).collect();
     let row = |t: &TopicStatistics| {
+        let queue = queues.iter().find(|queue| queue.name == t.name);
         let info = described.iter().find(|info| info.topic.name.as_str() == t.name);
         json!({
             "name": t.name,
             "partitions": t.partitions,
+            "queue": queue.map(|queue| json!({ "paused": queue.paused })),
             "measured": t.measured_partitions,
             "storedBytes": t.stored_bytes,
             "localBytes": t.local_bytes,
@@ -38,7 +49,11 @@ pub(super) async fn list(call: &Call<'_>) -> Reply {
             "config": info.map(|info| &info.config),
         })
     };
-    Ok(lists::reply(&page, row))
+    let mut declared = Names::default();
+    for queue in &queues {
+        declared.add_queue(queue);
+    }
+    Ok(declared.attach_to(lists::reply(&page, row)))
 }
 
 pub(super) fn find(call: &Call<'_>) -> Result<TopicInfo, RequestError> {

@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -22,6 +22,8 @@ use super::{ListenerName, RequestContext};
 const WORKER_IDLE: Duration = Duration::from_secs(15 * 60);
 /// A connection that receives from more queues than this is a worker of the others only during a request.
 const MAX_REMEMBERED_QUEUES: usize = 256;
+/// A longer name of a client is cut.
+const MAX_NAME_BYTES: usize = 128;
 /// The user of a connection on which another broker has forwarded a request.
 const BROKER: &str = "system:broker";
 
@@ -41,6 +43,7 @@ pub(crate) struct Client {
     tls: bool,
     opened: Instant,
     is_broker: AtomicBool,
+    name: OnceLock<String>,
     users: Mutex<BTreeSet<String>>,
     receives: Mutex<BTreeMap<Worker, Receives>>,
 }
@@ -68,6 +71,9 @@ pub(crate) struct ClientReport {
     pub(crate) tls: bool,
     pub(crate) age_ms: u64,
     pub(crate) idle_ms: Option<u64>,
+    /// The client's own name. A broker's report carries it in a later field.
+    #[serde(skip)]
+    pub(crate) name: String,
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -83,6 +89,7 @@ impl Clients {
             tls: info.peer != Peer::Plaintext,
             opened: Instant::now(),
             is_broker: AtomicBool::new(false),
+            name: OnceLock::new(),
             users: Mutex::default(),
             receives: Mutex::default(),
         });
@@ -141,6 +148,16 @@ impl Client {
         self.users.lock().insert(name.to_owned());
     }
 
+    /// Keeps the first name that is not empty.
+    pub(crate) fn set_name(&self, name: &str) {
+        if !name.is_empty() {
+            self.name.get_or_init(|| {
+                let fits = |(at, c): &(usize, char)| at + c.len_utf8() <= MAX_NAME_BYTES;
+                name.char_indices().take_while(fits).map(|(_, c)| c).collect()
+            });
+        }
+    }
+
     /// Without TLS, only its requests tell another broker from a client.
     pub(crate) fn mark_as_broker(&self) {
         self.is_broker.store(true, Ordering::Relaxed);
@@ -154,6 +171,7 @@ impl Client {
             tls: self.tls,
             age_ms: millis(self.opened.elapsed()),
             idle_ms,
+            name: self.name.get().cloned().unwrap_or_default(),
         }
     }
 }
@@ -241,6 +259,16 @@ mod tests {
         assert_eq!(clients.workers(&jobs, 1).len(), 1);
         drop(second);
         assert!(clients.workers(&jobs, 1).is_empty());
+    }
+
+    #[test]
+    fn a_client_keeps_its_first_name_within_the_limit() {
+        let clients = Clients::default();
+        let (client, _) = connect(&clients);
+        for name in ["", &"€".repeat(100), "later"] {
+            client.set_name(name);
+        }
+        assert_eq!(clients.connections()[0].name, "€".repeat(42));
     }
 
     #[test]

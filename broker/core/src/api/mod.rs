@@ -1,6 +1,7 @@
 //! The arguments and results of the core's operations. They are plain data and belong to no wire protocol.
 
 mod admin;
+mod application_name;
 mod browse_queue;
 mod consumer;
 mod control;
@@ -25,7 +26,7 @@ mod users;
 pub use tidemill_partition_log::OffsetSpec;
 
 pub use self::{
-    admin::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*, group_overview::*, groups::*,
-    health::*, messages::*, mirror_source::*, mirrors::*, offload::*, produce::*, queue::*, redrive::*,
-    share::*, statistics::*, transactions::*, users::*,
+    admin::*, application_name::*, browse_queue::*, consumer::*, control::*, declare::*, fetch::*,
+    group_overview::*, groups::*, health::*, messages::*, mirror_source::*, mirrors::*, offload::*,
+    produce::*, queue::*, redrive::*, share::*, statistics::*, transactions::*, users::*,
 };

@@ -1,6 +1,6 @@
 //! Sizes, rates, lag, connections and recent traffic, gathered from all brokers. Rates are averages over the last 30 seconds.
 
-use super::{QueueInfo, QueueStats};
+use super::{ApplicationName, QueueInfo, QueueStats};
 
 /// Selects one page of a list.
 #[derive(Clone, Debug, Default)]
@@ -80,6 +80,8 @@ pub struct GroupStatistics {
 pub struct QueueStatistics {
     /// Its definition.
     pub info: QueueInfo,
+    /// The name that an application has declared, if that is not the stored one.
+    pub declared: Option<ApplicationName>,
     /// Its counts, about 2 seconds old. `None` until its coordinator has reported them.
     pub stats: Option<QueueStats>,
     /// The stored bytes of its topics. `None` unless all of their partitions are measured.
@@ -101,12 +103,23 @@ pub struct ClientConnection {
     pub address: String,
     /// Empty before the client has authenticated, or if the caller may not describe users.
     pub user: String,
+    /// Kafka's client ID or AMQP's connection name. Empty if there is none, or if the user is not shown.
+    pub name: String,
     /// Whether it uses TLS.
     pub tls: bool,
     /// How long it has been open.
     pub age_ms: u64,
     /// For a queue's worker, the time since it last asked for messages. It is 0 while the worker waits or is subscribed.
     pub idle_ms: Option<u64>,
+}
+
+/// The recent backlog of a queue, or the recent lag of a consumer group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BacklogSamples {
+    /// The oldest first. `None` is unknown.
+    pub values: Vec<Option<u64>>,
+    /// The time between two values.
+    pub step_ms: u64,
 }
 
 /// The cluster's recent traffic.

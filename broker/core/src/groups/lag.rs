@@ -10,7 +10,7 @@ use std::{
 };
 
 use tidemill_partition_log::OFFSETS_GIVEN_UP;
-use tidemill_types::{GroupName, Offset, PartitionId, StartAt};
+use tidemill_types::{GroupName, Offset, PartitionId, StartAt, TopicId};
 
 use super::{Groups, machine::GroupMachine};
 use crate::{access::RequestContext, deadline::Deadline, metrics::lag::LagLabels};
@@ -22,6 +22,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A partition of a group.
 type Key = (GroupName, PartitionId);
+
+/// The lag of each group in each of its topics. The key has the form that the history of backlogs uses.
+pub(crate) type TopicLags = BTreeMap<(GroupName, Option<TopicId>), u64>;
 
 /// Updates the metric for the groups that this broker coordinates, until it stops.
 pub(crate) async fn watch(groups: Arc<Groups>) {
@@ -57,6 +60,15 @@ async fn update(groups: &Groups) {
     let found = groups.reads.partition_ranges(&ctx, &ids).await;
     let ranges: BTreeMap<_, _> =
         ids.into_iter().zip(found).filter_map(|(id, r)| Some((id, r.ok()?))).collect();
+    let mut sums = BTreeMap::<_, Option<u64>>::new();
+    // The limit may have cut off some partitions of the last group.
+    let partial = committed.keys().next_back().filter(|_| omitted > 0).map(|(group, _)| group);
+    for ((group, p), offset) in committed.iter().filter(|((group, _), _)| Some(group) != partial) {
+        let lag = ranges.get(p).map(|range| partition_lag(*offset, groups.start_of(group), *range));
+        let sum = sums.entry((group.clone(), Some(p.topic))).or_insert(Some(0));
+        *sum = sum.zip(lag).map(|(sum, lag)| sum + lag.unsigned_abs());
+    }
+    *groups.latest_lags.lock() = sums.into_iter().filter_map(|(key, sum)| Some((key, sum?))).collect();
     // A partition whose owner did not respond has no series: a wrong figure is worse than none.
     let series = committed.into_iter().filter_map(|((group, p), offset)| {
         let (range, topic) = (ranges.get(&p)?, groups.metadata.topic_name_of(p.topic)?);
@@ -69,6 +81,11 @@ async fn update(groups: &Groups) {
 }
 
 impl Groups {
+    /// The lags that were known at the last update of the metric.
+    pub(crate) fn latest_lags(&self) -> TopicLags {
+        self.latest_lags.lock().clone()
+    }
+
     /// Where a group is configured to start in a partition without a commit.
     pub(super) fn start_of(&self, group: &GroupName) -> Option<StartAt> {
         self.metadata.mirror().table().group(group).and_then(|g| g.config.start_at)

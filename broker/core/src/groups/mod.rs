@@ -50,6 +50,7 @@ pub struct Groups {
     coordinators: Coordinators<GroupMachine>,
     /// Groups whose restored offsets are not stored yet. They are not served, or their members would start without offsets.
     restoring: Mutex<BTreeSet<GroupName>>,
+    latest_lags: Mutex<lag::TopicLags>,
 }
 
 impl Groups {
@@ -65,6 +66,7 @@ impl Groups {
         Self {
             coordinators: Coordinators::default(),
             restoring: Mutex::new(restoring),
+            latest_lags: Mutex::default(),
             node,
             metadata,
             listeners,

@@ -82,6 +82,11 @@ impl Session {
         &self.info
     }
 
+    /// Lists the connection under the name that its client gives itself. The first name counts, up to 128 bytes.
+    pub fn set_client_name(&self, name: &str) {
+        self.client.set_name(name);
+    }
+
     /// Verifies credentials.
     #[must_use]
     pub fn access(&self) -> &Access {

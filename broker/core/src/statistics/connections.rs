@@ -16,11 +16,13 @@ use crate::{
 
 impl Row for ClientConnection {
     const COLUMNS: &'static [&'static str] = &["user", "protocol", "address", "broker", "age"];
+    const SEARCHED: &'static [&'static str] = &["name"];
 
     fn key(&self, column: &str) -> Key<'_> {
         match column {
             "protocol" => Key::Text(&self.protocol),
             "address" => Key::Text(&self.address),
+            "name" => Key::Text(&self.name),
             "broker" => Key::Text(&self.broker),
             "age" => Key::count(Some(self.age_ms)),
             _ => Key::Text(&self.user),
@@ -82,10 +84,12 @@ fn select(
     let sees_users = permits(ctx, Permission::Describe, Resource::User(""));
     let mut rows = Vec::new();
     for (broker, report) in &gathered.reports {
-        for client in &report.clients {
+        for (index, client) in report.clients.iter().enumerate() {
             let is_visible = sees_users || client.user == ctx.principal().name();
             if is_visible || others == OtherUsers::Unnamed {
+                let name = report.appended.client_names.get(index).filter(|_| is_visible);
                 rows.push(ClientConnection {
+                    name: name.cloned().unwrap_or_default(),
                     broker: broker.clone(),
                     protocol: client.listener.clone(),
                     address: client.address.clone(),
@@ -121,8 +125,10 @@ mod tests {
             tls: true,
             age_ms: 0,
             idle_ms: None,
+            name: String::new(),
         };
-        let report = Report { clients: vec![client(own), client("zed")], ..Report::default() };
+        let mut report = Report { clients: vec![client(own), client("zed")], ..Report::default() };
+        report.appended.client_names = vec!["shop".into(), "billing".into()];
         let gathered = Gathered { reports: vec![("b".into(), report)], missing: Vec::new() };
         let query = ListQuery { search: search.into(), ..ListQuery::default() };
         let rows = select(&ctx, &query, &gathered, others).rows;
@@ -135,5 +141,7 @@ mod tests {
         assert_eq!(users("read:queue:*", OtherUsers::LeftOut, "").await, ["own"]);
         assert_eq!(users("read:queue:*", OtherUsers::Unnamed, "").await, ["", "own"]);
         assert!(users("read:queue:*", OtherUsers::Unnamed, "zed").await.is_empty());
+        assert_eq!(users("describe:cluster", OtherUsers::LeftOut, "billing").await, ["zed"]);
+        assert!(users("read:queue:*", OtherUsers::Unnamed, "billing").await.is_empty());
     }
 }

@@ -38,7 +38,7 @@ impl Latest {
             Question::Groups => Some(groups),
             Question::Queues => Some(queues),
             Question::Connections => Some(connections),
-            Question::Workers { .. } | Question::Traffic { .. } => None,
+            Question::Workers { .. } | Question::Traffic { .. } | Question::Backlog { .. } => None,
         }
     }
 

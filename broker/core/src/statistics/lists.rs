@@ -14,8 +14,8 @@ use super::{
 use crate::{
     access::{Permission, RequestContext, Resource, authorize, may_describe, require_caller},
     api::{
-        GroupStatistics, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics, QueueStats,
-        TopicStatistics,
+        ApplicationName, GroupStatistics, ListPage, ListQuery, MissingBroker, QueueInfo, QueueStatistics,
+        QueueStats, TopicStatistics,
     },
     error::RequestError,
 };
@@ -119,6 +119,7 @@ impl Row for QueueStatistics {
         "rate",
         "acknowledged",
     ];
+    const SEARCHED: &'static [&'static str] = &["declared"];
 
     fn key(&self, column: &str) -> Key<'_> {
         match column {
@@ -132,6 +133,7 @@ impl Row for QueueStatistics {
             "size" => Key::count(self.stored_bytes),
             "rate" => Key::Number(self.written_per_second),
             "acknowledged" => Key::Number(self.acknowledged_per_second),
+            "declared" => self.declared.as_ref().map_or(Key::Unknown, |declared| Key::Text(&declared.name)),
             _ => Key::Text(&self.info.name),
         }
     }
@@ -302,6 +304,7 @@ fn queue_rows(infos: Vec<QueueInfo>, counts: &Gathered, sizes: &Gathered) -> Vec
         }
         let own = counted.get(info.name.as_str()).copied();
         rows.push(QueueStatistics {
+            declared: ApplicationName::of(&info.name, &info.settings),
             info,
             stats: own.map(|(stats, _)| stats),
             stored_bytes,

@@ -6,6 +6,8 @@
 //!
 //! Brokers send each other nothing for this until somebody asks. A broker that does not respond is named in the result.
 
+mod backlog;
+mod backlog_history;
 mod connections;
 mod gather;
 mod history;
@@ -23,7 +25,7 @@ use tidemill_types::{GroupName, TopicId};
 use tokio::time::Instant;
 
 pub(crate) use self::sampling::run;
-use self::{gather::Latest, history::History};
+use self::{backlog_history::BacklogHistory, gather::Latest, history::History};
 use crate::{
     access::Access,
     groups::Groups,
@@ -46,6 +48,7 @@ pub struct Statistics {
     queues: Arc<Catalog>,
     queue_coordinator: Arc<Coordinator>,
     history: Mutex<History>,
+    backlogs: Mutex<BacklogHistory>,
     /// The records and the bytes that were written to the partitions here.
     writes: Mutex<Rates<TopicId, 2>>,
     /// The records that the groups here have committed.
@@ -69,6 +72,7 @@ impl Statistics {
     ) -> Self {
         Self {
             history: Mutex::default(),
+            backlogs: Mutex::default(),
             writes: Mutex::default(),
             commits: Mutex::default(),
             last_seen: Mutex::default(),

@@ -32,6 +32,9 @@ pub(super) trait Row {
     /// The first is the default, and orders the rows that are otherwise equal.
     const COLUMNS: &'static [&'static str];
 
+    /// Further text columns, which can be searched but not sorted by.
+    const SEARCHED: &'static [&'static str] = &[];
+
     /// The value of one of the columns. A search looks at all that are text.
     fn key(&self, column: &str) -> Key<'_>;
 }
@@ -60,7 +63,10 @@ pub(super) fn select<T: Clone + Row>(
     missing: Vec<MissingBroker>,
 ) -> ListPage<T> {
     ctx.principal().charge_work(Work::Items(rows.len()));
-    let (positions, total) = positions(query, T::COLUMNS, rows.len(), &|row, column| rows[row].key(column));
+    let (positions, total) =
+        positions(query, &[T::COLUMNS, T::SEARCHED].concat(), rows.len(), &|row, column| {
+            rows[row].key(column)
+        });
     let rows = positions.into_iter().map(|row| rows[row].clone()).collect();
     ListPage { rows, total, missing, incomplete: false }
 }

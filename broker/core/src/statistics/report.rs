@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use tidemill_types::{GroupName, PartitionId, TopicId};
 use tokio::time::Instant;
 
-use super::{Statistics, history::Sample};
+use super::{Statistics, backlog_history::Series, history::Sample};
 use crate::{
     access::{ClientReport, RequestContext, require_broker},
     api::QueueStats,
@@ -30,6 +30,8 @@ pub(super) enum Question {
     Connections,
     Workers { queue: GroupName, queue_id: u64 },
     Traffic { steps: usize, samples_per_step: usize },
+    // A broker of version 0.2 refuses it.
+    Backlog { name: GroupName },
 }
 
 /// Only the fields that belong to the question are filled.
@@ -49,6 +51,27 @@ pub(super) struct Report {
     /// The newest step first.
     pub(super) traffic: Vec<Sample>,
     pub(super) offload_backlog_bytes: u64,
+    #[serde(skip_serializing_if = "Appended::is_empty", deserialize_with = "Appended::or_empty")]
+    pub(super) appended: Appended,
+}
+
+/// The end of a report. A broker of version 0.2 does not send it, and ignores it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Appended {
+    /// The name of each of the report's clients.
+    pub(super) client_names: Vec<String>,
+    pub(super) backlog: Vec<Series>,
+}
+
+impl Appended {
+    fn is_empty(&self) -> bool {
+        self.client_names.is_empty() && self.backlog.is_empty()
+    }
+
+    /// The format has no field names, so a missing field shows only as a failure to read it.
+    fn or_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self::deserialize(deserializer).unwrap_or_default())
+    }
 }
 
 declare_requests! {
@@ -100,7 +123,10 @@ impl Statistics {
                 report.traffic = self.history.lock().steps(*steps, *samples_per_step);
                 report.offload_backlog_bytes = self.node.metrics().tier.backlog_bytes();
             }
+            Question::Backlog { name } => report.appended.backlog = self.backlogs.lock().of(name),
         }
+        report.appended.client_names =
+            report.clients.iter_mut().map(|client| std::mem::take(&mut client.name)).collect();
         report
     }
 }
@@ -143,5 +169,16 @@ mod tests {
         let report = response::<Ask>(&released);
         assert_eq!(report.sizes, [(PartitionId { topic: TopicId(8), index: 5 }, 2, 3)]);
         assert_eq!((report.clients[0].user.as_str(), report.offload_backlog_bytes), ("u", 9));
+    }
+
+    #[test]
+    fn appended_fields_follow_those_of_version_0_2() {
+        let appended = Appended { client_names: vec!["c".into()], backlog: vec![(None, vec![Some(7)])] };
+        let bytes = postcard::to_extend(&Report { appended, ..Report::default() }, Vec::new()).unwrap();
+        assert_eq!(bytes[..9], [0; 9]);
+        assert_eq!(bytes[9..], [1, 1, b'c', 1, 0, 1, 1, 7]);
+        let decoded = |bytes: &[u8]| postcard::from_bytes::<Report>(bytes).unwrap().appended;
+        assert_eq!(decoded(&bytes).client_names, ["c"]);
+        assert!(decoded(&bytes[..9]).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Samples this broker's counters. While nothing happens, that is one look at a few numbers in each interval.
+//! Samples this broker's counters. It sends no request, and reads only what is in memory.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,7 +17,8 @@ type Acknowledged = BTreeMap<PartitionId, (Epoch, u32, u64)>;
 
 /// Runs until the broker stops.
 pub(crate) async fn run(statistics: Arc<Statistics>) {
-    let mut sampled = Instant::now();
+    let started = Instant::now();
+    let mut sampled = started;
     let mut ticks = tokio::time::interval_at(sampled + INTERVAL, INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut stored_records, mut committed) = (0, CommittedSums::new());
@@ -27,6 +28,7 @@ pub(crate) async fn run(statistics: Arc<Statistics>) {
         let now = Instant::now();
         statistics.history.lock().record(statistics.totals(), now - sampled);
         sampled = now;
+        statistics.sample_backlogs((now - started + INTERVAL / 2).as_secs() / INTERVAL.as_secs());
         let metrics = statistics.node.metrics();
         let total = metrics.produce_records.get() + metrics.mirrors.records.get();
         if total != produced {

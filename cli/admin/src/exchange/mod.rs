@@ -155,7 +155,7 @@ async fn execute(client: Client, request: Request) -> Result<(), CliError> {
         }
         Request::List { output } => show::list(output, &exchanges.list().await.map_err(|e| failed(&e))?),
         Request::Describe { name, output } => {
-            show::describe(&exchanges, output, &describe(&exchanges, &name).await?).await
+            show::describe(&exchanges, output, &show::find(&exchanges, &name).await?).await
         }
         Request::Bind(binding) => bind::bind(&exchanges, binding).await,
         Request::Unbind { binding, all, confirm } => bind::unbind(&exchanges, binding, all, confirm).await,

@@ -11,6 +11,8 @@ use tidemill_cli_common::{
 use tidemill_client::{ErrorCode, Exchanges, v1};
 use tidemill_types::{exchange::Binding, text::escape};
 
+use crate::declared_name::{self, DeclaredName};
+
 const HEADS: [&str; 4] = ["NAME", "TYPE", "BINDINGS", "ALTERNATE"];
 const BINDING_HEADS: [&str; 4] = ["EXCHANGE", "DESTINATION", "KEY", "HEADERS"];
 
@@ -41,10 +43,26 @@ fn or_dash(text: &str) -> String {
     if text.is_empty() { "-" } else { text }.to_owned()
 }
 
+fn declared(exchange: &v1::Exchange) -> Option<DeclaredName> {
+    DeclaredName::of(&exchange.name, |key| exchange.config.as_ref()?.settings.get(key))
+}
+
+/// The exchange with this stored name, or else with this declared one.
+pub(super) async fn find(exchanges: &Exchanges, name: &str) -> Result<v1::Exchange, CliError> {
+    match exchanges.describe(name).await {
+        Ok(exchange) => Ok(exchange),
+        Err(error) => {
+            let stored = declared_name::alternative(name, &error).ok_or_else(|| failed(&error))?;
+            exchanges.describe(&stored).await.map_err(|_| failed(&error))
+        }
+    }
+}
+
 fn row(exchange: &v1::Exchange) -> Row {
     let config = exchange.config.clone().unwrap_or_default();
     let owner = exchange.claim.as_ref().map(|claim| claim.owner.as_str());
-    Row {
+    let declared = declared(exchange);
+    let mut row = Row {
         name: exchange.name.clone(),
         columns: vec![
             exchange.name.clone(),
@@ -52,7 +70,11 @@ fn row(exchange: &v1::Exchange) -> Row {
             exchange.bindings.to_string(),
             or_dash(&config.alternate),
         ],
-        wide: vec![config.internal.to_string(), or_dash(owner.unwrap_or_default())],
+        wide: vec![
+            config.internal.to_string(),
+            or_dash(owner.unwrap_or_default()),
+            or_dash(&declared.as_ref().map(DeclaredName::text).unwrap_or_default()),
+        ],
         json: json!({
             "name": exchange.name,
             "type": config.kind,
@@ -64,7 +86,11 @@ fn row(exchange: &v1::Exchange) -> Row {
             "bindingCount": exchange.bindings,
             "claimedBy": owner,
         }),
+    };
+    if let Some(declared) = declared {
+        declared.add_to(&mut row.json);
     }
+    row
 }
 
 pub(super) fn binding_json(binding: &Binding) -> Value {
@@ -101,7 +127,9 @@ pub(super) fn definition(form: Output, exchange: &v1::Exchange) -> Result<(), Cl
 }
 
 pub(super) fn list(form: Output, exchanges: &[v1::Exchange]) -> Result<(), CliError> {
-    table::print(form, &HEADS, &["INTERNAL", "CLAIMED-BY"], exchanges.iter().map(row).collect())
+    let mut wide_heads = vec!["INTERNAL", "CLAIMED-BY"];
+    wide_heads.extend(exchanges.iter().find_map(declared).map(|_| declared_name::HEAD));
+    table::print(form, &HEADS, &wide_heads, exchanges.iter().map(row).collect())
 }
 
 pub(super) fn bindings(form: Output, bindings: &[Listed]) -> Result<(), CliError> {
@@ -127,6 +155,9 @@ pub(crate) async fn describe(
     ];
     let mut text: String =
         lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
+    if let Some(declared) = declared(exchange) {
+        text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
+    }
     let bindings = fetch_bindings(exchanges, exchange.name.clone(), None).await?;
     let (columns, values): (Vec<_>, Vec<_>) =
         bindings.iter().map(binding_row).map(|row| (row.columns, row.json)).unzip();

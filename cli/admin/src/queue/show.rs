@@ -13,12 +13,18 @@ use tidemill_cli_common::{
 use tidemill_client::{ErrorCode, Queues, v1};
 use tidemill_types::{text::escape, units::format_millis};
 
+use crate::declared_name::{self, DeclaredName};
+
 /// Queues that `list` describes at once.
 const CONCURRENCY: usize = 16;
 const DEAD_LETTER_EXCHANGE: &str = "queue.dead.letter.exchange";
 
 fn kind(queue: &v1::Queue) -> &'static str {
     if queue.fifo { "fifo" } else { "standard" }
+}
+
+fn declared(queue: &v1::Queue) -> Option<DeclaredName> {
+    DeclaredName::of(&queue.name, |key| queue.settings.get(key))
 }
 
 fn or_none(text: &str) -> String {
@@ -75,6 +81,9 @@ fn json_of(queue: &v1::Queue) -> Value {
         "deadLetterExchange": queue.settings.get(DEAD_LETTER_EXCHANGE),
         "settings": queue.settings.iter().collect::<BTreeMap<_, _>>(),
     });
+    if let Some(declared) = declared(queue) {
+        declared.add_to(&mut value);
+    }
     if let Some(counts) = &queue.counts {
         value["state"] = json!(super::state::of(queue));
         value["available"] = json!(counts.available + counts.unread);
@@ -122,6 +131,8 @@ pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> 
     let all: Vec<Option<v1::Queue>> =
         stream::iter(all).map(described).buffered(CONCURRENCY).try_collect().await?;
     let heads = ["NAME", "TYPE", "AVAILABLE", "IN-FLIGHT", "DELAYED", "OLDEST", "STATE"];
+    let mut wide_heads = vec!["TOPICS", "DEAD-LETTER"];
+    wide_heads.extend(all.iter().flatten().find_map(declared).map(|_| declared_name::HEAD));
     let row = |queue: &v1::Queue| {
         let counts = queue.counts.unwrap_or_default();
         let columns = vec![
@@ -136,16 +147,26 @@ pub(super) async fn list(queues: &Queues, form: Output) -> Result<(), CliError> 
         Row {
             name: queue.name.clone(),
             columns,
-            wide: vec![queue.topics.join(","), dead_letters(queue)],
+            wide: vec![
+                queue.topics.join(","),
+                dead_letters(queue),
+                declared(queue).map_or_else(|| "-".to_owned(), |declared| declared.text()),
+            ],
             json: json_of(queue),
         }
     };
-    table::print(form, &heads, &["TOPICS", "DEAD-LETTER"], all.iter().flatten().map(row).collect())
+    table::print(form, &heads, &wide_heads, all.iter().flatten().map(row).collect())
 }
 
 pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Result<(), CliError> {
-    let queue = &queues.describe(name).await.map_err(|e| failed(&e))?;
-    let consumers = match queues.count_consumers(name).await {
+    let queue = &match queues.describe(name).await {
+        Ok(queue) => queue,
+        Err(error) => {
+            let stored = declared_name::alternative(name, &error).ok_or_else(|| failed(&error))?;
+            queues.describe(&stored).await.map_err(|_| failed(&error))?
+        }
+    };
+    let consumers = match queues.count_consumers(&queue.name).await {
         // Such a cluster cannot have any.
         Err(e) if matches!(e.code, Some(ErrorCode::Unsupported | ErrorCode::FeatureLevelTooLow)) => 0,
         counted => counted.map_err(|e| failed(&e))?,
@@ -177,6 +198,9 @@ pub(super) async fn describe(queues: &Queues, name: &str, form: Output) -> Resul
         lines.iter().map(|(label, value)| format!("{label}: {}\n", escape(value))).collect();
     for (_, label, count) in reasons(&counts).into_iter().filter(|(.., count)| *count > 0) {
         text.push_str(&format!("  {label}: {count}\n"));
+    }
+    if let Some(declared) = declared(queue) {
+        text.push_str(&format!("declared as: {}\n", escape(&declared.text())));
     }
     if queue.paused {
         text.push_str("paused: yes, it delivers nothing until `tidemill queue resume`\n");

@@ -47,6 +47,14 @@ impl Catalog {
         })
     }
 
+    /// A queue as this broker knows it, without asking the quorum. `None` also if the caller may not describe it.
+    #[must_use]
+    pub fn known_queue(&self, ctx: &RequestContext, name: &str) -> Option<QueueInfo> {
+        let is_visible = require_caller(ctx).is_ok() && may_describe(ctx, Resource::Group(name));
+        let name = GroupName::new(name).ok().filter(|_| is_visible)?;
+        Some(self.definition(&name).ok()?.info_for(ctx, self))
+    }
+
     /// The name and the ID of a stored or temporary queue that the caller may describe.
     pub(crate) fn identify<'a>(
         &'a self,
